@@ -1,5 +1,5 @@
 import { toFlotillaError } from '../base/index.js';
-import { type ChannelSecurity, type Handlers, isUnknownMethod, RpcClient } from '../rpc/index.js';
+import { type ChannelSecurity, type Handlers, RpcClient } from '../rpc/index.js';
 import type { DiagnosticsUseCases, NodeReports } from '../service/index.js';
 import { findingFromProto, findingToProto, proto } from '../wire/index.js';
 
@@ -31,8 +31,7 @@ export function remoteReportsOver(security: ChannelSecurity | undefined): NodeRe
       const report = await client.unary('getNodeReport', { stalledAfterMs }, { timeoutMs: REPORT_TIMEOUT_MS });
       return { kind: 'report', report: { ...report, findings: report.findings.map(findingFromProto) } };
     } catch (error) {
-      const failure = toFlotillaError(error);
-      return isUnknownMethod(failure) ? { kind: 'outdated' } : { kind: 'silent', reason: failure.message };
+      return { kind: 'silent', reason: toFlotillaError(error).message };
     } finally {
       client.close();
     }

@@ -16,11 +16,7 @@ export function erasureHandlers(erasures: ErasureUseCases): Handlers<typeof prot
       })),
     }),
     listErasures: (request, { caller, signal }) => erasures.list(caller, request, signal),
-    exportErasures: async (request, { caller, signal }) => {
-      // A leader of 0.3.0 omits the field.
-      const { expiredThrough = 0, ...page } = await erasures.export(caller, request, signal);
-      return { expiredThrough, ...page };
-    },
+    exportErasures: (request, { caller, signal }) => erasures.export(caller, request, signal),
     getPurgeProgress: async (request, { caller, signal }) => {
       const { replicas, backup } = await erasures.report(caller, request, signal);
       return { replicas: replicas.map((replica) => ({ startsInMs: 0, ...replica })), backup };

@@ -16,7 +16,6 @@ import {
 import { checkpointNotesOf } from '../../backup/index.js';
 import { FlotillaError, ignoreFailure, toFlotillaError } from '../../base/index.js';
 import type { CatalogueCopy, FlotillaClient, StreamSummary } from '../../client/index.js';
-import { isUnknownMethod } from '../../rpc/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
 import { type BackupRun, backUpAfter } from './backup.js';
 
@@ -61,10 +60,9 @@ export async function listForBackup(
     return { streams: catalogue.streams, catalogue };
   } catch (cause) {
     const error = toFlotillaError(cause);
-    if (error.code !== 'PERMISSION_DENIED' && !isUnknownMethod(error)) throw error;
-    const omission = isUnknownMethod(error)
-      ? 'the node runs a release before 0.2.0'
-      : 'they need the admin permission for the whole cluster. Streams that the caller cannot read are also omitted';
+    if (error.code !== 'PERMISSION_DENIED') throw error;
+    const omission =
+      'they need the admin permission for the whole cluster. Streams that the caller cannot read are also omitted';
     return { streams: await client.streams(), omission };
   }
 }

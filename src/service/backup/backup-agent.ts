@@ -5,9 +5,8 @@ export interface ReplicaHead {
   readonly group: GroupId;
   readonly commitIndex: number;
   readonly isLeader: boolean;
-  /** Release 0.4.0 omits these two. */
-  readonly lastCounter?: number;
-  readonly erasureIndex?: number;
+  readonly lastCounter: number;
+  readonly erasureIndex: number;
 }
 
 export interface StreamLag {

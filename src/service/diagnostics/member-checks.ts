@@ -52,8 +52,8 @@ function* checkVersions({ members, reports }: Survey): Generator<Finding> {
   const textOf = (report: NodeReport): string => `${report.version} (cluster version ${report.highestVersion})`;
   const newest = reports.map(textOf).sort((a, b) => b.localeCompare(a, 'en', { numeric: true }))[0];
   for (const { actor: node, response } of members) {
-    if (response.kind !== 'report' && response.kind !== 'outdated') continue;
-    const version = response.kind === 'report' ? textOf(response.report) : 'a release that cannot be checked';
+    if (response.kind !== 'report') continue;
+    const version = textOf(response.report);
     if (version === newest) continue;
     const evidence = `it runs ${version}, while another node runs ${newest}; upgrade it`;
     yield { check: 'version', severity: 'warning', node, evidence, command: `flotilla cluster drain ${node}` };

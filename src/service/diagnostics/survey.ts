@@ -7,12 +7,9 @@ export interface NodeReport extends Omit<proto.GetNodeReportResponse, 'findings'
   readonly findings: readonly Finding[];
 }
 
-/**
- * The result of calling a member at its advertised address. `outdated` means that its release does not support reports.
- */
+/** The result of calling a member at its advertised address. */
 export type NodeResponse =
   | { readonly kind: 'report'; readonly report: NodeReport }
-  | { readonly kind: 'outdated' }
   | { readonly kind: 'silent' | 'foreign'; readonly reason: string };
 
 /** Everything that one node has collected about its cluster. */
@@ -24,9 +21,6 @@ export interface Survey {
 }
 
 /** Whether a member responded, or a responding member has a link to it. */
-export function isRunning({ members, reports }: Survey, actor: number): boolean {
-  return (
-    reports.some(({ actorId, linkedActorIds }) => actorId === actor || linkedActorIds.includes(actor)) ||
-    members.some((member) => member.actor === actor && member.response.kind === 'outdated')
-  );
+export function isRunning({ reports }: Survey, actor: number): boolean {
+  return reports.some(({ actorId, linkedActorIds }) => actorId === actor || linkedActorIds.includes(actor));
 }

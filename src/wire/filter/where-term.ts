@@ -135,7 +135,7 @@ export function parseStoredTerm(term: string, field: string): WhereTerm {
   }
 }
 
-/** Validates a term, and rewrites it if a node older than 0.2.0 would misread or reject it. */
+/** Validates a term, and rewrites it if the grammar of stored terms before 0.2.0 gives it another meaning. */
 export function portableTerm(term: string, field: string): string {
   const { name, operator, value, isQuoted } = parseTerm(term, field);
   const legacy = parseLegacyTerm(term);
