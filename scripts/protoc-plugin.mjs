@@ -19,16 +19,13 @@ process.stdout.write(toBinary(CodeGeneratorResponseSchema, response));
 
 /** @param {string} generated */
 function adapted(generated) {
-  const code = generated
-    .replace(SHARED_DEFAULTS, '$1: NO_BYTES')
-    .replace(/(message\.\w+)\.push\(/g, '$1 = pushed($1, ');
+  const code = generated.replace(SHARED_DEFAULTS, '$1: NO_BYTES');
   const imports = [
     'import { BinaryWriter } from "@bufbuild/protobuf/wire";',
-    code.includes('pushed(') && 'import { pushed } from "../../../../base/index.js";',
     'import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";',
   ];
   const defaults = code.includes('NO_BYTES') ? '\nconst NO_BYTES = new Uint8Array(0);\n' : '';
   return (code + defaults)
-    .replace(/^import \{ BinaryReader, BinaryWriter \}.*$/m, imports.filter(Boolean).join('\n'))
+    .replace(/^import \{ BinaryReader, BinaryWriter \}.*$/m, imports.join('\n'))
     .replace('globalThis.Number(int64.toString())', 'globalThis.Number(int64)');
 }

@@ -27,7 +27,6 @@ export * from './package-version.js';
 export * from './page.js';
 export * from './process-warning.js';
 export { PROJECTION_STATES, type ProjectionState } from './projection-limits.js';
-export * from './pushed.js';
 export * from './quantities.js';
 export * from './random.js';
 export * from './rate-limit.js';

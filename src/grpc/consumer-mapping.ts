@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument, LIMITS, pushed } from '../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
 import type { MemberAnswer, NewBatch, NumberedSettlement, Receipt } from '../service/index.js';
 import { type Delivery, ExpiredDeliveries, type Nack } from '../stream/index.js';
 import { eventToProto, failureToProto, fitOnePack, packGathered, type proto, receiptToProto } from '../wire/index.js';
@@ -8,7 +8,7 @@ export function settlementFromProto(
   batchOf: (append: proto.AppendRequest) => NewBatch,
 ): NumberedSettlement {
   const batch = append && batchOf(append);
-  let acknowledged: number[] = [];
+  const acknowledged: number[] = [];
   const extended: number[] = [];
   const held: number[] = [];
   const refused: Nack[] = [];
@@ -23,7 +23,7 @@ export function settlementFromProto(
       );
     for (let step = 0; step <= more; step++) {
       const id = deliveryId + step;
-      if (outcome.$case === 'done' || outcome.$case === 'handled') acknowledged = pushed(acknowledged, id);
+      if (outcome.$case === 'done' || outcome.$case === 'handled') acknowledged.push(id);
       else if (outcome.$case === 'extend') extended.push(id);
       else if (outcome.$case === 'hold') held.push(id);
       else refused.push(nackFromProto(id, outcome));

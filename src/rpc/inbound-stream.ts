@@ -16,7 +16,6 @@ import {
   type Evictable,
   FlotillaError,
   LIMITS,
-  pushed,
 } from '../base/index.js';
 import { type Compression, inflate } from '../wire/index.js';
 import type { Budgets } from './caller-budgets.js';
@@ -101,7 +100,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   private readonly options: InboundStreamOptions;
   private readonly stream: ServerHttp2Stream;
   /** Received messages that are not yet consumed. grpc-js has placeholders for the first `delivered`. */
-  private messages: InboundMessage[] = [];
+  private readonly messages: InboundMessage[] = [];
   private delivered = 0;
   private deliveredBytes = 0;
   private wanted = false;
@@ -296,7 +295,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   }
 
   private keep(piece: Buffer): void {
-    this.pieces = pushed(this.pieces, piece);
+    this.pieces.push(piece);
     const bytes = piece.byteLength + PIECE_OVERHEAD_BYTES;
     this.arrivingBytes += bytes;
     if (!this.listed && (this.missingBytes > 0 || !this.options.requestStream)) {
@@ -308,7 +307,7 @@ export class InboundStream extends EventEmitter implements Evictable, GrpcServer
   }
 
   private arrived(): void {
-    this.messages = pushed(this.messages, {
+    this.messages.push({
       // Copy even a single chunk, because it is a view that could retain a much larger socket read.
       bytes: Buffer.concat(this.pieces),
       compression: this.compressionFlag === 1 ? this.options.compression : undefined,

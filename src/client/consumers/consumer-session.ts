@@ -1,7 +1,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { CoalescedTask } from '../../async/index.js';
-import { FlotillaError, LIMITS, pushed, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { responseTimeoutError } from '../../rpc/index.js';
@@ -476,11 +476,11 @@ function deliveredBy(response: proto.ConsumeResponse['response']): Delivered[] {
 
 /** Encodes consecutive delivery ids as one range, and drops duplicates. */
 function answersFor(ids: readonly number[], outcome: proto.Answer['outcome']): proto.Answer[] {
-  let answers: proto.Answer[] = [];
+  const answers: proto.Answer[] = [];
   for (const deliveryId of ids.length > 1 ? ids.toSorted((left, right) => left - right) : ids) {
     const last = answers.at(-1);
     if (last !== undefined && deliveryId <= last.deliveryId + last.more + 1) last.more = deliveryId - last.deliveryId;
-    else answers = pushed(answers, { deliveryId, more: 0, outcome });
+    else answers.push({ deliveryId, more: 0, outcome });
   }
   return answers;
 }

@@ -1,4 +1,4 @@
-import { FlotillaError, pushed } from '../../base/index.js';
+import { FlotillaError } from '../../base/index.js';
 import { erasureAdvice } from '../options/wrong-event.js';
 import type { EventForm } from '../produce/event-form.js';
 import type { Event } from '../read/event.js';
@@ -29,12 +29,12 @@ export class BatchDecoder<Out> {
   decode(sources: readonly Event[]): Decoded<Out> {
     const { form, prepared } = this;
     this.prepared = undefined;
-    let events: Out[] = [];
+    const events: Out[] = [];
     for (const event of sources) {
       try {
         const isPrepared = prepared?.sources[events.length] === event;
         if (!isPrepared && form.knows?.(event) === false) throw unknownEvent(event, this.stream);
-        events = pushed(events, isPrepared ? (prepared.events[events.length] as Out) : form.decode(event));
+        events.push(isPrepared ? (prepared.events[events.length] as Out) : form.decode(event));
       } catch (error) {
         return { sources: sources.slice(0, events.length), events, rejected: { event, error } };
       }

@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { Wakeup } from '../../async/index.js';
-import { FlotillaError, LIMITS, pushed } from '../../base/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.js';
 import type { proto } from '../../wire/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import type { Responses } from '../connection/plain-calls.js';
@@ -81,7 +81,7 @@ export class ProjectionFeed {
   readonly home: string;
   private readonly stop = new AbortController();
   private readonly tail: PositionedTail;
-  private events: Event[] = [];
+  private readonly events: Event[] = [];
   private bytes = 0;
   /** Whether reading has stopped at a full buffer, and has not resumed yet. */
   isPaused = false;
@@ -172,7 +172,7 @@ export class ProjectionFeed {
       await readEach(context, tail, (events) => {
         for (const event of events) {
           this.bytes += dataBytesOf(event);
-          this.events = pushed(this.events, event);
+          this.events.push(event);
         }
         if (tail.position !== tail.start) this.position = tail.position;
         this.arrived.wake();

@@ -1,4 +1,4 @@
-import { LIMITS, pushed } from '../../base/index.js';
+import { LIMITS } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
 import { frameOf, weightOf } from './protocol.js';
 import { SplitBudget } from './split-budget.js';
@@ -34,7 +34,7 @@ const RESOLVED = Promise.resolve();
 export class Outbox {
   private readonly options: OutboxOptions;
   /** The queues that have frames, in the order of their next turns. */
-  private ready: FrameQueue[] = [];
+  private readonly ready: FrameQueue[] = [];
   /** The queues whose next message waits for `splits`, oldest first. */
   private readonly blocked: FrameQueue[] = [];
   private readonly splits: SplitBudget | undefined;
@@ -57,7 +57,7 @@ export class Outbox {
 
   /** Queues a frame for the next flush, without scheduling one. */
   add(queue: FrameQueue, frame: proto.SessionFrame): void {
-    if (queue.frames.length === 0) this.ready = pushed(this.ready, queue);
+    if (queue.frames.length === 0) this.ready.push(queue);
     const { callId, payload } = frame;
     let next = frame;
     for (let at = this.partBytes; at < payload.byteLength; at += this.partBytes) {
@@ -110,8 +110,8 @@ export class Outbox {
   };
 
   private writeMessage(): void {
-    let frames: proto.SessionFrame[] = [];
-    let shares: { readonly queue: FrameQueue; readonly bytes: number }[] = [];
+    const frames: proto.SessionFrame[] = [];
+    const shares: { readonly queue: FrameQueue; readonly bytes: number }[] = [];
     let total = 0;
     for (let queue = this.ready[0]; queue !== undefined; queue = this.ready[0]) {
       const before = total;
@@ -120,11 +120,11 @@ export class Outbox {
         const isFull = frames.length >= LIMITS.sessionFrames;
         if (total > 0 && (isFull || total + frame.payload.byteLength > LIMITS.sessionPartBytes)) break;
         total += weightOf(frame.payload);
-        frames = pushed(frames, frame);
+        frames.push(frame);
         count++;
       }
       if (count === 0) break;
-      shares = pushed(shares, { queue, bytes: total - before });
+      shares.push({ queue, bytes: total - before });
       if (count === queue.frames.length) queue.frames = [];
       else queue.frames.splice(0, count);
       this.ready.shift();
@@ -145,6 +145,6 @@ export class Outbox {
 }
 
 function push(queue: FrameQueue, frame: proto.SessionFrame): void {
-  queue.frames = pushed(queue.frames, frame);
+  queue.frames.push(frame);
   queue.bytes += weightOf(frame.payload);
 }

@@ -1,4 +1,4 @@
-import { BoundedQueue, LIMITS, present, pushed } from '../../base/index.js';
+import { BoundedQueue, LIMITS, present } from '../../base/index.js';
 import type { GroupSettings } from '../../machine/stream/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
 import type { ConsumerState, Delivery, Lease } from './consumer.js';
@@ -265,7 +265,9 @@ export class DeliveryDispatcher {
     member.inFlight++;
     member.unsentBytes += open.size;
     if (open.history?.isIsolated === true) member.isolated++;
-    this.batches.set(member, pushed(this.batches.get(member) ?? [], open));
+    const batch = this.batches.get(member) ?? [];
+    batch.push(open);
+    this.batches.set(member, batch);
   }
 
   private consumerFor({ history }: OpenEvent): ConsumerState | undefined {

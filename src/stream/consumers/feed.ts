@@ -1,5 +1,5 @@
 import { andThen, runSliced } from '../../async/index.js';
-import { advanced, type LogIndex, logIndex, pushed } from '../../base/index.js';
+import { advanced, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn } from '../../machine/stream/index.js';
 import { firstOf, indexFrom, isOvertaken } from '../base/stream-group.js';
@@ -143,7 +143,7 @@ export class GroupFeed {
     terms: GroupFeedOptions,
     read: (keep: (event: Event) => void) => ReadEnd | Promise<ReadEnd>,
   ): OpenEvent[] | Promise<OpenEvent[]> {
-    let events: OpenEvent[] = [];
+    const events: OpenEvent[] = [];
     let bytes = 0;
     let firstLeft: number | undefined;
     const keep = (event: Event): void => {
@@ -153,7 +153,7 @@ export class GroupFeed {
       else {
         const open = this.copier.copy(event);
         bytes += open.weight;
-        events = pushed(events, open);
+        events.push(open);
       }
     };
     return andThen(read(keep), ({ next, through }) => {

@@ -1,4 +1,4 @@
-import { ignoreFailure, LIMITS, pushed, type Term } from '../../base/index.js';
+import { ignoreFailure, LIMITS, type Term } from '../../base/index.js';
 import type { Proposed } from '../../machine/index.js';
 import {
   type AttemptReport,
@@ -235,7 +235,7 @@ export class ProgressCommitter {
 
   private enqueue(changes: Changes): Promise<void> {
     return new Promise((resolve, reject) => {
-      this.waiting = pushed(this.waiting, { changes, resolve, reject });
+      this.waiting.push({ changes, resolve, reject });
     });
   }
 
@@ -375,8 +375,7 @@ function merged(passes: readonly Passed[]): Passed {
  * runner drops them.
  */
 function settlementOf(changes: readonly Changes[]): { ranges: CounterRange[]; count: number; settled: CounterRange[] } {
-  let events: OpenEvent[] = [];
-  for (const { settled } of changes) for (const open of settled) events = pushed(events, open);
+  const events = changes.flatMap(({ settled }) => settled);
   const settled = rangesOf(events);
   if (!events.some(({ isCarried }) => isCarried)) return { ranges: settled, count: events.length, settled };
   const open = events.filter(({ isCarried }) => !isCarried);
@@ -388,12 +387,12 @@ function settlementOf(changes: readonly Changes[]): { ranges: CounterRange[]; co
  * events settle no range.
  */
 function rangesOf(events: readonly OpenEvent[]): CounterRange[] {
-  let ranges: [number, number][] = [];
+  const ranges: [number, number][] = [];
   for (const { first, counter, copies, reloadedFor, isDetached } of events) {
     if (copies !== undefined || reloadedFor !== undefined || isDetached) continue;
     const before = ranges.at(-1);
     if (before?.[1] === first - 1) before[1] = counter;
-    else ranges = pushed(ranges, [first, counter]);
+    else ranges.push([first, counter]);
   }
   return ranges.length > 1 ? mergeRanges(ranges) : ranges;
 }

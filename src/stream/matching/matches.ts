@@ -1,4 +1,4 @@
-import { LIMITS, type LogIndex, logIndex, present, pushed } from '../../base/index.js';
+import { LIMITS, type LogIndex, logIndex, present } from '../../base/index.js';
 import { type Event, type StoredBatch, sizeOf } from '../../event/index.js';
 import { type BodyReader, eventIn, type LogRecord, positionsOf, type Selection } from '../../wire/index.js';
 
@@ -34,9 +34,9 @@ export class Match {
   }
 
   get events(): Event[] {
-    let events: Event[] = [];
+    const events: Event[] = [];
     for (const { batch, selection } of this.parts)
-      for (const position of positionsOf(selection, batch.body.count)) events = pushed(events, batch.eventAt(position));
+      for (const position of positionsOf(selection, batch.body.count)) events.push(batch.eventAt(position));
     return events;
   }
 }
@@ -53,7 +53,7 @@ export class MatchStep {
 
   /** Takes matches from the start of `queue`, up to the record `last`. The first one must qualify. */
   constructor(queue: readonly Match[], last: LogIndex) {
-    let matches: Match[] = [];
+    const matches: Match[] = [];
     let [bytes, events] = [0, 0];
     let isFull = false;
     for (const match of queue) {
@@ -63,7 +63,7 @@ export class MatchStep {
       events += match.record.eventCount;
       isFull = matches.length > 0 && (bytes > LIMITS.readResponseBytes || events > LIMITS.matchedRecordEvents);
       if (isFull) break;
-      matches = pushed(matches, match);
+      matches.push(match);
     }
     this.matches = matches;
     this.next = logIndex(present(matches.at(-1), 'a step has no match').record.index + 1);
@@ -73,11 +73,11 @@ export class MatchStep {
   /** The matching batches in their stored form, or undefined if the filter selects only a part of one. */
   get wholeBatches(): StoredBatch[] | undefined {
     if (this.batches !== undefined) return this.batches;
-    let batches: StoredBatch[] = [];
+    const batches: StoredBatch[] = [];
     for (const { parts } of this.matches)
       for (const { batch, selection } of parts) {
         if (selection !== 'all') return undefined;
-        batches = pushed(batches, batch.stored);
+        batches.push(batch.stored);
       }
     this.batches = batches;
     return batches;

@@ -1,4 +1,4 @@
-import { type LogIndex, logIndex, pushed } from '../../base/index.js';
+import { type LogIndex, logIndex } from '../../base/index.js';
 import type { Filter } from '../../wire/index.js';
 import type { MatchMemory } from '../context/match-memory.js';
 import { type Match, MatchStep } from './matches.js';
@@ -101,7 +101,7 @@ export class Subscription {
   /** Called by the matcher, before it counts the record as matched. */
   add(match: Match): void {
     if (match.record.index < this.cursor) return;
-    this.queue = pushed(this.queue, match);
+    this.queue.push(match);
     if (this.queue.length === 1) {
       this.log.memory.hold(this);
       this.schedule(match.record.index);

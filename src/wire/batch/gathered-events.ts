@@ -7,7 +7,6 @@ import {
   counter,
   FlotillaError,
   LIMITS,
-  pushed,
   readUint64,
   uint32At,
   viewOf,
@@ -115,12 +114,12 @@ export class GatheredEvents {
     const count = view.getUint32(4, true);
     const stampsAt = HEADER_BYTES + count * COUNTER_BYTES;
     const bodyAt = stampsAt + view.getUint32(16, true) * STAMP_BYTES;
-    let stamps: Stamp[] = [];
+    const stamps: Stamp[] = [];
     let end = 0;
     for (let at = stampsAt; at < bodyAt; at += STAMP_BYTES) {
       end += view.getUint32(at, true);
       const actor = actorId(view.getUint16(at + 4, true));
-      stamps = pushed(stamps, { end, actor, timestampMs: readUint64(view, at + 6) });
+      stamps.push({ end, actor, timestampMs: readUint64(view, at + 6) });
     }
     const body = openBody(bytes.subarray(bodyAt));
     const known = stamps.every(({ timestampMs }) => timestampMs <= LATEST_TIMESTAMP_MS);
@@ -155,12 +154,12 @@ export class GatheredEvents {
 }
 
 function stampsOf(events: readonly Event[]): Stamp[] {
-  let stamps: Stamp[] = [];
+  const stamps: Stamp[] = [];
   let last: Stamp | undefined;
   for (const { id, timestampMs } of events) {
     if (last === undefined || last.actor !== id.actor || last.timestampMs !== timestampMs) {
       last = { end: last?.end ?? 0, actor: id.actor, timestampMs };
-      stamps = pushed(stamps, last);
+      stamps.push(last);
     }
     last.end++;
   }

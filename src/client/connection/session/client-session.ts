@@ -1,5 +1,5 @@
 import type { ClientHttp2Stream, Http2Session } from 'node:http2';
-import { FlotillaError, LIMITS, present, pushed, toFlotillaError } from '../../../base/index.js';
+import { FlotillaError, LIMITS, present, toFlotillaError } from '../../../base/index.js';
 import {
   CARRIED,
   type CallOptions,
@@ -122,7 +122,7 @@ export class ClientSession implements Carrier {
       this.finish(call, new FlotillaError('UNREACHABLE', `the connection to ${this.address} has been closed`));
     else if (call.terms.closing?.aborted === true) this.finish(call, clientClosed());
     else {
-      this.started = pushed(this.started, call);
+      this.started.push(call);
       this.outbox.schedule();
     }
     return call;

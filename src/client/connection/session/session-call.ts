@@ -1,5 +1,5 @@
 import { Wakeup } from '../../../async/index.js';
-import { FlotillaError, LIMITS, pushed } from '../../../base/index.js';
+import { FlotillaError, LIMITS } from '../../../base/index.js';
 import {
   type CarriedMethod,
   FrameQueue,
@@ -71,7 +71,7 @@ const BEHIND_RESPONSES = 4;
 export class RequestCall<Response> extends SessionCall {
   private readonly request: Uint8Array;
   private readonly windowBytes: number;
-  private responses: Uint8Array[] = [];
+  private readonly responses: Uint8Array[] = [];
   private consumedBytes = 0;
   private failure: FlotillaError | undefined;
   private readonly arrived = new Wakeup();
@@ -123,7 +123,7 @@ export class RequestCall<Response> extends SessionCall {
   }
 
   onMessage(bytes: Uint8Array): void {
-    this.responses = pushed(this.responses, this.responses.length < BEHIND_RESPONSES ? bytes : detached(bytes));
+    this.responses.push(this.responses.length < BEHIND_RESPONSES ? bytes : detached(bytes));
     this.arrived.wake();
   }
 

@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface Permission {
@@ -200,7 +199,7 @@ export const Permission: MessageFns<Permission> = {
               break;
             }
 
-            message.actions = pushed(message.actions, reader.string());
+            message.actions.push(reader.string());
             continue;
           }
           case 2: {
@@ -208,7 +207,7 @@ export const Permission: MessageFns<Permission> = {
               break;
             }
 
-            message.streams = pushed(message.streams, reader.string());
+            message.streams.push(reader.string());
             continue;
           }
           case 3: {
@@ -216,7 +215,7 @@ export const Permission: MessageFns<Permission> = {
               break;
             }
 
-            message.namespaces = pushed(message.namespaces, reader.string());
+            message.namespaces.push(reader.string());
             continue;
           }
           case 4: {
@@ -224,7 +223,7 @@ export const Permission: MessageFns<Permission> = {
               break;
             }
 
-            message.groups = pushed(message.groups, reader.string());
+            message.groups.push(reader.string());
             continue;
           }
         }
@@ -287,7 +286,7 @@ export const ApiKey: MessageFns<ApiKey> = {
               break;
             }
 
-            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
+            message.permissions.push(Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -303,7 +302,7 @@ export const ApiKey: MessageFns<ApiKey> = {
               break;
             }
 
-            message.rateLimits = pushed(message.rateLimits, reader.string());
+            message.rateLimits.push(reader.string());
             continue;
           }
         }
@@ -363,7 +362,7 @@ export const CreateApiKeyRequest: MessageFns<CreateApiKeyRequest> = {
               break;
             }
 
-            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
+            message.permissions.push(Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -371,7 +370,7 @@ export const CreateApiKeyRequest: MessageFns<CreateApiKeyRequest> = {
               break;
             }
 
-            message.rateLimits = pushed(message.rateLimits, reader.string());
+            message.rateLimits.push(reader.string());
             continue;
           }
         }
@@ -534,7 +533,7 @@ export const ListApiKeysResponse: MessageFns<ListApiKeysResponse> = {
               break;
             }
 
-            message.apiKeys = pushed(message.apiKeys, ApiKey.decode(reader, reader.uint32()));
+            message.apiKeys.push(ApiKey.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -846,7 +845,7 @@ export const RevokeApiKeyResponse: MessageFns<RevokeApiKeyResponse> = {
               break;
             }
 
-            message.webhooks = pushed(message.webhooks, AccountWebhook.decode(reader, reader.uint32()));
+            message.webhooks.push(AccountWebhook.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -854,7 +853,7 @@ export const RevokeApiKeyResponse: MessageFns<RevokeApiKeyResponse> = {
               break;
             }
 
-            message.uncheckedStreams = pushed(message.uncheckedStreams, reader.string());
+            message.uncheckedStreams.push(reader.string());
             continue;
           }
           case 3: {
@@ -862,7 +861,7 @@ export const RevokeApiKeyResponse: MessageFns<RevokeApiKeyResponse> = {
               break;
             }
 
-            message.schedules = pushed(message.schedules, AccountSchedule.decode(reader, reader.uint32()));
+            message.schedules.push(AccountSchedule.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1061,7 +1060,7 @@ export const User: MessageFns<User> = {
               break;
             }
 
-            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
+            message.permissions.push(Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -1077,7 +1076,7 @@ export const User: MessageFns<User> = {
               break;
             }
 
-            message.rateLimits = pushed(message.rateLimits, reader.string());
+            message.rateLimits.push(reader.string());
             continue;
           }
         }
@@ -1148,7 +1147,7 @@ export const CreateUserRequest: MessageFns<CreateUserRequest> = {
               break;
             }
 
-            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
+            message.permissions.push(Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -1156,7 +1155,7 @@ export const CreateUserRequest: MessageFns<CreateUserRequest> = {
               break;
             }
 
-            message.rateLimits = pushed(message.rateLimits, reader.string());
+            message.rateLimits.push(reader.string());
             continue;
           }
         }
@@ -1308,7 +1307,7 @@ export const ListUsersResponse: MessageFns<ListUsersResponse> = {
               break;
             }
 
-            message.users = pushed(message.users, User.decode(reader, reader.uint32()));
+            message.users.push(User.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1712,7 +1711,7 @@ export const DeleteUserResponse: MessageFns<DeleteUserResponse> = {
               break;
             }
 
-            message.webhooks = pushed(message.webhooks, AccountWebhook.decode(reader, reader.uint32()));
+            message.webhooks.push(AccountWebhook.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1720,7 +1719,7 @@ export const DeleteUserResponse: MessageFns<DeleteUserResponse> = {
               break;
             }
 
-            message.uncheckedStreams = pushed(message.uncheckedStreams, reader.string());
+            message.uncheckedStreams.push(reader.string());
             continue;
           }
           case 3: {
@@ -1728,7 +1727,7 @@ export const DeleteUserResponse: MessageFns<DeleteUserResponse> = {
               break;
             }
 
-            message.schedules = pushed(message.schedules, AccountSchedule.decode(reader, reader.uint32()));
+            message.schedules.push(AccountSchedule.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1799,7 +1798,7 @@ export const CreateTokenRequest: MessageFns<CreateTokenRequest> = {
               break;
             }
 
-            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
+            message.permissions.push(Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -1875,7 +1874,7 @@ export const CreateTokenResponse: MessageFns<CreateTokenResponse> = {
               break;
             }
 
-            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
+            message.permissions.push(Permission.decode(reader, reader.uint32()));
             continue;
           }
         }

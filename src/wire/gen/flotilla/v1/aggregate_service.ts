@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Filter } from "./event_service.js";
 
@@ -113,7 +112,7 @@ export const SaveSnapshotRequest: MessageFns<SaveSnapshotRequest> = {
               break;
             }
 
-            message.globs = pushed(message.globs, reader.string());
+            message.globs.push(reader.string());
             continue;
           }
           case 4: {

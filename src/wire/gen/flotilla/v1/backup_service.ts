@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface RecordBackupRequest {
@@ -314,7 +313,7 @@ export const GetBackupStatusResponse: MessageFns<GetBackupStatusResponse> = {
               break;
             }
 
-            message.streams = pushed(message.streams, StreamBackupStatus.decode(reader, reader.uint32()));
+            message.streams.push(StreamBackupStatus.decode(reader, reader.uint32()));
             continue;
           }
           case 5: {
@@ -322,7 +321,7 @@ export const GetBackupStatusResponse: MessageFns<GetBackupStatusResponse> = {
               break;
             }
 
-            message.problems = pushed(message.problems, reader.string());
+            message.problems.push(reader.string());
             continue;
           }
         }
@@ -846,7 +845,7 @@ export const RecordList: MessageFns<RecordList> = {
               break;
             }
 
-            message.records = pushed(message.records, reader.bytes());
+            message.records.push(reader.bytes());
             continue;
           }
         }

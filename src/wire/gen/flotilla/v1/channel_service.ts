@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Filter } from "./event_service.js";
 
@@ -428,7 +427,7 @@ export const ListChannelsResponse: MessageFns<ListChannelsResponse> = {
               break;
             }
 
-            message.channels = pushed(message.channels, Channel.decode(reader, reader.uint32()));
+            message.channels.push(Channel.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {

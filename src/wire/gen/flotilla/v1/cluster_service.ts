@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export enum NodeRole {
@@ -191,7 +190,7 @@ export const ListMembersResponse: MessageFns<ListMembersResponse> = {
               break;
             }
 
-            message.members = pushed(message.members, MemberAddress.decode(reader, reader.uint32()));
+            message.members.push(MemberAddress.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -381,7 +380,7 @@ export const GetStatusResponse: MessageFns<GetStatusResponse> = {
               break;
             }
 
-            message.nodes = pushed(message.nodes, NodeStatus.decode(reader, reader.uint32()));
+            message.nodes.push(NodeStatus.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -435,7 +434,7 @@ export const FormClusterRequest: MessageFns<FormClusterRequest> = {
               break;
             }
 
-            message.withoutAddresses = pushed(message.withoutAddresses, reader.string());
+            message.withoutAddresses.push(reader.string());
             continue;
           }
         }
@@ -493,7 +492,7 @@ export const FormClusterResponse: MessageFns<FormClusterResponse> = {
           }
           case 2: {
             if (tag === 16) {
-              message.voters = pushed(message.voters, reader.uint32());
+              message.voters.push(reader.uint32());
 
               continue;
             }
@@ -501,7 +500,7 @@ export const FormClusterResponse: MessageFns<FormClusterResponse> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.voters = pushed(message.voters, reader.uint32());
+                message.voters.push(reader.uint32());
               }
 
               continue;
@@ -599,7 +598,7 @@ export const RemoveMemberResponse: MessageFns<RemoveMemberResponse> = {
         switch (tag >>> 3) {
           case 1: {
             if (tag === 8) {
-              message.voters = pushed(message.voters, reader.uint32());
+              message.voters.push(reader.uint32());
 
               continue;
             }
@@ -607,7 +606,7 @@ export const RemoveMemberResponse: MessageFns<RemoveMemberResponse> = {
             if (tag === 10) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.voters = pushed(message.voters, reader.uint32());
+                message.voters.push(reader.uint32());
               }
 
               continue;
@@ -807,7 +806,7 @@ export const DrainMemberResponse: MessageFns<DrainMemberResponse> = {
               break;
             }
 
-            message.ledStreams = pushed(message.ledStreams, reader.string());
+            message.ledStreams.push(reader.string());
             continue;
           }
         }
@@ -899,7 +898,7 @@ export const BalanceStreamsResponse: MessageFns<BalanceStreamsResponse> = {
               break;
             }
 
-            message.moves = pushed(message.moves, StreamMove.decode(reader, reader.uint32()));
+            message.moves.push(StreamMove.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -970,7 +969,7 @@ export const StreamMove: MessageFns<StreamMove> = {
           }
           case 2: {
             if (tag === 16) {
-              message.fromActorIds = pushed(message.fromActorIds, reader.uint32());
+              message.fromActorIds.push(reader.uint32());
 
               continue;
             }
@@ -978,7 +977,7 @@ export const StreamMove: MessageFns<StreamMove> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.fromActorIds = pushed(message.fromActorIds, reader.uint32());
+                message.fromActorIds.push(reader.uint32());
               }
 
               continue;
@@ -988,7 +987,7 @@ export const StreamMove: MessageFns<StreamMove> = {
           }
           case 3: {
             if (tag === 24) {
-              message.toActorIds = pushed(message.toActorIds, reader.uint32());
+              message.toActorIds.push(reader.uint32());
 
               continue;
             }
@@ -996,7 +995,7 @@ export const StreamMove: MessageFns<StreamMove> = {
             if (tag === 26) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.toActorIds = pushed(message.toActorIds, reader.uint32());
+                message.toActorIds.push(reader.uint32());
               }
 
               continue;
@@ -1245,7 +1244,7 @@ export const NodeStatus: MessageFns<NodeStatus> = {
               break;
             }
 
-            message.quarantinedReplicas = pushed(message.quarantinedReplicas, QuarantinedReplica.decode(reader, reader.uint32()));
+            message.quarantinedReplicas.push(QuarantinedReplica.decode(reader, reader.uint32()));
             continue;
           }
         }

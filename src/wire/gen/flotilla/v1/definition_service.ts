@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Event } from "./event.js";
 
@@ -152,7 +151,7 @@ export const ListDefinitionsResponse: MessageFns<ListDefinitionsResponse> = {
               break;
             }
 
-            message.definitions = pushed(message.definitions, Definition.decode(reader, reader.uint32()));
+            message.definitions.push(Definition.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -220,7 +219,7 @@ export const RecordDefinitionsRequest: MessageFns<RecordDefinitionsRequest> = {
               break;
             }
 
-            message.definitions = pushed(message.definitions, Definition.decode(reader, reader.uint32()));
+            message.definitions.push(Definition.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -323,7 +322,7 @@ export const SampleTagsRequest: MessageFns<SampleTagsRequest> = {
               break;
             }
 
-            message.queries = pushed(message.queries, TagQuery.decode(reader, reader.uint32()));
+            message.queries.push(TagQuery.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -445,7 +444,7 @@ export const SampleTagsResponse: MessageFns<SampleTagsResponse> = {
               break;
             }
 
-            message.samples = pushed(message.samples, TagSample.decode(reader, reader.uint32()));
+            message.samples.push(TagSample.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -516,7 +515,7 @@ export const TagSample: MessageFns<TagSample> = {
               break;
             }
 
-            message.events = pushed(message.events, Event.decode(reader, reader.uint32()));
+            message.events.push(Event.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -668,7 +667,7 @@ export const Definition: MessageFns<Definition> = {
               break;
             }
 
-            message.tags = pushed(message.tags, DefinitionTag.decode(reader, reader.uint32()));
+            message.tags.push(DefinitionTag.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -684,7 +683,7 @@ export const Definition: MessageFns<Definition> = {
               break;
             }
 
-            message.fingerprints = pushed(message.fingerprints, reader.string());
+            message.fingerprints.push(reader.string());
             continue;
           }
           case 9: {
@@ -700,7 +699,7 @@ export const Definition: MessageFns<Definition> = {
               break;
             }
 
-            message.sampleIds = pushed(message.sampleIds, reader.string());
+            message.sampleIds.push(reader.string());
             continue;
           }
           case 11: {
@@ -708,7 +707,7 @@ export const Definition: MessageFns<Definition> = {
               break;
             }
 
-            message.invalidIds = pushed(message.invalidIds, reader.string());
+            message.invalidIds.push(reader.string());
             continue;
           }
         }

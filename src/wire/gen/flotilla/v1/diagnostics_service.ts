@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { MemberAddress } from "./cluster_service.js";
 
@@ -134,7 +133,7 @@ export const GetDiagnosticsResponse: MessageFns<GetDiagnosticsResponse> = {
               break;
             }
 
-            message.findings = pushed(message.findings, Finding.decode(reader, reader.uint32()));
+            message.findings.push(Finding.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -142,7 +141,7 @@ export const GetDiagnosticsResponse: MessageFns<GetDiagnosticsResponse> = {
               break;
             }
 
-            message.checkedNodes = pushed(message.checkedNodes, MemberAddress.decode(reader, reader.uint32()));
+            message.checkedNodes.push(MemberAddress.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -398,7 +397,7 @@ export const GetNodeReportResponse: MessageFns<GetNodeReportResponse> = {
           }
           case 5: {
             if (tag === 40) {
-              message.linkedActorIds = pushed(message.linkedActorIds, reader.uint32());
+              message.linkedActorIds.push(reader.uint32());
 
               continue;
             }
@@ -406,7 +405,7 @@ export const GetNodeReportResponse: MessageFns<GetNodeReportResponse> = {
             if (tag === 42) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.linkedActorIds = pushed(message.linkedActorIds, reader.uint32());
+                message.linkedActorIds.push(reader.uint32());
               }
 
               continue;
@@ -419,7 +418,7 @@ export const GetNodeReportResponse: MessageFns<GetNodeReportResponse> = {
               break;
             }
 
-            message.clocks = pushed(message.clocks, PeerClock.decode(reader, reader.uint32()));
+            message.clocks.push(PeerClock.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -427,7 +426,7 @@ export const GetNodeReportResponse: MessageFns<GetNodeReportResponse> = {
               break;
             }
 
-            message.replicas = pushed(message.replicas, ReplicaReport.decode(reader, reader.uint32()));
+            message.replicas.push(ReplicaReport.decode(reader, reader.uint32()));
             continue;
           }
           case 8: {
@@ -435,7 +434,7 @@ export const GetNodeReportResponse: MessageFns<GetNodeReportResponse> = {
               break;
             }
 
-            message.findings = pushed(message.findings, Finding.decode(reader, reader.uint32()));
+            message.findings.push(Finding.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -572,7 +571,7 @@ export const ReplicaReport: MessageFns<ReplicaReport> = {
           }
           case 4: {
             if (tag === 32) {
-              message.voters = pushed(message.voters, reader.uint32());
+              message.voters.push(reader.uint32());
 
               continue;
             }
@@ -580,7 +579,7 @@ export const ReplicaReport: MessageFns<ReplicaReport> = {
             if (tag === 34) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.voters = pushed(message.voters, reader.uint32());
+                message.voters.push(reader.uint32());
               }
 
               continue;

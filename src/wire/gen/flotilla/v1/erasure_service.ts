@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { StreamAncestry } from "./event.js";
 import { Filter } from "./event_service.js";
@@ -158,7 +157,7 @@ export const EraseRequest: MessageFns<EraseRequest> = {
               break;
             }
 
-            message.ids = pushed(message.ids, reader.string());
+            message.ids.push(reader.string());
             continue;
           }
           case 4: {
@@ -501,7 +500,7 @@ export const ListErasuresResponse: MessageFns<ListErasuresResponse> = {
               break;
             }
 
-            message.erasures = pushed(message.erasures, Erasure.decode(reader, reader.uint32()));
+            message.erasures.push(Erasure.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -623,7 +622,7 @@ export const GetPurgeProgressResponse: MessageFns<GetPurgeProgressResponse> = {
               break;
             }
 
-            message.replicas = pushed(message.replicas, ReplicaPurge.decode(reader, reader.uint32()));
+            message.replicas.push(ReplicaPurge.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -968,7 +967,7 @@ export const ExportErasuresResponse: MessageFns<ExportErasuresResponse> = {
           }
           case 2: {
             if (tag === 16) {
-              message.deltas = pushed(message.deltas, longToNumber(reader.int64()));
+              message.deltas.push(longToNumber(reader.int64()));
 
               continue;
             }
@@ -976,7 +975,7 @@ export const ExportErasuresResponse: MessageFns<ExportErasuresResponse> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.deltas = pushed(message.deltas, longToNumber(reader.int64()));
+                message.deltas.push(longToNumber(reader.int64()));
               }
 
               continue;

@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface NewEvent {
@@ -265,7 +264,7 @@ export const NewEvent: MessageFns<NewEvent> = {
               break;
             }
 
-            message.tags = pushed(message.tags, reader.string());
+            message.tags.push(reader.string());
             continue;
           }
           case 10: {
@@ -493,7 +492,7 @@ export const Event: MessageFns<Event> = {
               break;
             }
 
-            message.tags = pushed(message.tags, reader.string());
+            message.tags.push(reader.string());
             continue;
           }
           case 11: {
@@ -616,7 +615,7 @@ export const QueryItem: MessageFns<QueryItem> = {
               break;
             }
 
-            message.globs = pushed(message.globs, reader.string());
+            message.globs.push(reader.string());
             continue;
           }
           case 2: {
@@ -624,7 +623,7 @@ export const QueryItem: MessageFns<QueryItem> = {
               break;
             }
 
-            message.types = pushed(message.types, reader.string());
+            message.types.push(reader.string());
             continue;
           }
           case 3: {
@@ -632,7 +631,7 @@ export const QueryItem: MessageFns<QueryItem> = {
               break;
             }
 
-            message.tags = pushed(message.tags, reader.string());
+            message.tags.push(reader.string());
             continue;
           }
           case 4: {
@@ -640,7 +639,7 @@ export const QueryItem: MessageFns<QueryItem> = {
               break;
             }
 
-            message.subtrees = pushed(message.subtrees, reader.string());
+            message.subtrees.push(reader.string());
             continue;
           }
           case 5: {
@@ -648,7 +647,7 @@ export const QueryItem: MessageFns<QueryItem> = {
               break;
             }
 
-            message.templates = pushed(message.templates, reader.string());
+            message.templates.push(reader.string());
             continue;
           }
         }
@@ -951,7 +950,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.globs = pushed(message.globs, reader.string());
+            message.globs.push(reader.string());
             continue;
           }
           case 2: {
@@ -959,7 +958,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.exclude = pushed(message.exclude, reader.string());
+            message.exclude.push(reader.string());
             continue;
           }
           case 3: {
@@ -967,7 +966,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.types = pushed(message.types, reader.string());
+            message.types.push(reader.string());
             continue;
           }
           case 4: {
@@ -983,7 +982,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.tags = pushed(message.tags, reader.string());
+            message.tags.push(reader.string());
             continue;
           }
           case 6: {
@@ -991,7 +990,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.anyOf = pushed(message.anyOf, QueryItem.decode(reader, reader.uint32()));
+            message.anyOf.push(QueryItem.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -999,7 +998,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.subtrees = pushed(message.subtrees, reader.string());
+            message.subtrees.push(reader.string());
             continue;
           }
           case 8: {
@@ -1007,7 +1006,7 @@ export const AppendCondition: MessageFns<AppendCondition> = {
               break;
             }
 
-            message.within = pushed(message.within, reader.string());
+            message.within.push(reader.string());
             continue;
           }
           case 9: {
@@ -1236,7 +1235,7 @@ export const Receipt: MessageFns<Receipt> = {
           }
           case 7: {
             if (tag === 56) {
-              message.deadLetters = pushed(message.deadLetters, reader.uint32());
+              message.deadLetters.push(reader.uint32());
 
               continue;
             }
@@ -1244,7 +1243,7 @@ export const Receipt: MessageFns<Receipt> = {
             if (tag === 58) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.deadLetters = pushed(message.deadLetters, reader.uint32());
+                message.deadLetters.push(reader.uint32());
               }
 
               continue;
@@ -1327,7 +1326,7 @@ export const LabelWarnings: MessageFns<LabelWarnings> = {
               break;
             }
 
-            message.missing = pushed(message.missing, MissingLabels.decode(reader, reader.uint32()));
+            message.missing.push(MissingLabels.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1417,7 +1416,7 @@ export const MissingLabels: MessageFns<MissingLabels> = {
               break;
             }
 
-            message.tagNames = pushed(message.tagNames, reader.string());
+            message.tagNames.push(reader.string());
             continue;
           }
         }
@@ -1463,7 +1462,7 @@ export const StreamAncestry: MessageFns<StreamAncestry> = {
               break;
             }
 
-            message.ancestors = pushed(message.ancestors, StreamAncestor.decode(reader, reader.uint32()));
+            message.ancestors.push(StreamAncestor.decode(reader, reader.uint32()));
             continue;
           }
         }

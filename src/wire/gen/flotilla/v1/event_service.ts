@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import {
   AppendCondition,
@@ -294,7 +293,7 @@ export const AppendRequest: MessageFns<AppendRequest> = {
               break;
             }
 
-            message.events = pushed(message.events, NewEvent.decode(reader, reader.uint32()));
+            message.events.push(NewEvent.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -318,7 +317,7 @@ export const AppendRequest: MessageFns<AppendRequest> = {
               break;
             }
 
-            message.conditions = pushed(message.conditions, AppendCondition.decode(reader, reader.uint32()));
+            message.conditions.push(AppendCondition.decode(reader, reader.uint32()));
             continue;
           }
           case 6: {
@@ -394,7 +393,7 @@ export const PublishRequest: MessageFns<PublishRequest> = {
               break;
             }
 
-            message.events = pushed(message.events, NewEvent.decode(reader, reader.uint32()));
+            message.events.push(NewEvent.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -842,7 +841,7 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
               break;
             }
 
-            message.events = pushed(message.events, NewEvent.decode(reader, reader.uint32()));
+            message.events.push(NewEvent.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -866,7 +865,7 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
               break;
             }
 
-            message.conditions = pushed(message.conditions, AppendCondition.decode(reader, reader.uint32()));
+            message.conditions.push(AppendCondition.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -1143,7 +1142,7 @@ export const LeaderNotice: MessageFns<LeaderNotice> = {
               break;
             }
 
-            message.members = pushed(message.members, reader.string());
+            message.members.push(reader.string());
             continue;
           }
           case 4: {
@@ -1715,7 +1714,7 @@ export const ReadTargets: MessageFns<ReadTargets> = {
               break;
             }
 
-            message.replicas = pushed(message.replicas, reader.string());
+            message.replicas.push(reader.string());
             continue;
           }
           case 2: {
@@ -1819,7 +1818,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.globs = pushed(message.globs, reader.string());
+            message.globs.push(reader.string());
             continue;
           }
           case 2: {
@@ -1827,7 +1826,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.exclude = pushed(message.exclude, reader.string());
+            message.exclude.push(reader.string());
             continue;
           }
           case 3: {
@@ -1835,7 +1834,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.types = pushed(message.types, reader.string());
+            message.types.push(reader.string());
             continue;
           }
           case 4: {
@@ -1843,7 +1842,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.where = pushed(message.where, reader.string());
+            message.where.push(reader.string());
             continue;
           }
           case 5: {
@@ -1859,7 +1858,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.tags = pushed(message.tags, reader.string());
+            message.tags.push(reader.string());
             continue;
           }
           case 7: {
@@ -1867,7 +1866,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.anyOf = pushed(message.anyOf, QueryItem.decode(reader, reader.uint32()));
+            message.anyOf.push(QueryItem.decode(reader, reader.uint32()));
             continue;
           }
           case 8: {
@@ -1875,7 +1874,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.subtrees = pushed(message.subtrees, reader.string());
+            message.subtrees.push(reader.string());
             continue;
           }
           case 9: {
@@ -1883,7 +1882,7 @@ export const Filter: MessageFns<Filter> = {
               break;
             }
 
-            message.templates = pushed(message.templates, reader.string());
+            message.templates.push(reader.string());
             continue;
           }
         }
@@ -2347,7 +2346,7 @@ export const EventList: MessageFns<EventList> = {
               break;
             }
 
-            message.events = pushed(message.events, Event.decode(reader, reader.uint32()));
+            message.events.push(Event.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -2393,7 +2392,7 @@ export const GatheredList: MessageFns<GatheredList> = {
               break;
             }
 
-            message.gathered = pushed(message.gathered, reader.bytes());
+            message.gathered.push(reader.bytes());
             continue;
           }
         }
@@ -2442,7 +2441,7 @@ export const NonDurableList: MessageFns<NonDurableList> = {
               break;
             }
 
-            message.events = pushed(message.events, Event.decode(reader, reader.uint32()));
+            message.events.push(Event.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -2496,7 +2495,7 @@ export const BatchList: MessageFns<BatchList> = {
               break;
             }
 
-            message.batches = pushed(message.batches, reader.bytes());
+            message.batches.push(reader.bytes());
             continue;
           }
         }

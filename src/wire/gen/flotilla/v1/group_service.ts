@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Event, Receipt } from "./event.js";
 import { AppendRequest, Failure, Filter } from "./event_service.js";
@@ -574,7 +573,7 @@ export const GroupSettings: MessageFns<GroupSettings> = {
               break;
             }
 
-            message.orderBy = pushed(message.orderBy, OrderRule.decode(reader, reader.uint32()));
+            message.orderBy.push(OrderRule.decode(reader, reader.uint32()));
             continue;
           }
           case 10: {
@@ -824,7 +823,7 @@ export const CreateGroupRequest: MessageFns<CreateGroupRequest> = {
               break;
             }
 
-            message.derivedOrderBy = pushed(message.derivedOrderBy, OrderRule.decode(reader, reader.uint32()));
+            message.derivedOrderBy.push(OrderRule.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -881,7 +880,7 @@ export const WorkerDefinitions: MessageFns<WorkerDefinitions> = {
               break;
             }
 
-            message.selected = pushed(message.selected, reader.string());
+            message.selected.push(reader.string());
             continue;
           }
           case 2: {
@@ -889,7 +888,7 @@ export const WorkerDefinitions: MessageFns<WorkerDefinitions> = {
               break;
             }
 
-            message.others = pushed(message.others, reader.string());
+            message.others.push(reader.string());
             continue;
           }
         }
@@ -1361,7 +1360,7 @@ export const ListGroupsResponse: MessageFns<ListGroupsResponse> = {
               break;
             }
 
-            message.groups = pushed(message.groups, Group.decode(reader, reader.uint32()));
+            message.groups.push(Group.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1965,7 +1964,7 @@ export const Group: MessageFns<Group> = {
               break;
             }
 
-            message.members = pushed(message.members, GroupMember.decode(reader, reader.uint32()));
+            message.members.push(GroupMember.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -2069,7 +2068,7 @@ export const Group: MessageFns<Group> = {
               break;
             }
 
-            message.missedGlobs = pushed(message.missedGlobs, reader.string());
+            message.missedGlobs.push(reader.string());
             continue;
           }
           case 20: {
@@ -2299,7 +2298,7 @@ export const ListJobsResponse: MessageFns<ListJobsResponse> = {
               break;
             }
 
-            message.jobs = pushed(message.jobs, Job.decode(reader, reader.uint32()));
+            message.jobs.push(Job.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -2775,7 +2774,7 @@ export const RetryJobsRequest: MessageFns<RetryJobsRequest> = {
               break;
             }
 
-            message.ids = pushed(message.ids, reader.string());
+            message.ids.push(reader.string());
             continue;
           }
         }
@@ -2889,7 +2888,7 @@ export const ParkJobsRequest: MessageFns<ParkJobsRequest> = {
               break;
             }
 
-            message.ids = pushed(message.ids, reader.string());
+            message.ids.push(reader.string());
             continue;
           }
         }
@@ -3009,7 +3008,7 @@ export const ListParkedRequest: MessageFns<ListParkedRequest> = {
               break;
             }
 
-            message.globs = pushed(message.globs, reader.string());
+            message.globs.push(reader.string());
             continue;
           }
           case 4: {
@@ -3071,7 +3070,7 @@ export const ListParkedResponse: MessageFns<ListParkedResponse> = {
               break;
             }
 
-            message.events = pushed(message.events, ParkedEvent.decode(reader, reader.uint32()));
+            message.events.push(ParkedEvent.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -3235,7 +3234,7 @@ export const ReplayParkedRequest: MessageFns<ReplayParkedRequest> = {
               break;
             }
 
-            message.globs = pushed(message.globs, reader.string());
+            message.globs.push(reader.string());
             continue;
           }
           case 4: {
@@ -3371,7 +3370,7 @@ export const DropParkedRequest: MessageFns<DropParkedRequest> = {
               break;
             }
 
-            message.globs = pushed(message.globs, reader.string());
+            message.globs.push(reader.string());
             continue;
           }
           case 4: {
@@ -3910,7 +3909,7 @@ export const JoinWorker: MessageFns<JoinWorker> = {
               break;
             }
 
-            message.claims = pushed(message.claims, reader.string());
+            message.claims.push(reader.string());
             continue;
           }
         }
@@ -3975,7 +3974,7 @@ export const WorkerJoined: MessageFns<WorkerJoined> = {
           }
           case 2: {
             if (tag === 16) {
-              message.deliveryIds = pushed(message.deliveryIds, longToNumber(reader.uint64()));
+              message.deliveryIds.push(longToNumber(reader.uint64()));
 
               continue;
             }
@@ -3983,7 +3982,7 @@ export const WorkerJoined: MessageFns<WorkerJoined> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.deliveryIds = pushed(message.deliveryIds, longToNumber(reader.uint64()));
+                message.deliveryIds.push(longToNumber(reader.uint64()));
               }
 
               continue;
@@ -3993,7 +3992,7 @@ export const WorkerJoined: MessageFns<WorkerJoined> = {
           }
           case 3: {
             if (tag === 24) {
-              message.cancelled = pushed(message.cancelled, reader.uint32());
+              message.cancelled.push(reader.uint32());
 
               continue;
             }
@@ -4001,7 +4000,7 @@ export const WorkerJoined: MessageFns<WorkerJoined> = {
             if (tag === 26) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.cancelled = pushed(message.cancelled, reader.uint32());
+                message.cancelled.push(reader.uint32());
               }
 
               continue;
@@ -4069,7 +4068,7 @@ export const Settlement: MessageFns<Settlement> = {
               break;
             }
 
-            message.answers = pushed(message.answers, Answer.decode(reader, reader.uint32()));
+            message.answers.push(Answer.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -4580,7 +4579,7 @@ export const ExpiredDeliveries: MessageFns<ExpiredDeliveries> = {
         switch (tag >>> 3) {
           case 1: {
             if (tag === 8) {
-              message.deliveryIds = pushed(message.deliveryIds, longToNumber(reader.uint64()));
+              message.deliveryIds.push(longToNumber(reader.uint64()));
 
               continue;
             }
@@ -4588,7 +4587,7 @@ export const ExpiredDeliveries: MessageFns<ExpiredDeliveries> = {
             if (tag === 10) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.deliveryIds = pushed(message.deliveryIds, longToNumber(reader.uint64()));
+                message.deliveryIds.push(longToNumber(reader.uint64()));
               }
 
               continue;
@@ -4598,7 +4597,7 @@ export const ExpiredDeliveries: MessageFns<ExpiredDeliveries> = {
           }
           case 2: {
             if (tag === 16) {
-              message.erasedIds = pushed(message.erasedIds, longToNumber(reader.uint64()));
+              message.erasedIds.push(longToNumber(reader.uint64()));
 
               continue;
             }
@@ -4606,7 +4605,7 @@ export const ExpiredDeliveries: MessageFns<ExpiredDeliveries> = {
             if (tag === 18) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.erasedIds = pushed(message.erasedIds, longToNumber(reader.uint64()));
+                message.erasedIds.push(longToNumber(reader.uint64()));
               }
 
               continue;
@@ -4722,7 +4721,7 @@ export const DeliveryList: MessageFns<DeliveryList> = {
               break;
             }
 
-            message.deliveries = pushed(message.deliveries, Delivery.decode(reader, reader.uint32()));
+            message.deliveries.push(Delivery.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -4886,7 +4885,7 @@ export const Settled: MessageFns<Settled> = {
           }
           case 4: {
             if (tag === 32) {
-              message.expiredIds = pushed(message.expiredIds, longToNumber(reader.uint64()));
+              message.expiredIds.push(longToNumber(reader.uint64()));
 
               continue;
             }
@@ -4894,7 +4893,7 @@ export const Settled: MessageFns<Settled> = {
             if (tag === 34) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.expiredIds = pushed(message.expiredIds, longToNumber(reader.uint64()));
+                message.expiredIds.push(longToNumber(reader.uint64()));
               }
 
               continue;

@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { NewEvent, PackedBody, Receipt } from "./event.js";
 import { Filter } from "./event_service.js";
@@ -308,7 +307,7 @@ export const ListImportsResponse: MessageFns<ListImportsResponse> = {
               break;
             }
 
-            message.imports = pushed(message.imports, NamedImport.decode(reader, reader.uint32()));
+            message.imports.push(NamedImport.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -381,7 +380,7 @@ export const ImportOutlook: MessageFns<ImportOutlook> = {
               break;
             }
 
-            message.receivers = pushed(message.receivers, ImportReceiver.decode(reader, reader.uint32()));
+            message.receivers.push(ImportReceiver.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -593,7 +592,7 @@ export const AppendToImportRequest: MessageFns<AppendToImportRequest> = {
               break;
             }
 
-            message.events = pushed(message.events, NewEvent.decode(reader, reader.uint32()));
+            message.events.push(NewEvent.decode(reader, reader.uint32()));
             continue;
           }
           case 8: {
@@ -791,7 +790,7 @@ export const ListImportRangesResponse: MessageFns<ListImportRangesResponse> = {
               break;
             }
 
-            message.ranges = pushed(message.ranges, ImportRange.decode(reader, reader.uint32()));
+            message.ranges.push(ImportRange.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {

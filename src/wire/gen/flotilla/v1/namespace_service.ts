@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface ListNamespacesRequest {
@@ -136,7 +135,7 @@ export const ListNamespacesResponse: MessageFns<ListNamespacesResponse> = {
               break;
             }
 
-            message.namespaces = pushed(message.namespaces, NamespaceSummary.decode(reader, reader.uint32()));
+            message.namespaces.push(NamespaceSummary.decode(reader, reader.uint32()));
             continue;
           }
         }

@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Permission } from "./access_service.js";
 import { AppendCondition, ContentDigest, PackedBody, ProducerStamp } from "./event.js";
@@ -313,7 +312,7 @@ export const Proof: MessageFns<Proof> = {
               break;
             }
 
-            message.vouchers = pushed(message.vouchers, Voucher.decode(reader, reader.uint32()));
+            message.vouchers.push(Voucher.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -628,7 +627,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
               break;
             }
 
-            message.clusterMembers = pushed(message.clusterMembers, Member.decode(reader, reader.uint32()));
+            message.clusterMembers.push(Member.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -636,7 +635,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
               break;
             }
 
-            message.peerAddresses = pushed(message.peerAddresses, reader.string());
+            message.peerAddresses.push(reader.string());
             continue;
           }
           case 5: {
@@ -644,7 +643,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
               break;
             }
 
-            message.known = pushed(message.known, Member.decode(reader, reader.uint32()));
+            message.known.push(Member.decode(reader, reader.uint32()));
             continue;
           }
           case 6: {
@@ -652,7 +651,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
               break;
             }
 
-            message.promised = pushed(message.promised, Member.decode(reader, reader.uint32()));
+            message.promised.push(Member.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -668,7 +667,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
               break;
             }
 
-            message.withoutAddresses = pushed(message.withoutAddresses, reader.string());
+            message.withoutAddresses.push(reader.string());
             continue;
           }
           case 9: {
@@ -684,7 +683,7 @@ export const IntroduceResponse: MessageFns<IntroduceResponse> = {
               break;
             }
 
-            message.migratedKeys = pushed(message.migratedKeys, MigratedKey.decode(reader, reader.uint32()));
+            message.migratedKeys.push(MigratedKey.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -885,7 +884,7 @@ export const JoinResponse: MessageFns<JoinResponse> = {
               break;
             }
 
-            message.members = pushed(message.members, Member.decode(reader, reader.uint32()));
+            message.members.push(Member.decode(reader, reader.uint32()));
             continue;
           }
           case 3: {
@@ -893,7 +892,7 @@ export const JoinResponse: MessageFns<JoinResponse> = {
               break;
             }
 
-            message.vouchers = pushed(message.vouchers, Voucher.decode(reader, reader.uint32()));
+            message.vouchers.push(Voucher.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1131,7 +1130,7 @@ export const DeliverRequest: MessageFns<DeliverRequest> = {
               break;
             }
 
-            message.more = pushed(message.more, DeliverRequest.decode(reader, reader.uint32()));
+            message.more.push(DeliverRequest.decode(reader, reader.uint32()));
             continue;
           }
           case 20: {
@@ -1674,7 +1673,7 @@ export const Append: MessageFns<Append> = {
               break;
             }
 
-            message.records = pushed(message.records, reader.bytes());
+            message.records.push(reader.bytes());
             continue;
           }
         }
@@ -2238,7 +2237,7 @@ export const ForwardRequest: MessageFns<ForwardRequest> = {
               break;
             }
 
-            message.conditions = pushed(message.conditions, AppendCondition.decode(reader, reader.uint32()));
+            message.conditions.push(AppendCondition.decode(reader, reader.uint32()));
             continue;
           }
           case 7: {
@@ -2328,7 +2327,7 @@ export const ForwardRequest_Key: MessageFns<ForwardRequest_Key> = {
               break;
             }
 
-            message.aliases = pushed(message.aliases, reader.bytes());
+            message.aliases.push(reader.bytes());
             continue;
           }
           case 40: {
@@ -2739,7 +2738,7 @@ export const RelayedCall: MessageFns<RelayedCall> = {
               break;
             }
 
-            message.permissions = pushed(message.permissions, Permission.decode(reader, reader.uint32()));
+            message.permissions.push(Permission.decode(reader, reader.uint32()));
             continue;
           }
           case 4: {
@@ -3049,7 +3048,7 @@ export const FetchRecordsResponse: MessageFns<FetchRecordsResponse> = {
               break;
             }
 
-            message.records = pushed(message.records, reader.bytes());
+            message.records.push(reader.bytes());
             continue;
           }
         }

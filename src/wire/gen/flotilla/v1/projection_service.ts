@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { StreamAncestry } from "./event.js";
 import { Filter } from "./event_service.js";
@@ -501,7 +500,7 @@ export const ProjectionDetails: MessageFns<ProjectionDetails> = {
               break;
             }
 
-            message.skipped = pushed(message.skipped, reader.string());
+            message.skipped.push(reader.string());
             continue;
           }
           case 6: {
@@ -631,7 +630,7 @@ export const ProjectionReplay: MessageFns<ProjectionReplay> = {
               break;
             }
 
-            message.spans = pushed(message.spans, ReplaySpan.decode(reader, reader.uint32()));
+            message.spans.push(ReplaySpan.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -767,7 +766,7 @@ export const ReplaySupport: MessageFns<ReplaySupport> = {
               break;
             }
 
-            message.orderBy = pushed(message.orderBy, OrderRule.decode(reader, reader.uint32()));
+            message.orderBy.push(OrderRule.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -1837,7 +1836,7 @@ export const ListProjectionsResponse: MessageFns<ListProjectionsResponse> = {
               break;
             }
 
-            message.projections = pushed(message.projections, Projection.decode(reader, reader.uint32()));
+            message.projections.push(Projection.decode(reader, reader.uint32()));
             continue;
           }
         }

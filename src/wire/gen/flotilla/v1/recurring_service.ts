@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { LabelWarnings, NewEvent, Receipt } from "./event.js";
 
@@ -859,7 +858,7 @@ export const ListRecurringResponse: MessageFns<ListRecurringResponse> = {
               break;
             }
 
-            message.schedules = pushed(message.schedules, RecurringSchedule.decode(reader, reader.uint32()));
+            message.schedules.push(RecurringSchedule.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {

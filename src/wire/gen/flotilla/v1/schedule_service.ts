@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Event } from "./event.js";
 
@@ -103,7 +102,7 @@ export const ListScheduledRequest: MessageFns<ListScheduledRequest> = {
               break;
             }
 
-            message.globs = pushed(message.globs, reader.string());
+            message.globs.push(reader.string());
             continue;
           }
           case 3: {
@@ -127,7 +126,7 @@ export const ListScheduledRequest: MessageFns<ListScheduledRequest> = {
               break;
             }
 
-            message.types = pushed(message.types, reader.string());
+            message.types.push(reader.string());
             continue;
           }
           case 6: {
@@ -135,7 +134,7 @@ export const ListScheduledRequest: MessageFns<ListScheduledRequest> = {
               break;
             }
 
-            message.tags = pushed(message.tags, reader.string());
+            message.tags.push(reader.string());
             continue;
           }
         }
@@ -184,7 +183,7 @@ export const ListScheduledResponse: MessageFns<ListScheduledResponse> = {
               break;
             }
 
-            message.events = pushed(message.events, Event.decode(reader, reader.uint32()));
+            message.events.push(Event.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {

@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export enum FrameKind {
@@ -77,7 +76,7 @@ export const SessionRequest: MessageFns<SessionRequest> = {
               break;
             }
 
-            message.frames = pushed(message.frames, SessionFrame.decode(reader, reader.uint32()));
+            message.frames.push(SessionFrame.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -123,7 +122,7 @@ export const SessionResponse: MessageFns<SessionResponse> = {
               break;
             }
 
-            message.frames = pushed(message.frames, SessionFrame.decode(reader, reader.uint32()));
+            message.frames.push(SessionFrame.decode(reader, reader.uint32()));
             continue;
           }
         }

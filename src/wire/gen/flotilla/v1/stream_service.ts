@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { StreamAncestry } from "./event.js";
 
@@ -221,7 +220,7 @@ export const StreamSettings: MessageFns<StreamSettings> = {
               break;
             }
 
-            message.schemas = pushed(message.schemas, EventSchema.decode(reader, reader.uint32()));
+            message.schemas.push(EventSchema.decode(reader, reader.uint32()));
             continue;
           }
           case 5: {
@@ -528,7 +527,7 @@ export const StreamInfo: MessageFns<StreamInfo> = {
               break;
             }
 
-            message.replicas = pushed(message.replicas, Replica.decode(reader, reader.uint32()));
+            message.replicas.push(Replica.decode(reader, reader.uint32()));
             continue;
           }
           case 12: {
@@ -998,7 +997,7 @@ export const ListStreamsResponse: MessageFns<ListStreamsResponse> = {
               break;
             }
 
-            message.streams = pushed(message.streams, StreamSummary.decode(reader, reader.uint32()));
+            message.streams.push(StreamSummary.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1075,7 +1074,7 @@ export const StreamSummary: MessageFns<StreamSummary> = {
           }
           case 3: {
             if (tag === 24) {
-              message.actorIds = pushed(message.actorIds, reader.uint32());
+              message.actorIds.push(reader.uint32());
 
               continue;
             }
@@ -1083,7 +1082,7 @@ export const StreamSummary: MessageFns<StreamSummary> = {
             if (tag === 26) {
               const end2 = reader.uint32() + reader.pos;
               while (reader.pos < end2) {
-                message.actorIds = pushed(message.actorIds, reader.uint32());
+                message.actorIds.push(reader.uint32());
               }
 
               continue;

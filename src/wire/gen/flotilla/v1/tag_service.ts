@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface AddTagsRequest {
@@ -77,7 +76,7 @@ export const AddTagsRequest: MessageFns<AddTagsRequest> = {
               break;
             }
 
-            message.events = pushed(message.events, TagAddition.decode(reader, reader.uint32()));
+            message.events.push(TagAddition.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -134,7 +133,7 @@ export const TagAddition: MessageFns<TagAddition> = {
               break;
             }
 
-            message.tags = pushed(message.tags, reader.string());
+            message.tags.push(reader.string());
             continue;
           }
         }

@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface TraceRequest {
@@ -166,7 +165,7 @@ export const TraceResponse: MessageFns<TraceResponse> = {
               break;
             }
 
-            message.events = pushed(message.events, TracedEvent.decode(reader, reader.uint32()));
+            message.events.push(TracedEvent.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {

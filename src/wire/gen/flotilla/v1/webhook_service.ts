@@ -6,7 +6,6 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { pushed } from "../../../../base/index.js";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Filter } from "./event_service.js";
 import { Group, GroupOrder, GroupStart, OrderRule } from "./group_service.js";
@@ -362,7 +361,7 @@ export const WebhookSettings: MessageFns<WebhookSettings> = {
               break;
             }
 
-            message.orderBy = pushed(message.orderBy, OrderRule.decode(reader, reader.uint32()));
+            message.orderBy.push(OrderRule.decode(reader, reader.uint32()));
             continue;
           }
         }
@@ -561,7 +560,7 @@ export const Webhook: MessageFns<Webhook> = {
               break;
             }
 
-            message.headerNames = pushed(message.headerNames, reader.string());
+            message.headerNames.push(reader.string());
             continue;
           }
           case 6: {
@@ -936,7 +935,7 @@ export const ListWebhooksResponse: MessageFns<ListWebhooksResponse> = {
               break;
             }
 
-            message.webhooks = pushed(message.webhooks, Webhook.decode(reader, reader.uint32()));
+            message.webhooks.push(Webhook.decode(reader, reader.uint32()));
             continue;
           }
           case 2: {
@@ -1709,7 +1708,7 @@ export const ListWebhookAttemptsResponse: MessageFns<ListWebhookAttemptsResponse
               break;
             }
 
-            message.attempts = pushed(message.attempts, WebhookAttempt.decode(reader, reader.uint32()));
+            message.attempts.push(WebhookAttempt.decode(reader, reader.uint32()));
             continue;
           }
         }
