@@ -14,7 +14,7 @@ test('wakes only as many waiting consumer groups as the released memory allows',
       await new Promise<void>((resolve) => {
         resume = resolve;
       });
-    await share.reading(new Promise((resolve) => ends.push(() => resolve([]))));
+    await share.reading(() => new Promise((resolve) => ends.push(() => resolve([]))));
   });
   const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
   await settled();

@@ -17,13 +17,7 @@ import {
 import { DEFAULT_STREAM } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { InboundRelay } from '../../peer/index.js';
-import {
-  type ConsumerHandle,
-  type ConsumerPort,
-  ExpiredDeliveries,
-  type Settlement,
-  type Stream,
-} from '../../stream/index.js';
+import { type ConsumerHandle, type ConsumerPort, ExpiredDeliveries, type Stream } from '../../stream/index.js';
 import { authorizeCall, type Scope } from '../auth/authorize.js';
 import {
   type AppendAdmission,
@@ -285,18 +279,20 @@ export class MemberSession {
     };
   }
 
-  private settleHere(
+  private async settleHere(
     { stream, name, handle }: { readonly stream: Stream; readonly name: string; readonly handle: ConsumerHandle },
     settlement: NumberedSettlement,
   ): Promise<Receipt | undefined> {
     const { admission, caller } = this.options;
     const { batch, response } = settlement;
-    if (response !== undefined) return respond({ admission, caller, stream, streamName: name, handle }, response);
-    // A settlement without a batch has no position.
-    if (batch === undefined) return handle.settle(settlement as Settlement) as Promise<undefined>;
+    if (response !== undefined) return await respond({ admission, caller, stream, streamName: name, handle }, response);
+    if (batch === undefined) {
+      await handle.settle({ ...settlement, batch });
+      return undefined;
+    }
     requireSameStream(name || DEFAULT_STREAM, batch.stream);
     // An empty stream name here means the consumer group's stream, not the default stream.
-    return admission.append(caller, { ...batch, stream: name }, stream, async (valid) => {
+    return await admission.append(caller, { ...batch, stream: name }, stream, async (valid) => {
       const place = await handle.settle({ ...settlement, batch: { receivedBy: caller.via, ...valid } });
       return present(place, 'a settlement with a batch has no position');
     }).receipt;
@@ -398,30 +394,21 @@ export class MemberSession {
       if (!(error instanceof FlotillaError)) throw error;
       outcome = error;
     }
-    void this.send({ kind: 'settled', requestId, outcome, ...(warns && { hasLongDelay: true }) });
+    await this.send({ kind: 'settled', requestId, outcome, ...(warns && { hasLongDelay: true }) });
   }
 
-  /** Returns a promise if there is backpressure. Never rejects, because a disconnected consumer needs no response. */
-  private send(answer: MemberAnswer): Promise<void> | undefined {
-    let blocked: Promise<void> | undefined;
+  /** Never rejects, because a disconnected consumer needs no response. */
+  private async send(answer: MemberAnswer): Promise<void> {
     try {
-      blocked = this.options.call.answer(answer)?.catch(this.onSendFailed);
+      await this.options.call.answer(answer);
     } catch (error) {
-      this.onSendFailed(error);
+      if (!(error instanceof FlotillaError)) throw error;
+      this.endWith(error);
     }
-    if (answer.kind !== 'settled') return blocked;
-    return blocked?.then(this.onSettlementAnswered) ?? this.onSettlementAnswered();
-  }
-
-  private readonly onSendFailed = (error: unknown): void => {
-    if (!(error instanceof FlotillaError)) throw error;
-    this.endWith(error);
-  };
-
-  private readonly onSettlementAnswered = (): undefined => {
+    if (answer.kind !== 'settled') return;
     if (--this.openSettlements === 0 && this.dismissal !== undefined) this.endWith(this.dismissal);
     this.onAnswered();
-  };
+  }
 }
 
 function checkJoin({ consumerName = '', worker, tracksLeases }: JoinRequest): void {

@@ -1,4 +1,4 @@
-import { andThen, runSliced } from '../../async/index.js';
+import { runSliced } from '../../async/index.js';
 import { advanced, type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn } from '../../machine/stream/index.js';
@@ -106,43 +106,29 @@ export class GroupFeed {
 
   /**
    * Performs one read. Returns no events if retention has overtaken the feed. In that case, call {@link skipRemoved}.
-   * It returns a promise only if it must search the log.
    */
-  read(terms: GroupFeedOptions): OpenEvent[] | Promise<OpenEvent[]> {
+  async read(terms: GroupFeedOptions): Promise<OpenEvent[]> {
     const { subscription } = this;
-    const { firstCounter, index } = firstOf(this.log.group);
+    const { group } = this.log;
+    const { firstCounter, index } = firstOf(group);
     this.skipUnmatched();
     if (this.isAtEnd) {
       this.isLocated = true;
       subscription.passed(logIndex(subscription.last + 1));
       return [];
     }
-    const from = this.isLocated && subscription.next > index ? subscription.next : undefined;
-    const step = from !== undefined && firstCounter <= this.through + 1 ? subscription.peek() : undefined;
-    return step === undefined ? this.readLog(from, terms) : this.collect(terms, (keep) => this.select(step, keep));
-  }
-
-  private async readLog(located: LogIndex | undefined, terms: GroupFeedOptions): Promise<OpenEvent[]> {
-    const { subscription } = this;
-    const { group } = this.log;
-    const { firstCounter } = firstOf(group);
     try {
-      const from = located ?? (await indexFrom(group, this.through + 1));
+      const isLocated = this.isLocated && subscription.next > index;
+      const from = isLocated ? subscription.next : await indexFrom(group, this.through + 1);
       if (from === undefined || firstOf(group).firstCounter > this.through + 1) return [];
-      const step = from <= subscription.next ? subscription.peek() : undefined;
-      return await this.collect(terms, (keep) =>
-        step === undefined ? this.search(logIndex(Math.max(from, subscription.next)), keep) : this.select(step, keep),
-      );
+      return await this.readFrom(logIndex(Math.max(from, subscription.next)), terms);
     } catch (error) {
       if (!isOvertaken(error, group, firstCounter)) throw error;
       return [];
     }
   }
 
-  private collect(
-    terms: GroupFeedOptions,
-    read: (keep: (event: Event) => void) => ReadEnd | Promise<ReadEnd>,
-  ): OpenEvent[] | Promise<OpenEvent[]> {
+  private async readFrom(from: LogIndex, terms: GroupFeedOptions): Promise<OpenEvent[]> {
     const events: OpenEvent[] = [];
     let bytes = 0;
     let firstLeft: number | undefined;
@@ -156,13 +142,13 @@ export class GroupFeed {
         events.push(open);
       }
     };
-    return andThen(read(keep), ({ next, through }) => {
-      this.isLocated = firstLeft === undefined;
-      this.through = firstLeft === undefined ? Math.max(this.through, through) : firstLeft - 1;
-      if (this.isLocated) this.subscription.passed(next);
-      this.skipUnmatched();
-      return events;
-    });
+    const step = from === this.subscription.next ? this.subscription.peek() : undefined;
+    const { next, through } = step === undefined ? await this.search(from, keep) : this.select(step, keep);
+    this.isLocated = firstLeft === undefined;
+    this.through = firstLeft === undefined ? Math.max(this.through, through) : firstLeft - 1;
+    if (this.isLocated) this.subscription.passed(next);
+    this.skipUnmatched();
+    return events;
   }
 
   private async search(from: LogIndex, keep: (event: Event) => void): Promise<ReadEnd> {

@@ -12,8 +12,6 @@ export type Demand = 'reserve' | 'ahead' | 'urgent';
 /** For each kind of demand, the multipliers for the consumer group's memory limit and for the node's memory limit. */
 const ALLOWANCES = { reserve: [0, 0], ahead: [1, 1], urgent: [2, 1.25] } as const;
 
-type Events = readonly OpenEvent[];
-
 /** One consumer group's share of the memory budget. */
 export class GroupShare {
   private readonly memory: GroupMemory;
@@ -49,16 +47,17 @@ export class GroupShare {
     return hasRoom ? LIMITS.groupBytes / 2 : LIMITS.groupReserveBytes;
   }
 
-  /** Charges the read buffer to the budget while a read waits, and the returned events afterwards. */
-  reading(read: Events | Promise<Events>): Events | Promise<Events> {
-    if (!(read instanceof Promise)) return this.charged(read);
-    this.changed(LIMITS.readChunkBytes);
-    return read.then((events) => this.charged(events)).finally(() => this.changed(-LIMITS.readChunkBytes));
-  }
-
-  private charged(events: Events): Events {
-    this.changed(weightOf(events));
-    return events;
+  /** Charges the read buffer to the budget during the read, and the returned events afterwards. */
+  async reading(read: () => Promise<readonly OpenEvent[]>): Promise<readonly OpenEvent[]> {
+    let bytes: number = LIMITS.readChunkBytes;
+    this.changed(bytes);
+    try {
+      const events = await read();
+      bytes -= weightOf(events);
+      return events;
+    } finally {
+      this.changed(-bytes);
+    }
   }
 
   changed(bytes: number): void {

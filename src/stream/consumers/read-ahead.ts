@@ -1,4 +1,4 @@
-import { andThen, Wakeup } from '../../async/index.js';
+import { Wakeup } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../../machine/stream/index.js';
 import { type ActiveVersion, FEATURES } from '../../operations/index.js';
@@ -187,8 +187,7 @@ export class GroupReadAhead {
         this.hasJustLoaded = false;
         this.endStarving();
         this.endFull();
-        const reading = this.read();
-        if (reading !== undefined) await reading;
+        await this.read();
         if (log.slices.isDue) await log.slices.next();
       } else if (!wantsEvents || !this.makeRoom()) {
         if (wantsEvents) this.options.progress.unblock();
@@ -293,12 +292,13 @@ export class GroupReadAhead {
     return this.replays.hasMore && memory.bytes < REPLAY_ALLOWANCE * LIMITS.groupBytes;
   }
 
-  private read(): Promise<void> | void {
-    if (this.replays.hasMore) return this.readReplays();
-    if (this.deferred.due(this.feed) === undefined) return this.readFeed();
-    return this.reload().then(() => {
-      if (this.feed.hasMore && !this.options.signal.aborted && this.hasRoom) return this.readFeed();
-    });
+  private async read(): Promise<void> {
+    if (this.replays.hasMore) await this.readReplays();
+    else if (this.deferred.due(this.feed) === undefined) await this.readFeed();
+    else {
+      await this.reload();
+      if (this.feed.hasMore && !this.options.signal.aborted && this.hasRoom) await this.readFeed();
+    }
   }
 
   private async readReplays(): Promise<void> {
@@ -307,30 +307,27 @@ export class GroupReadAhead {
       (await this.replays.next()).map(({ event, range, parkedMs }) =>
         Object.assign(copier.copy(event), { copies: range, parkedMs }),
       );
-    this.add(await this.options.memory.reading(read()));
+    this.add(await this.options.memory.reading(read));
     const replayed = this.replays.takeErased();
     if (replayed.length === 0) return;
     this.options.progress.pass({ replayed });
     await this.commit();
   }
 
-  private readFeed(): Promise<void> | void {
+  private async readFeed(): Promise<void> {
     const { memory, lanes } = this.options;
     const { demand, feed, deferred } = this;
-    let settled: Map<string, number> | undefined;
-    const reading = feed.read({
-      quota: () => memory.quota(demand),
-      isDeferred: (event) => deferred.includes(event),
-      onSettled: (event) => {
-        settled ??= new Map();
-        settled.set(lanes.ordering.keyOf(event), event.id.counter);
-      },
-    });
-    return andThen(memory.reading(reading), (events) => {
-      this.cover(events);
-      this.add(events);
-      if (settled !== undefined) for (const [key, counter] of settled) lanes.overtaken(key, counter);
-    });
+    const settled = new Map<string, number>();
+    const events = await memory.reading(() =>
+      feed.read({
+        quota: () => memory.quota(demand),
+        isDeferred: (event) => deferred.includes(event),
+        onSettled: (event) => void settled.set(lanes.ordering.keyOf(event), event.id.counter),
+      }),
+    );
+    this.cover(events);
+    this.add(events);
+    for (const [key, counter] of settled) lanes.overtaken(key, counter);
   }
 
   /** Assigns the counters that the feed has passed to the ranges of its events, or to gaps. */
@@ -358,7 +355,7 @@ export class GroupReadAhead {
       this.skipRemoved();
       const due = this.deferred.due(read);
       if (due === undefined) break;
-      const events = await memory.reading(this.deferred.reload(due, read, this.firstCounter));
+      const events = await memory.reading(() => this.deferred.reload(due, read, this.firstCounter));
       if (this.deferred.nextOf(due.key) === undefined) progress.pass({ cursors: [[due.key, 0]] });
       this.add(events);
     }
