@@ -292,11 +292,8 @@ export class ConsumerGroups {
   }
 }
 
-/** Builds long lists when they are first read. Code that runs for every job must not read them or spread the result. */
+/** Builds each list when it is first read. Code that runs for every job must not read them or spread the result. */
 function withLazyLists(group: StoredGroup): ConsumerGroup {
-  // Defining the getters costs more than listing a few entries.
-  if ((group.settled?.height ?? 0) + (group.failed?.height ?? 0) <= LISTED_HEIGHT)
-    return { ...group, settled: entriesOf(group.settled), failed: entriesOf(group.failed) };
   let settled: readonly CounterRange[] | undefined;
   let failed: readonly FailedEvent[] | undefined;
   return {
@@ -323,10 +320,10 @@ function failedAfter(
   uncheckedThrough = ALL_COUNTERS[1],
 ): CounterTree<FailedEvent> {
   let { failed } = before;
-  if (failed === undefined && progress.failed.length === 0) return undefined;
   for (const event of progress.failed) failed = withEntry(failed, event);
   for (const range of progress.detached ?? []) failed = withoutEntries(failed, range);
   for (const range of progress.cancelled ?? []) failed = withoutEntries(failed, range);
+  if (failed === undefined) return undefined;
   let cursors: ReadonlySet<number> | undefined;
   const isCursor = (counter: number): boolean => {
     cursors ??= new Set(deferred?.map(([, next]) => next));
@@ -466,8 +463,7 @@ function parkedAfter(
 ): Pick<StoredGroup, 'parked' | 'unparked' | 'replays' | 'replaying'> {
   const { copies, count, lost, isReplay } = unparking;
   // Replayed events can be settled in any order.
-  const started = isReplay ? mergeRanges([...group.replays, ...copies]) : group.replays;
-  const replays = replayed.length === 0 ? started : without(started, mergeRanges(replayed));
+  const replays = without(isReplay ? mergeRanges([...group.replays, ...copies]) : group.replays, mergeRanges(replayed));
   return {
     parked: group.parked + parked - count - lost,
     unparked: copies.length === 0 ? group.unparked : mergeRanges([...group.unparked, ...copies]),
@@ -477,7 +473,6 @@ function parkedAfter(
   };
 }
 
-const LISTED_HEIGHT = 3;
 const NO_UNPARKING: Unparking = { copies: [], count: 0, lost: 0, isReplay: false };
 
 const ZERO_TOTALS = { acknowledged: 0, parked: 0, redelivered: 0, skipped: 0 };
