@@ -181,6 +181,7 @@ export class SpaceGuard {
 
 /** `now` is the current level. Leaving a level requires more free space than entering it. */
 function pressureOf(freeBytes: number, threshold: number, now: DiskPressure): DiskPressure {
-  if (freeBytes < (now === 'full' ? HYSTERESIS_FACTOR : 1) * (threshold / 2)) return 'full';
-  return freeBytes < (now === 'ok' ? 1 : HYSTERESIS_FACTOR) * threshold ? 'low' : 'ok';
+  const isBelow = (bound: number, was: boolean): boolean => freeBytes < (was ? HYSTERESIS_FACTOR * bound : bound);
+  if (isBelow(threshold / 2, now === 'full')) return 'full';
+  return isBelow(threshold, now !== 'ok') ? 'low' : 'ok';
 }

@@ -265,7 +265,8 @@ const NO_KEY = new Uint8Array(9).fill(0xff);
 function keyOf(index: number): Uint8Array {
   // Use Node's buffer pool. A small standalone array would be moved off V8's heap when LevelDB accesses it.
   const key = Buffer.allocUnsafe(8);
-  for (let at = 7, rest = index; at >= 0; at--, rest = Math.floor(rest / 256)) key[at] = rest % 256;
+  key.writeUInt32BE(Math.floor(index / 2 ** 32), 0);
+  key.writeUInt32BE(index % 2 ** 32, 4);
   return key;
 }
 

@@ -1,7 +1,7 @@
 import { assert, type Counter, FlotillaError, type LogIndex, logIndex, type TimeBound } from '../../base/index.js';
 import type { RecoveredGroup } from '../../raft-group/index.js';
 import type { StreamLog } from '../../stream/index.js';
-import type { Checkpoint, LogPosition, LogRecord, LogTail } from '../../wire/index.js';
+import { type Checkpoint, type LogPosition, type LogRecord, type LogTail, logPositionOf } from '../../wire/index.js';
 import { type Pace, PooledHandle, TWO_SLOT_FILE_BYTES, type TwoSlotFile } from '../disk/index.js';
 import type { StoredIndexFolder } from '../index-files/index.js';
 import type { DatabaseSettings } from '../segment/index.js';
@@ -361,11 +361,17 @@ export class GroupStore implements StreamLog {
     return tail;
   }
 
-  private markerAt({ index, term, checksum }: LogPosition): Marker {
+  private markerAt(place: LogPosition): Marker {
     assert(!this.hasUnflushedRecords, 'cannot write the marker while records are only in the journal');
-    const commitIndex = logIndex(Math.min(this.committed, index));
+    const commitIndex = logIndex(Math.min(this.committed, place.index));
     const { boot, incarnation } = this.marker.current;
-    const { lastSequence } = this.log;
-    return { boot, incarnation, commitIndex, beginIndex: this.begin, lastSequence, index, term, checksum };
+    return {
+      boot,
+      incarnation,
+      commitIndex,
+      beginIndex: this.begin,
+      lastSequence: this.log.lastSequence,
+      ...logPositionOf(place),
+    };
   }
 }
