@@ -66,46 +66,50 @@ export interface IndexedConfiguration {
  * log: truncation restores the previous value, and compaction drops superseded ones.
  */
 export class IndexedHistory<Indexed extends { readonly index: LogIndex }> {
-  /** All retained values, oldest first. */
-  all: readonly Indexed[];
-  latest: Indexed;
+  private history: Indexed[];
 
   /** `history` is sorted by index. Its first element is at or before the start of the log and is never truncated. */
   constructor(history: readonly Indexed[]) {
-    this.all = [...history];
-    this.latest = present(history.at(-1), 'the history must have an initial entry');
+    assert(history.length > 0, 'the history must have an initial entry');
+    this.history = [...history];
+  }
+
+  /** All retained values, oldest first. */
+  get all(): readonly Indexed[] {
+    return this.history;
+  }
+
+  get latest(): Indexed {
+    return present(this.history.at(-1), 'the history is empty');
   }
 
   /** Returns the value in effect at `index`, or the oldest one if `index` precedes it. */
   asOf(index: LogIndex): Indexed {
-    return present(this.all.findLast((each) => each.index <= index) ?? this.all[0], 'the history is empty');
+    return present(this.history.findLast((each) => each.index <= index) ?? this.history[0], 'the history is empty');
   }
 
   /** Returns the value in effect at `index` and all later ones. */
   since(index: LogIndex): Indexed[] {
-    return this.all.slice(this.all.indexOf(this.asOf(index)));
+    return this.history.slice(this.history.indexOf(this.asOf(index)));
   }
 
   append(next: Indexed): void {
     assert(next.index > this.latest.index, 'history entries must be added in index order');
-    this.all = [...this.all, next];
-    this.latest = next;
+    this.history.push(next);
   }
 
   truncateAfter(index: LogIndex): void {
-    this.latest = this.asOf(index);
-    this.all = this.all.slice(0, this.all.indexOf(this.latest) + 1);
+    while (this.history.length > 1 && this.latest.index > index) this.history.pop();
   }
 
   /** Drops the values that were superseded at or before `index`, after the log was compacted. */
   compactThrough(index: LogIndex): void {
-    this.all = this.since(index);
+    this.history = this.since(index);
   }
 
   /** Resets to the value in effect at a snapshot that replaced the log. */
   replaceWith(configuration: Indexed): void {
-    this.all = [configuration];
-    this.latest = configuration;
+    this.history = [configuration];
   }
 }
 

@@ -276,7 +276,7 @@ export class RaftCore {
 
   /** Returns the next write for storage, or undefined if there is none or one is in progress. */
   takePersistStep(): PersistStep | undefined {
-    return this.server.durability.takeStep(this.server.log.lastIndex, this.server);
+    return this.server.durability.takeStep(this.server.log.lastIndex, this.server.currentHardState);
   }
 
   /** Reports that `step` is durable. */

@@ -82,7 +82,7 @@ export class Durability {
    * Returns the next write, or undefined if there is nothing to write or a write is in progress. Changes that arrive
    * during a write are batched into the next one.
    */
-  takeStep(lastIndex: LogIndex, { term, vote }: HardState): PersistStep | undefined {
+  takeStep(lastIndex: LogIndex, hardState: HardState): PersistStep | undefined {
     if (this.stepInFlight !== undefined) return undefined;
     const hardStateChanged = this.handedOutVersion !== this.version;
     const logChanged =
@@ -93,7 +93,7 @@ export class Durability {
       truncateAfter: this.truncateAfter,
       fromIndex: logIndex(this.handedOutIndex + 1),
       throughIndex: lastIndex,
-      hardState: hardStateChanged ? { term, vote } : undefined,
+      hardState: hardStateChanged ? hardState : undefined,
     };
     this.truncateAfter = undefined;
     this.snapshotIndex = undefined;

@@ -158,9 +158,6 @@ export class ServerState {
   readonly openLinks = new Set<ActorId>();
   /** Peers whose nodes have been silent for an election timeout, as reported by the driver. */
   readonly silentPeers = new Set<ActorId>();
-  /** The hard state, which only {@link setHardState} may change. */
-  term: Term;
-  vote: ActorId | undefined;
   role: Role;
   /** This server's disk pressure, as reported by the driver. */
   diskPressure: DiskPressure;
@@ -195,6 +192,7 @@ export class ServerState {
   output = new RaftOutput();
   /** Whether the configurations list this server's actor id for a predecessor, an earlier instance with the same id. */
   hasStaleIdentity = false;
+  private hardState: HardState;
   private readonly startTerm: Term;
   private readonly deletedLog: LastEntry | undefined;
 
@@ -204,8 +202,7 @@ export class ServerState {
     this.random = options.random;
     this.nowMs = options.nowMs;
     this.diskPressure = options.diskPressure ?? 'ok';
-    this.term = options.hardState.term;
-    this.vote = options.hardState.vote;
+    this.hardState = options.hardState;
     this.startTerm = options.hardState.term;
     this.deletedLog = options.deletedLog;
     this.log = new TermIndex(options.begin, options.termStarts, options.lastIndex);
@@ -217,6 +214,18 @@ export class ServerState {
     this.role = { name: 'follower', leader: undefined, quiescence: 'awake' };
     this.electionDeadlineMs = options.nowMs;
     this.deadlineDrawnMs = options.nowMs;
+  }
+
+  get term(): Term {
+    return this.hardState.term;
+  }
+
+  get vote(): ActorId | undefined {
+    return this.hardState.vote;
+  }
+
+  get currentHardState(): HardState {
+    return this.hardState;
   }
 
   get configuration(): Configuration {
@@ -294,15 +303,14 @@ export class ServerState {
   }
 
   setHardState(next: HardState): void {
-    if (next.term === this.term && next.vote === this.vote) return;
-    if (next.term > this.term) {
+    if (next.term === this.hardState.term && next.vote === this.hardState.vote) return;
+    if (next.term > this.hardState.term) {
       this.matchedIndex = this.commitIndex;
       this.acknowledgedIndex = this.commitIndex;
       this.hasReportedPassive = false;
       this.leaderlessTerms++;
     }
-    this.term = next.term;
-    this.vote = next.vote;
+    this.hardState = next;
     this.durability.hardStateChanged();
   }
 

@@ -22,22 +22,27 @@ export function isBehind(one: LastEntry, other: LastEntry): boolean {
  * matching check, elections and backtracking by whole terms, and it stays small as the log grows.
  */
 export class TermIndex {
-  /** The index of the entry just before the start of the log. */
-  beginIndex: LogIndex;
-  lastIndex: LogIndex;
-  /** Sorted by index and term. The first element is at {@link beginIndex}. */
+  /** Sorted by index and term. The first element is the entry just before the start of the log. */
   private starts: TermStart[];
+  private last: LogIndex;
 
   /** `begin` is the entry before the first one, which has index 0 and term 0 in an uncompacted log. */
   constructor(begin: { index: LogIndex; term: Term }, starts: readonly TermStart[], lastIndex: LogIndex) {
     this.starts = [{ index: begin.index, term: begin.term }, ...starts];
-    this.beginIndex = begin.index;
-    this.lastIndex = lastIndex;
+    this.last = lastIndex;
     for (const [position, start] of this.starts.entries()) {
       const before = this.starts[position - 1];
       assert(before === undefined || (start.index > before.index && start.term >= before.term), 'terms out of order');
     }
     assert(lastIndex >= this.lastStart.index, 'the last term starts after the end of the log');
+  }
+
+  get beginIndex(): LogIndex {
+    return present(this.starts[0], 'the start of the log is missing').index;
+  }
+
+  get lastIndex(): LogIndex {
+    return this.last;
   }
 
   get lastTerm(): Term {
@@ -46,7 +51,7 @@ export class TermIndex {
 
   /** Returns undefined if `index` is outside the log. */
   termAt(index: LogIndex): Term | undefined {
-    if (index < this.beginIndex || index > this.lastIndex) return undefined;
+    if (index < this.beginIndex || index > this.last) return undefined;
     // Search from the end, because nearly all lookups are for recent terms.
     let at = this.starts.length - 1;
     while (at > 0 && (this.starts[at]?.index ?? 0) > index) at--;
@@ -64,18 +69,17 @@ export class TermIndex {
   }
 
   append(index: LogIndex, termOfEntry: Term): void {
-    const { lastIndex, lastTerm } = this;
-    if (index !== lastIndex + 1) assert(false, `entry ${index} does not follow ${lastIndex}`);
-    assert(termOfEntry >= lastTerm, 'terms in the log must not decrease');
-    if (termOfEntry > lastTerm) this.starts.push({ index, term: termOfEntry });
-    this.lastIndex = index;
+    assert(index === this.last + 1, `entry ${index} does not follow ${this.last}`);
+    assert(termOfEntry >= this.lastTerm, 'terms in the log must not decrease');
+    if (termOfEntry > this.lastTerm) this.starts.push({ index, term: termOfEntry });
+    this.last = index;
   }
 
   /** Removes all entries after `index`. */
   truncateAfter(index: LogIndex): void {
-    assert(index >= this.beginIndex && index <= this.lastIndex, `can't truncate after ${index}`);
+    assert(index >= this.beginIndex && index <= this.last, `can't truncate after ${index}`);
     while (this.starts.length > 1 && this.lastStart.index > index) this.starts.pop();
-    this.lastIndex = index;
+    this.last = index;
   }
 
   /** Removes all entries up to and including `index`, so that the log starts after it. */
@@ -84,14 +88,12 @@ export class TermIndex {
     assert(termOfEntry !== undefined, `the log cannot start after ${index}, which is out of range`);
     const kept = this.starts.filter((start) => start.index > index);
     this.starts = [{ index, term: termOfEntry }, ...kept];
-    this.beginIndex = index;
   }
 
   /** Resets to an empty log that starts after the given entry. */
   replaceWith(begin: TermStart): void {
     this.starts = [begin];
-    this.beginIndex = begin.index;
-    this.lastIndex = begin.index;
+    this.last = begin.index;
   }
 
   /**
@@ -100,7 +102,7 @@ export class TermIndex {
    */
   lastIndexAtMost(limit: LogIndex, termLimit: Term): LogIndex {
     const at = this.starts.findLastIndex((start) => start.index <= limit && start.term <= termLimit);
-    const end = (this.starts[at + 1]?.index ?? this.lastIndex + 1) - 1;
+    const end = (this.starts[at + 1]?.index ?? this.last + 1) - 1;
     return logIndex(Math.max(Math.min(limit, end), this.beginIndex));
   }
 
