@@ -15,7 +15,7 @@ const TWO_POW_32 = 2 ** 32;
 
 /** Writes a little-endian uint64. The value must be a non-negative safe integer. */
 export function writeUint64(view: DataView, offset: number, value: number): void {
-  if (!Number.isSafeInteger(value) || value < 0) assert(false, `not an unsigned safe integer: ${value}`);
+  assert(Number.isSafeInteger(value) && value >= 0, `not an unsigned safe integer: ${value}`);
   view.setUint32(offset, value >>> 0, true);
   view.setUint32(offset + 4, Math.floor(value / TWO_POW_32), true);
 }

@@ -175,7 +175,7 @@ export function expectCommits(server: ServerState): boolean {
 }
 
 export function followLeader(server: ServerState, leader: ActorId): void {
-  if (server.role.name === 'leader') assert(false, `two leaders in term ${server.term}: ${server.self} and ${leader}`);
+  assert(server.role.name !== 'leader', `two leaders in term ${server.term}: ${server.self} and ${leader}`);
   server.leaderlessTerms = 0;
   server.becomeFollower(server.term, leader);
   server.leaderHeardMs = server.nowMs;

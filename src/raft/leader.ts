@@ -209,7 +209,7 @@ export function fillAppend(
   if (!progress.mayAppend(server.settings.replicationWindow) || progress.needsSnapshot(server.log.beginIndex))
     return undefined;
   const previousTerm = server.log.termAt(plan.previousIndex);
-  if (previousTerm === undefined) assert(false, `the entry before ${progress.nextIndex} is not in the log`);
+  assert(previousTerm !== undefined, `the entry before ${progress.nextIndex} is not in the log`);
   const lastIndex = entries.at(-1)?.index ?? plan.previousIndex;
   const bytes = entries.reduce((sum, entry) => sum + entry.bytes, 0);
   progress.sent(lastIndex, bytes, server.nowMs);
@@ -234,8 +234,10 @@ export function handleAppendResult(server: ServerState, role: LeaderRole, from: 
     progress.probeFrom(logIndex(possibleMatchIndex(server, message) + 1));
     return;
   }
-  if (message.index > server.log.lastIndex)
-    assert(false, `node ${from} acknowledged entry ${message.index}, which this leader does not have`);
+  assert(
+    message.index <= server.log.lastIndex,
+    `node ${from} acknowledged entry ${message.index}, which this leader does not have`,
+  );
   progress.acknowledged(message.index, server.nowMs, message.unapplied);
   progress.isPassive = message.passive === true;
   advanceCommit(server, role);

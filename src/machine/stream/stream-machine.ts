@@ -415,8 +415,7 @@ export class StreamMachine implements StateMachine {
 
   apply(record: CommittedRecord, sha256: Sha256): void {
     const { state } = this;
-    if (record.index !== state.index + 1)
-      assert(false, `cannot apply record ${record.index} after record ${state.index}`);
+    assert(record.index === state.index + 1, `cannot apply record ${record.index} after record ${state.index}`);
     const producersMs = this.producersMsAfter(record.timeMs);
     this.applyContent(record, producersMs, sha256);
     state.index = record.index;

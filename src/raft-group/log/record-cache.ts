@@ -132,7 +132,7 @@ export class RecordCache {
   }
 
   append(record: LogRecord): void {
-    if (record.index !== this.lastIndex + 1) assert(false, `record ${record.index} does not follow ${this.lastIndex}`);
+    assert(record.index === this.lastIndex + 1, `record ${record.index} does not follow ${this.lastIndex}`);
     this.records.set(record.index, record);
     this.resize(weightOf(record));
     this.budget.used(this);

@@ -257,8 +257,10 @@ export class GroupStore implements StreamLog {
 
   private requireTermKnown(records: readonly LogRecord[]): void {
     const last = records.at(-1);
-    if (last !== undefined && last.term > this.hardState.current.term)
-      assert(false, `record ${last.index} has a later term than the hard state`);
+    assert(
+      last === undefined || last.term <= this.hardState.current.term,
+      `record ${last?.index} has a later term than the hard state`,
+    );
   }
 
   private async replaceLog(checkpoint: Checkpoint): Promise<void> {

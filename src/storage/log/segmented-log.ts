@@ -128,8 +128,10 @@ export class SegmentedLog {
   requireFollowing(after: LogTail, records: readonly LogRecord[]): void {
     let tail = after;
     for (const record of records) {
-      if (!follows(tail, record))
-        assert(false, `record ${record.index} does not follow record ${tail.index} of group ${this.identity.group}`);
+      assert(
+        follows(tail, record),
+        `record ${record.index} does not follow record ${tail.index} of group ${this.identity.group}`,
+      );
       tail = tailAfter(record);
     }
   }

@@ -343,7 +343,7 @@ export class Segment {
   }
 
   private open(): SegmentContents {
-    if (!(this.contents instanceof SegmentContents)) assert(false, `${this.directory} is sealed`);
+    assert(this.contents instanceof SegmentContents, `${this.directory} is sealed`);
     return this.contents;
   }
 

@@ -277,7 +277,7 @@ export function partsOf(record: LogRecord): StoredBatch[] {
 }
 
 function splitPayload({ kind, index, payload }: LogRecord, includesEmpty: boolean): StoredBatch[] {
-  if (kind !== 'events') assert(false, `a ${kind} record has no batches`);
+  assert(kind === 'events', `a ${kind} record has no batches`);
   const batches: StoredBatch[] = [];
   for (let offset = 0; ; ) {
     if (!includesEmpty) offset = skipEmptyBatches(payload, offset);
