@@ -51,7 +51,7 @@ export class Replicator {
   /** Starts the next write, if there is something to persist and no write is in progress. */
   persist(): void {
     const step = this.parts.core.takePersistStep();
-    if (step !== undefined) this.write(step);
+    if (step !== undefined) void this.write(step);
   }
 
   /**
@@ -73,23 +73,24 @@ export class Replicator {
     this.notices.cancel();
   }
 
-  private write(step: PersistStep): void {
+  private async write(step: PersistStep): Promise<void> {
     const { group, core, log, storage, clock, observer, inbox } = this.parts;
     const { fromIndex, throughIndex, truncateAfter, hardState, snapshotIndex } = step;
     const snapshot = snapshotIndex === undefined ? undefined : this.snapshots.installed;
     const records = throughIndex < fromIndex ? [] : log.hot(fromIndex, throughIndex, Number.POSITIVE_INFINITY);
-    if (records === undefined)
-      throw new Error(`records ${fromIndex} to ${throughIndex} left the cache before they were durable`);
     const startMs = clock.nowMs();
-    const persisted = (): void => {
-      const nowMs = clock.nowMs();
-      observer.persisted((nowMs - startMs) / 1000, records.length);
-      inbox.post(() => core.persisted(step, nowMs));
-    };
-    storage.persist([{ group, records, snapshot, truncateAfter, hardState }]).then(persisted, this.failed);
+    try {
+      if (records === undefined)
+        throw new Error(`records ${fromIndex} to ${throughIndex} left the cache before they were durable`);
+      await storage.persist([{ group, records, snapshot, truncateAfter, hardState }]);
+    } catch (error) {
+      inbox.fail(error);
+      return;
+    }
+    const nowMs = clock.nowMs();
+    observer.persisted((nowMs - startMs) / 1000, records.length);
+    inbox.post(() => core.persisted(step, nowMs));
   }
-
-  private readonly failed = (error: unknown): void => this.parts.inbox.fail(error);
 
   private sendTo(peer: ActorId): void {
     const { core, log } = this.parts;

@@ -100,15 +100,15 @@ export class BallastFile {
   }
 
   /** Grows the ballast so that a database can be opened after its write-ahead log has reached this size. */
-  cover(logBytes: number): Promise<unknown> | undefined {
+  async cover(logBytes: number): Promise<void> {
     this.largestLog = Math.max(this.largestLog, logBytes);
     const besideBytes = LIMITS.runningSpareBytes + this.replayBytes;
     const needed = besideBytes + bytesToOpen(logBytes);
-    if (needed <= this.size) return undefined;
+    if (needed <= this.size) return;
     // Reserve 50% extra, so that a steadily growing log does not resize the ballast on every write.
     const aheadBytes = Math.min(LIMITS.ballastAheadBytes, Math.max(MIN_HEADROOM_BYTES, logBytes / 2));
     if (needed > this.wanted) this.wanted = besideBytes + bytesToOpen(logBytes + aheadBytes);
-    return this.refill();
+    await this.refill();
   }
 
   /** Grows the ballast so that a journal of this size can be replayed. */
@@ -318,19 +318,15 @@ class BallastedDatabase implements DiskDatabase {
     this.ballast = ballast;
   }
 
-  write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
-    let bytes = (entries.length + Math.max(0, deleteTo - deleteFrom + 1)) * CHANGE_BYTES;
-    for (const entry of entries) bytes += entry.bytes.byteLength;
+  async write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
+    const changes = entries.length + Math.max(0, deleteTo - deleteFrom + 1);
+    const bytes = entries.reduce((sum, entry) => sum + entry.bytes.byteLength, changes * CHANGE_BYTES);
     this.logBytes += bytes;
-    const covering = this.ballast.cover(this.logBytes);
-    const write = (): Promise<void> => this.database.write(entries, deleteFrom, deleteTo);
-    return covering === undefined && !this.ballast.isTight ? write() : this.makeRoom(covering, bytes).then(write);
-  }
-
-  /** On an almost full disk, events are rejected, but votes and a new leader's records must still be written. */
-  private async makeRoom(covering: Promise<unknown> | undefined, bytes: number): Promise<void> {
-    await covering;
+    await this.ballast.cover(this.logBytes);
+    // If the disk is almost full, events are already being rejected, but votes and a new leader's records must still be
+    // written.
     if (this.ballast.isTight) await this.ballast.ensureFree(bytes + SMALL_FILE_BYTES);
+    await this.database.write(entries, deleteFrom, deleteTo);
   }
 
   read(from: number, to: number, maxBytes: number): Promise<Uint8Array[]> {

@@ -76,14 +76,10 @@ class LevelDatabase implements DiskDatabase {
     this.driveCache = driveCache;
   }
 
-  write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
-    const putting = this.put(entries, deleteFrom, deleteTo);
-    if (this.driveCache === undefined && this.holes.length === 0) return putting;
-    return putting.then(() => this.afterPut(entries, deleteFrom, deleteTo));
-  }
-
-  private async afterPut(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
-    await this.driveCache?.flush();
+  async write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
+    await this.put(entries, deleteFrom, deleteTo);
+    if (this.driveCache !== undefined) await this.driveCache.flush();
+    if (this.holes.length === 0) return;
     // Newly written keys shadow those in corrupt table blocks.
     if (deleteFrom <= deleteTo) this.holes = subtractRange(this.holes, deleteFrom, deleteTo);
     const [first, last] = [entries.at(0), entries.at(-1)];

@@ -11,7 +11,7 @@ import type { Marker } from './log-recovery.js';
 import { MarkerFile } from './marker-file.js';
 import type { SegmentedLog } from './segmented-log.js';
 import type { Tombstone } from './tombstones.js';
-import { emptyWrite, type GroupWrite } from './write-queue.js';
+import type { GroupWrite } from './write-queue.js';
 
 type StateFile = Pick<TwoSlotFile<unknown>, 'path' | 'isIntact' | 'restore'>;
 
@@ -146,13 +146,7 @@ export class GroupStore implements StreamLog {
    * 6. Write the new start of the log to the marker, and then delete the earlier segments.
    */
   write(write: GroupWrite): Promise<void> {
-    const run = (): Promise<void> => this.files.use(() => this.writeInOrder(write));
-    return this.unlessCorrupt(this.corruptFiles.size === 0 ? run : () => this.restoreFiles().then(run));
-  }
-
-  /** Whether {@link roll} has anything to do. */
-  get needsRoll(): boolean {
-    return this.corruption !== undefined || this.log.needsRoll;
+    return this.unlessCorrupt(() => this.withFiles(() => this.writeInOrder(write)));
   }
 
   /** Starts the next segment if the open one is full or corrupt. */
@@ -169,19 +163,15 @@ export class GroupStore implements StreamLog {
     this.quarantine = moveAway;
   }
 
-  private unlessCorrupt(write: () => Promise<void>): Promise<void> {
-    return this.corruption === undefined ? write().catch(this.onFailedWrite) : this.moveAway();
-  }
-
-  private readonly onFailedWrite = (error: unknown): Promise<void> => {
-    if (this.contain?.(error) !== true) throw error;
-    return this.moveAway();
-  };
-
-  private async moveAway(): Promise<void> {
-    const { quarantine } = this;
+  private async unlessCorrupt(write: () => Promise<void>): Promise<void> {
+    try {
+      if (this.corruption === undefined) return await write();
+    } catch (error) {
+      if (this.contain?.(error) !== true) throw error;
+    }
+    const { quarantine: moveAway } = this;
     this.quarantine = undefined;
-    await quarantine?.(this.log.heldRecords());
+    await moveAway?.(this.log.heldRecords());
   }
 
   /**
@@ -210,25 +200,28 @@ export class GroupStore implements StreamLog {
     }
   }
 
+  private async withFiles(write: () => Promise<void>): Promise<void> {
+    if (this.corruptFiles.size > 0) await this.restoreFiles();
+    await this.files.use(() =>
+      write().catch((error: unknown) => {
+        this.isIntact = false;
+        throw error;
+      }),
+    );
+  }
+
   private async writeInOrder(write: GroupWrite): Promise<void> {
     const { snapshot, truncateAfter, records, hardState, cutThrough, checkpoints } = write;
-    try {
-      const truncates = truncateAfter !== undefined && truncateAfter < this.log.tail.index;
-      const truncated = truncates ? await this.lowerMarker(truncateAfter) : undefined;
-      if (hardState !== undefined) await this.hardState.write(hardState);
-      for (const checkpoint of checkpoints) await this.log.checkpoints.add(checkpoint);
-      if (snapshot !== undefined) await this.replaceLog(snapshot);
-      if (truncates || records.length > 0 || this.hasUnflushedRecords) {
-        this.requireTermKnown(records);
-        await (truncated === undefined ? this.log.append(records) : this.log.truncate(truncated, records));
-        this.hasUnflushedRecords = false;
-        this.marker.update(this.markerAt(this.log.tail));
-      }
-      if (cutThrough !== undefined && cutThrough > this.begin) await this.cut(cutThrough);
-    } catch (error) {
-      this.isIntact = false;
-      throw error;
-    }
+    const truncated =
+      truncateAfter !== undefined && truncateAfter < this.log.tail.index
+        ? await this.lowerMarker(truncateAfter)
+        : undefined;
+    if (hardState !== undefined) await this.hardState.write(hardState);
+    for (const checkpoint of checkpoints) await this.log.checkpoints.add(checkpoint);
+    if (snapshot !== undefined) await this.replaceLog(snapshot);
+    if (truncated !== undefined || records.length > 0 || this.hasUnflushedRecords)
+      await this.writeLog(truncated, records);
+    if (cutThrough !== undefined && cutThrough > this.begin) await this.cut(cutThrough);
   }
 
   /** Whether the write only appends records. */
@@ -252,7 +245,14 @@ export class GroupStore implements StreamLog {
 
   /** Writes the journaled records to the segment, so that the log no longer depends on the journal. */
   async flush(): Promise<void> {
-    if (this.hasUnflushedRecords) await this.write(emptyWrite());
+    if (this.hasUnflushedRecords) await this.unlessCorrupt(() => this.withFiles(() => this.writeLog(undefined, [])));
+  }
+
+  private async writeLog(truncated: LogTail | undefined, records: readonly LogRecord[]): Promise<void> {
+    this.requireTermKnown(records);
+    await (truncated === undefined ? this.log.append(records) : this.log.truncate(truncated, records));
+    this.hasUnflushedRecords = false;
+    this.marker.update(this.markerAt(this.log.tail));
   }
 
   private requireTermKnown(records: readonly LogRecord[]): void {

@@ -26,7 +26,6 @@ const MANY_GROUPS = 8;
 const HELD_RECORD_BYTES = 300;
 
 const NO_RECORD = new Uint8Array(0);
-const NO_WRITES: ReadonlySet<StoreWrite> = new Set();
 
 interface Draining {
   /** Raft groups that have not flushed their journaled records yet. */
@@ -131,21 +130,17 @@ export class Journal {
    * Resolves when all writes are durable. Calls must not overlap. With `isBarrier`, a drain advances even if it has to
    * wait for closed databases.
    */
-  write(writes: readonly StoreWrite[], isBarrier: boolean): Promise<unknown> {
-    if (!this.isInUse) return this.start(writes, isBarrier);
-    if (!this.options.isDiskOk()) this.drain();
-    else if (!this.isDraining && this.isFull) this.drain({ keepsFile: this.file?.isOld === false });
-    const removing = writes.filter(({ write }) => removesRecords(write)).map(({ group }) => group);
-    return this.forget(removing).then(() => this.start(writes, isBarrier));
-  }
-
-  private start(writes: readonly StoreWrite[], isBarrier: boolean): Promise<unknown> {
+  async write(writes: readonly StoreWrite[], isBarrier: boolean): Promise<void> {
+    if (this.isInUse) {
+      if (!this.options.isDiskOk()) this.drain();
+      else if (!this.isDraining && this.isFull) this.drain({ keepsFile: this.file?.isOld === false });
+      await this.forget(writes.filter(({ write }) => removesRecords(write)).map(({ group }) => group));
+    }
     const shared = this.selectJournaled(writes);
-    const own = shared.size === 0 ? writes : writes.filter((each) => !shared.has(each));
-    const started = own.map(({ store, write }) => store.write(write));
-    if (shared.size > 0) started.push(this.append([...shared]));
-    if (this.draining !== undefined) started.push(...this.flushSome(this.draining, writes, isBarrier));
-    return (started.length === 1 ? started[0] : undefined) ?? Promise.all(started);
+    const own = writes.filter((each) => !shared.has(each)).map(({ store, write }) => store.write(write));
+    if (shared.size > 0) own.push(this.append([...shared]));
+    if (this.draining !== undefined) own.push(...this.flushSome(this.draining, writes, isBarrier));
+    await Promise.all(own);
   }
 
   /**
@@ -184,7 +179,7 @@ export class Journal {
     const { areManyBusy } = this;
     const { sharingGroups = SHARING_GROUPS } = this.options;
     const areEnough = areManyBusy || writes.length >= sharingGroups;
-    if (!areEnough || this.isDraining || !this.options.isDiskOk()) return NO_WRITES;
+    if (!areEnough || this.isDraining || !this.options.isDiskOk()) return new Set();
     const batches = writes.filter(
       ({ store, write }) => store.onlyAppends(write) && bytesOf([write]) <= LIMITS.journaledBatchBytes,
     );

@@ -106,8 +106,8 @@ export class SegmentedLog {
   }
 
   /** Resolves when the records are durable. */
-  append(records: readonly LogRecord[]): Promise<void> {
-    return this.writeTo(this.segments.newest, this.tail, records);
+  async append(records: readonly LogRecord[]): Promise<void> {
+    await this.writeTo(this.segments.newest, this.tail, records);
   }
 
   /** The database that the next append writes to. */
@@ -211,23 +211,13 @@ export class SegmentedLog {
     await this.checkpoints.keepFirst();
   }
 
-  /** Whether {@link rollIfFull} must prepare or start the next segment. */
-  get needsRoll(): boolean {
-    const { bytes, awaitsSeal } = this.segments.newest;
-    return awaitsSeal || bytes >= (this.prepared === undefined ? this.segmentBytes / 2 : this.segmentBytes);
-  }
-
-  private get segmentBytes(): number {
-    return staggeredSegmentBytes(this.settings.segmentBytes, this.identity.group);
-  }
-
   /**
    * Seals a full segment and starts the next one. Runs after a write has been acknowledged, so its callers do not wait.
    */
   async rollIfFull(): Promise<void> {
     const { bytes, awaitsSeal, before, tail } = this.segments.newest;
     const isEarly = awaitsSeal && tail.index > before.index;
-    const { segmentBytes } = this;
+    const segmentBytes = staggeredSegmentBytes(this.settings.segmentBytes, this.identity.group);
     if ((isEarly || bytes >= segmentBytes / 2) && this.prepared === undefined) this.prepare();
     if (bytes < segmentBytes && !isEarly) return;
     const prepared = await present(this.prepared, 'the next segment was not prepared');
@@ -335,15 +325,16 @@ export class SegmentedLog {
     await Promise.all([prepared?.database.close(), ...this.segments.all.map((segment) => segment.retire())]);
   }
 
-  private writeTo(segment: Segment, after: LogTail, records: readonly LogRecord[]): Promise<void> {
+  private async writeTo(segment: Segment, after: LogTail, records: readonly LogRecord[]): Promise<void> {
     this.requireFollowing(after, records);
-    const writing = segment.write(after, records);
-    return records.some(isConfiguration) ? writing.then(() => this.recordMemberships(records)) : writing;
+    await segment.write(after, records);
+    this.recordMemberships(records);
   }
 
   private recordMemberships(records: readonly LogRecord[]): void {
-    for (const { index, payload } of records.filter(isConfiguration))
-      this.memberships.append({ index, membership: decodeMembership(payload) });
+    for (const { kind, index, payload } of records) {
+      if (kind === 'configuration') this.memberships.append({ index, membership: decodeMembership(payload) });
+    }
   }
 
   private prepare(): void {
@@ -372,8 +363,4 @@ export class SegmentedLog {
       }
     }
   }
-}
-
-function isConfiguration({ kind }: LogRecord): boolean {
-  return kind === 'configuration';
 }

@@ -71,7 +71,7 @@ export function mergeByGroup(calls: readonly Pick<PendingWrite, 'requests'>[]): 
   return merged;
 }
 
-export function emptyWrite(): GroupWrite {
+function emptyWrite(): GroupWrite {
   return {
     snapshot: undefined,
     truncateAfter: undefined,

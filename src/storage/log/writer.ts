@@ -105,13 +105,7 @@ export class Writer {
       const isBarrier = this.isFinishing || leaving.length > 0 || queued.some(({ requests }) => requests.length !== 1);
       const calls = isBarrier ? [...this.reopening.take('all'), ...queued] : this.writable(queued);
       try {
-        const writes = this.failure === undefined ? this.writesOf(calls) : undefined;
-        if (writes !== undefined) await this.journal.write(writes, isBarrier);
-        // A marker's background fsync may have failed during this write.
-        if (writes !== undefined && this.failure === undefined) {
-          for (const call of calls) this.settle(call);
-          if (this.needsUpkeep(writes)) await this.upkeep(writes);
-        }
+        await this.write(calls, isBarrier);
         if (leaving.length > 0 && this.failure === undefined)
           await this.journal.forget(leaving.map(([group]) => group));
       } catch (error) {
@@ -130,7 +124,8 @@ export class Writer {
   /** Sets aside the calls that need a closed database, and adds the earlier ones whose database has opened. */
   private writable(queued: PendingWrite[]): PendingWrite[] {
     const { reopening, options } = this;
-    if (queued.some(this.needsClosedDatabase)) {
+    const isClosed = ({ group }: PersistRequest): boolean => options.stores.get(group)?.isDatabaseClosed === true;
+    if (queued.some(({ requests }) => requests.some(isClosed))) {
       const writes = [...mergeByGroup(queued)].flatMap(([group, write]) => {
         const store = options.stores.get(group);
         return store === undefined || reopening.has(group) ? [] : [{ group, store, write }];
@@ -143,37 +138,28 @@ export class Writer {
     return [...reopening.take('opened'), ...rest];
   }
 
-  private readonly needsClosedDatabase = ({ requests }: PendingWrite): boolean => {
-    for (const { group } of requests) if (this.options.stores.get(group)?.isDatabaseClosed === true) return true;
-    return false;
-  };
-
   private settle(call: PendingWrite): void {
-    this.bytesWritten += call.bytes;
     let corruption: FlotillaError | undefined;
     for (const { group } of call.requests) corruption ??= this.options.stores.get(group)?.corruption;
     if (corruption === undefined) call.resolve();
     else call.reject(corruption);
   }
 
-  private writesOf(calls: readonly PendingWrite[]): StoreWrite[] {
+  private async write(calls: readonly PendingWrite[], isBarrier: boolean): Promise<void> {
+    if (this.failure !== undefined) return;
     const writes: StoreWrite[] = [];
-    mergeByGroup(calls).forEach((write, group) => {
+    for (const [group, write] of mergeByGroup(calls)) {
       const store = this.options.stores.get(group);
       if (store === undefined) throw notStored(group);
       writes.push({ group, store, write });
-    });
-    return writes;
-  }
-
-  private needsUpkeep(writes: readonly StoreWrite[]): boolean {
-    return this.journal.isDraining || this.options.writeBuffers.isFull || writes.some(({ store }) => store.needsRoll);
-  }
-
-  /** Runs after the callers have their results, and before the next write. */
-  private async upkeep(writes: readonly StoreWrite[]): Promise<void> {
+    }
+    await this.journal.write(writes, isBarrier);
+    for (const { bytes } of calls) this.bytesWritten += bytes;
+    // A marker's background fsync may have failed during this write.
+    if (this.failure !== undefined) return;
+    for (const call of calls) this.settle(call);
     for (const { store } of writes) await store.roll();
-    await this.journal.emptyIfDrained();
+    if (this.journal.isDraining) await this.journal.emptyIfDrained();
     const { writeBuffers, isDiskOk } = this.options;
     // A flush that fails for lack of space would make all later writes to that database fail.
     if (writeBuffers.isFull && isDiskOk()) await writeBuffers.flushIfFull();

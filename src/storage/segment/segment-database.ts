@@ -132,16 +132,12 @@ export class SegmentDatabase implements Buffering {
   }
 
   /** See `DiskDatabase.write`. */
-  write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
-    let bytes = entries.length * BUFFERED_ENTRY_BYTES;
-    for (const entry of entries) bytes += entry.bytes.byteLength;
-    const write = (): Promise<void> =>
-      this.use((database) => {
-        this.settings.openDatabases.writeBuffers.wrote(this, bytes);
-        return database.write(entries, deleteFrom, deleteTo);
-      });
+  async write(entries: readonly DatabaseEntry[], deleteFrom: number, deleteTo: number): Promise<void> {
     // A flush starts a new write-ahead log, whose file name is durable only when the flush ends.
-    return this.flushing?.then(write) ?? write();
+    if (this.flushing !== undefined) await this.flushing;
+    await this.use((database) => database.write(entries, deleteFrom, deleteTo));
+    const bytes = entries.reduce((sum, entry) => sum + entry.bytes.byteLength + BUFFERED_ENTRY_BYTES, 0);
+    if (this.handle.isOpen) this.settings.openDatabases.writeBuffers.wrote(this, bytes);
   }
 
   async flush(): Promise<void> {
@@ -215,16 +211,14 @@ export class SegmentDatabase implements Buffering {
   }
 
   /** Runs an action with the database open. */
-  use<Result>(action: (database: DiskDatabase) => Promise<Result>): Promise<Result> {
-    if (this.retired)
-      return Promise.reject(new FlotillaError('DATA_LOSS', `${this.path} was removed, or the storage is closed`));
-    const using = this.handle.use(action);
-    return this.pinned ? using : using.finally(this.markUsed);
+  async use<Result>(action: (database: DiskDatabase) => Promise<Result>): Promise<Result> {
+    if (this.retired) throw new FlotillaError('DATA_LOSS', `${this.path} was removed, or the storage is closed`);
+    try {
+      return await this.handle.use(action);
+    } finally {
+      if (!this.pinned && this.handle.isOpen) this.settings.openDatabases.used(this);
+    }
   }
-
-  private readonly markUsed = (): void => {
-    if (!this.pinned && this.handle.isOpen) this.settings.openDatabases.used(this);
-  };
 
   private async open(): Promise<DiskDatabase> {
     const { disk, repair, segmentBytes } = this.settings;
