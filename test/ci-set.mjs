@@ -21,6 +21,7 @@ export const ALWAYS = [
   // The data of every release, and the programs of the last one.
   'test/upgrade/fixtures.',
   'test/upgrade/backups.',
+  'test/upgrade/replay.',
   'test/cluster/compat/rolling-upgrade.',
   'test/cluster/compat/released-clients.',
   'test/cluster/compat/node-surface.',

@@ -34,6 +34,8 @@ export async function assertIncomplete(fixture: Unpacked, { lost, ...expected }:
 export async function assertUploaded(fixture: Unpacked, client: FlotillaClient, expected: Expected): Promise<void> {
   const { bucket, beforeStart } = expected;
   if (bucket === undefined) return;
+  // Without an event, the stream's last counter would not show that the node has uploaded anything.
+  if (!('default' in expected.streams)) await client.produce({ namespace: '/after/upgrade' });
   const { nextCounter } = await client.stream();
   assert.deepEqual((await client.backupStatus()).problems, []);
   await fixture.stop();

@@ -5,12 +5,15 @@ import { join } from 'node:path';
 import type { Event, EventInput, FlotillaClient, ReadOptions } from '../../src/client/index.js';
 import { until } from '../support/until.js';
 import { FIXTURES, toArray } from './fixtures.js';
+import type { ExpectedLenient } from './lenient.js';
+import type { ExpectedVersion8 } from './version-8.js';
 
 /**
  * The properties of a stream that need special handling. All others are compared directly; see test/fixtures/README.md.
  */
 export interface ExpectedStream {
   readonly nextCounter: number;
+  readonly firstId: string;
   readonly lastId: string;
   readonly settings?: { readonly writer?: string | null };
   readonly globs?: Readonly<Record<string, number>>;
@@ -85,6 +88,16 @@ export interface ExpectedIncomplete {
   readonly after: object;
 }
 
+/** The result of an account's append to a namespace, or of its request for a consumer group's `info()`. */
+export interface ExpectedPermit {
+  readonly account: string;
+  readonly stream: string;
+  readonly append?: string;
+  readonly group?: string;
+  /** `accepted`, or an error code. */
+  readonly outcome: string;
+}
+
 export interface Expected {
   readonly release: string;
   readonly nodes: readonly ExpectedNode[];
@@ -107,6 +120,13 @@ export interface Expected {
   readonly version6?: Readonly<Record<string, object>>;
   /** version-7.ts defines the other keys. */
   readonly version7?: Readonly<Record<string, { readonly quota?: ExpectedQuota }>>;
+  readonly version8?: Readonly<Record<string, ExpectedVersion8>>;
+  /** A node that must not deliver the long jobs of `version8` before their leases have ended. */
+  readonly leases?: { readonly node: ExpectedNode; readonly leaseMs: number };
+  /** An embedded store that must not wait for the leases of its own earlier worker. */
+  readonly embeddedJob?: { readonly dataDir: string; readonly leaseMs: number };
+  readonly lenient?: Readonly<Record<string, ExpectedLenient>>;
+  readonly permits?: readonly ExpectedPermit[];
   /** A limit of events that the idempotency keys in `tagged` must survive. */
   readonly cutTo?: number;
   /** A recurring schedule that was set without a cluster key. */
@@ -121,6 +141,7 @@ const CHECKED_KEYS = [
   ...['release', 'nodes', 'needsKey', 'beforeStart', 'afterStart', 'webhookPort', 'embedded'],
   ...['access', 'worker', 'streams', 'derived', 'tagged', 'version6', 'bucket', 'csv'],
   ...['version7', 'cutTo', 'unprotected', 'incomplete', 'joins'],
+  ...['version8', 'leases', 'embeddedJob', 'lenient', 'permits'],
 ];
 
 export function expectedOf(fixture: string): Expected {

@@ -1,12 +1,15 @@
 import assert from 'node:assert/strict';
-import { appendFileSync, cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, cpSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { releases } from '../../scripts/compat/records.js';
-import type { ClientOptions, FlotillaClient } from '../../src/client/index.js';
+import type { ClientOptions, FlotillaClient, FlotillaError } from '../../src/client/index.js';
 import { open } from '../../src/node/index.js';
 import { verifyNode } from '../../src/offline/index.js';
+import { storedClusterState } from '../../src/offline/inspect/dump.js';
+import { withLockedNode } from '../../src/offline/locked-node.js';
 import { systemClock } from '../../src/raft-group/index.js';
+import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import { copyOf } from '../storage/fixture.js';
 import { Receiver, verified } from '../support/clients/receiver.js';
 import { flotilla } from '../support/processes/command-process.js';
@@ -24,50 +27,52 @@ import {
   type Expected,
   type ExpectedCsv,
   type ExpectedNode,
+  type ExpectedPermit,
   type ExpectedStream,
   expectedOf,
 } from './expected.js';
-import { FIXTURES, filesIn, toArray, Unpacked } from './fixtures.js';
+import { ARCHIVES, filesIn, fixturesEndingIn, toArray, Unpacked } from './fixtures.js';
+import { assertLenient, changeOtherSettings } from './lenient.js';
 import { assertTagged, assertTaggedAgain } from './tagged.js';
 import { assertVersion6, assertVersion6Again } from './version-6.js';
 import { assertQuotaUsed, assertVersion7, assertVersion7Again } from './version-7.js';
+import { assertFinishes, assertUnfinished, firstLongDelivery } from './version-8.js';
 
 /** The credentials that were generated for a fixture. */
 interface Secrets {
-  readonly keys: Readonly<Record<'admin' | 'shop' | 'revoked' | 'worker', string>>;
-  readonly login: { readonly user: string; readonly password: string };
+  readonly keys: Readonly<Record<'admin' | 'shop' | 'revoked' | 'worker', string> & Record<string, string>>;
+  readonly login: Login;
+  readonly logins?: Readonly<Record<string, Login>>;
   readonly webhook: string;
 }
 
+interface Login {
+  readonly user: string;
+  readonly password: string;
+}
+
 const NEW_EVENT = { namespace: '/after/upgrade', data: 'new' };
-const files = readdirSync(FIXTURES, { recursive: true, encoding: 'utf8' }).sort();
-const namesEndingIn = (suffix: string): string[] =>
-  files
-    .filter((file) => file.endsWith(suffix))
-    .map((file) => file.slice(0, -suffix.length))
-    .sort();
-const archives = namesEndingIn('.tar.gz');
 
 type Connect = (stream: string) => FlotillaClient;
 
 test('the last release has fixtures, and every archive has its expected contents', () => {
   for (const release of releases())
     assert.ok(
-      archives.some((name) => dirname(name) === release),
+      ARCHIVES.some((name) => dirname(name) === release),
       release,
     );
-  assert.deepEqual(namesEndingIn('.json'), archives);
+  assert.deepEqual(fixturesEndingIn('.json'), ARCHIVES);
 });
 
 test('no other test can take the port of a fixture', () => {
-  const ports = archives.flatMap((name) => expectedOf(name).nodes.map(({ port }) => port));
+  const ports = ARCHIVES.flatMap((name) => expectedOf(name).nodes.map(({ port }) => port));
   assert.deepEqual(
     ports.filter((port) => !isReserved(port)),
     [],
   );
 });
 
-for (const name of archives) {
+for (const name of ARCHIVES) {
   const expected = expectedOf(name);
 
   test(`the fixture ${name} opens with all its data, accepts new events and reopens`, async (context) => {
@@ -80,8 +85,11 @@ for (const name of archives) {
 
     await crash(context, fixture);
     assertPurged(fixture, expected);
-    for (const { actor } of fixture.nodes)
-      assert.deepEqual((await verifyNode({ dataDir: fixture.dataDir, actor })).damages, []);
+    for (const { actor } of fixture.nodes) {
+      const node = { dataDir: fixture.dataDir, actor };
+      assert.deepEqual((await verifyNode(node)).damages, []);
+      assert.equal((await withLockedNode(node, storedClusterState)).activeVersion, SUPPORTED_VERSIONS.highest);
+    }
     await fixture.start();
     await assertReopened(connect, expected, written);
     await assertUploaded(fixture, connect('default'), expected);
@@ -150,6 +158,68 @@ for (const name of archives) {
       assert.deepEqual(await node.dump(), await fixture.nodes[0]?.dump());
     });
 
+  const { version8, leases, embeddedJob, lenient, permits } = expected;
+  if (version8 !== undefined)
+    test(`the fixture ${name} keeps its unfinished jobs through a restart, and finishes them`, async (context) => {
+      const fixture = new Unpacked(context, name);
+      const sections = Object.entries(version8);
+      await start(fixture, expected);
+      for (const [stream, section] of sections) await assertUnfinished(fixture.client({ stream }), section);
+      await fixture.stop();
+      await fixture.start();
+      const finishes = sections.map(async ([stream, section]) => {
+        const client = fixture.client({ stream });
+        await assertUnfinished(client, section);
+        assertContains(await client.stream(), { firstId: expected.streams[stream]?.firstId });
+        await assertFinishes(client, section);
+      });
+      await Promise.all(finishes);
+    });
+
+  const longJobs = Object.entries(version8 ?? {}).filter(([, { long }]) => long !== undefined);
+  if (leases !== undefined)
+    test(`the fixture ${name} waits for the leases of its long jobs`, async (context) => {
+      const fixture = new Unpacked(context, name);
+      addNode(fixture, leases.node);
+      const startMs = performance.now();
+      await fixture.start();
+      const times = longJobs.map(([stream, section]) => firstLongDelivery(fixture.client({ stream }), section));
+      assert.notEqual(times.length, 0);
+      assert.ok(Math.min(...(await Promise.all(times))) - startMs >= leases.leaseMs);
+    });
+
+  if (embeddedJob !== undefined)
+    test(`the fixture ${name} does not wait for the leases of its own worker as an embedded store`, async (context) => {
+      const fixture = new Unpacked(context, name);
+      await using store = await open({ dataDir: join(fixture.folder, embeddedJob.dataDir) });
+      const startMs = performance.now();
+      const times = longJobs.map(([stream, section]) => firstLongDelivery(store.connect({ stream }), section));
+      assert.notEqual(times.length, 0);
+      // The leases would have started shortly before `open()` resolved.
+      assert.ok(Math.max(...(await Promise.all(times))) - startMs < embeddedJob.leaseMs * 0.8);
+    });
+
+  if (lenient !== undefined)
+    for (const isChanged of [false, true])
+      test(`the state of the fixture ${name} keeps its meaning${isChanged ? ' after other changes' : ''}`, async (context) => {
+        const fixture = new Unpacked(context, name);
+        await start(fixture, expected);
+        const access = await assertAccess(fixture, expected);
+        for (const [stream, section] of Object.entries(lenient)) {
+          const client = fixture.client({ ...access, stream });
+          if (isChanged) await changeOtherSettings(client);
+          await assertLenient(client, section, expected.webhookPort);
+        }
+      });
+
+  if (permits !== undefined)
+    test(`the permissions of the fixture ${name} keep their meaning`, async (context) => {
+      const fixture = new Unpacked(context, name);
+      await start(fixture, expected);
+      for (const permit of permits)
+        assert.equal(await outcomeOf(fixture, permit), permit.outcome, JSON.stringify(permit));
+    });
+
   if (embedded === undefined) continue;
   test(`the fixture ${name} opens with all its data as an embedded store, then in a server`, async (context) => {
     const fixture = new Unpacked(context, name);
@@ -183,7 +253,9 @@ async function assertAndAppend(fixture: Unpacked, connect: Connect, expected: Ex
   const { streams, derived = {}, tagged = {}, version6 = {}, version7 = {}, csv, webhookPort } = expected;
   // A stream whose counters depend on the time of the test is described only in the other sections.
   const names = Object.keys({ ...streams, ...derived, ...tagged, ...version6, ...version7 });
-  assert.deepEqual((await connect('default').streams()).map(({ name }) => name).sort(), names.toSorted());
+  const { lenient = {}, permits = [] } = expected;
+  const all = new Set(['default', ...names, ...Object.keys(lenient), ...permits.map(({ stream }) => stream)]);
+  assert.deepEqual((await connect('default').streams()).map(({ name }) => name).sort(), [...all].sort());
   const written = new Map<string, unknown>();
   for (const stream of names) {
     await using client = connect(stream);
@@ -304,6 +376,21 @@ async function assertAccess(fixture: Unpacked, { access: expected, worker }: Exp
     await assert.rejects(limited.group(worker.other).info(), { code: 'PERMISSION_DENIED' });
   }
   return admin;
+}
+
+async function outcomeOf(fixture: Unpacked, permit: ExpectedPermit): Promise<string> {
+  const { account, stream, append, group = '', outcome: _, ...others } = permit;
+  assertNoOtherKeys(others);
+  const { keys, logins = {} } = secretsOf(fixture);
+  const ca = readFileSync(join(fixture.folder, 'ca.pem'), 'utf8');
+  const login = logins[account];
+  const token = login && (await fixture.client({ ca }).access.createToken(login)).token;
+  const client = fixture.client({ ca, stream, ...(token === undefined ? { apiKey: keys[account] } : { token }) });
+  const call = append === undefined ? client.group(group).info() : client.produce({ namespace: append });
+  return await call.then(
+    () => 'accepted',
+    ({ code }: FlotillaError) => code,
+  );
 }
 
 async function assertUndelivered(

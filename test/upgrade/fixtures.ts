@@ -13,6 +13,17 @@ import { until } from '../support/until.js';
 
 export const FIXTURES = join(ROOT, 'test', 'fixtures');
 
+/** The names of the archives, such as `a8c31cb/killed`. */
+export const ARCHIVES = fixturesEndingIn('.tar.gz');
+
+/** Returns the paths of the files with this suffix, without it. */
+export function fixturesEndingIn(suffix: string): string[] {
+  return readdirSync(FIXTURES, { recursive: true, encoding: 'utf8' })
+    .filter((file) => file.endsWith(suffix))
+    .map((file) => file.slice(0, -suffix.length))
+    .sort();
+}
+
 /** `name` is a release and an archive, such as `a8c31cb/killed`. */
 export function unpack(name: string, folder: string): void {
   execFileSync('tar', ['-xzf', join(FIXTURES, `${name}.tar.gz`), '--no-same-owner', '-C', folder]);

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { importBuilt } from '../../../scripts/compat/cli-flags.js';
 import { open } from '../../../src/node/index.js';
 import { backUp, restoreInto } from '../../../src/offline/index.js';
+import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { assertGone, assertStored, mentions, Person, populate } from '../../features/erasure/fixture.js';
 import { Receiver } from '../../support/clients/receiver.js';
 import { withCluster } from '../../support/processes/cluster.js';
@@ -45,6 +46,8 @@ test(
       await client.transferLeadership(actor);
       return { pausedFor: (await hook.info()).pausedFor, attempts: await hook.attempts() };
     };
+    await client.stream();
+    for (const node of nodes) await versionActive(node, SUPPORTED_VERSIONS.highest);
     await (await client.erase(ann.selector)).purged();
     const state = await stateOn(first.actorId);
     assert.deepEqual(await stateOn(second.actorId), state);

@@ -1,0 +1,79 @@
+/**
+ * A record must be applied in the same way by every release, or the replicas of a cluster diverge during a rolling
+ * upgrade. These tests replay the logs of the fixtures' nodes with the last release and with the current code.
+ */
+import assert from 'node:assert/strict';
+import { existsSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
+import { importBuilt } from '../../scripts/compat/cli-flags.js';
+import { actorId, groupId } from '../../src/base/index.js';
+import { MACHINES } from '../../src/cluster/index.js';
+import type { StateMachine } from '../../src/machine/index.js';
+import { withStoppedGroup } from '../../src/offline/inspect/dump.js';
+import { withLockedNode } from '../../src/offline/locked-node.js';
+import { recordsBetween } from '../../src/offline/new-cluster-membership.js';
+import type { GroupLog } from '../../src/raft-group/index.js';
+import { actorsIn } from '../../src/storage/directory/index.js';
+import { migrateDirectory } from '../../src/upgrade/index.js';
+import { sha256Hex } from '../../src/wire/index.js';
+import { LAST_RELEASE, releaseBuild } from '../cluster/compat/release-build.js';
+import { expectedOf } from './expected.js';
+import { ARCHIVES, Unpacked } from './fixtures.js';
+
+const released = await importBuilt<{ MACHINES: typeof MACHINES }>(
+  await releaseBuild(LAST_RELEASE),
+  'src/cluster/index.js',
+);
+
+/** Latin-1 keeps every byte, and makes the differences between two states in JSON readable. */
+const textOf = (machine: StateMachine): string => Buffer.from(machine.encode()).toString('latin1');
+
+/** Encoding a stream's state after every record would take quadratic time. */
+const STREAM_RECORDS_PER_COMPARISON = 50;
+
+async function assertSameStates(log: GroupLog, label: string): Promise<void> {
+  const { begin, tail, machine: kind } = log.recovered;
+  const checkpoint = begin.index === 0 ? undefined : await log.checkpointAt(begin.index);
+  const machineOf = (kinds: typeof MACHINES): StateMachine => {
+    const known = kinds[kind] ?? assert.fail(`${label} has the machine ${kind}`);
+    return checkpoint === undefined ? known.initial() : known.decode(checkpoint.state);
+  };
+  const current = machineOf(MACHINES);
+  const old = machineOf(released.MACHINES);
+  const compare = (): void => assert.equal(textOf(current), textOf(old), `${label}, index ${old.appliedIndex}`);
+  compare();
+  for await (const record of recordsBetween(log, begin.index, tail.index)) {
+    current.apply(record, sha256Hex);
+    old.apply(record, sha256Hex);
+    if (kind === 'cluster' || record.index % STREAM_RECORDS_PER_COMPARISON === 0) compare();
+  }
+  compare();
+}
+
+// The other archives hold backups and exports of the same logs.
+const directories = ARCHIVES.filter((name) => {
+  const { beforeStart, afterStart } = expectedOf(name);
+  return beforeStart === undefined && afterStart === undefined;
+});
+
+for (const name of directories)
+  test(`the logs of the fixture ${name} give the same states as with the last release`, async (context) => {
+    const { dataDir } = new Unpacked(context, name);
+    const actors = await actorsIn(dataDir);
+    assert.notEqual(actors.length, 0);
+    for (const actor of actors) {
+      const path = join(dataDir, `node-${actor}`);
+      if (!existsSync(join(path, 'groups/0'))) await migrateDirectory({ path, actor: actorId(actor) });
+      const groups = readdirSync(join(path, 'groups')).filter((entry) => /^\d+$/.test(entry));
+      assert.ok(groups.includes('0'));
+      await withLockedNode({ dataDir, actor }, async (node) => {
+        for (const group of groups) {
+          const scratchPath = join(node.scratchPath, group);
+          await withStoppedGroup(groupId(Number(group)), { ...node, scratchPath }, (log) =>
+            assertSameStates(log, `node ${actor}, group ${group}`),
+          );
+        }
+      });
+    }
+  });

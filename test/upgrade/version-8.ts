@@ -1,0 +1,91 @@
+/** Checks the `version8` section of a fixture's expected data, which describes the state that 0.7.0 added. */
+import assert from 'node:assert/strict';
+import type { FlotillaClient } from '../../src/client/index.js';
+import { toArray } from '../support/to-array.js';
+import { until } from '../support/until.js';
+import { assertContains, assertDelivers, assertNoOtherKeys } from './expected.js';
+
+interface Holder {
+  readonly group: string;
+  readonly state: string;
+  readonly id: string;
+}
+
+export interface ExpectedVersion8 {
+  /** For each consumer group, the state of each job. */
+  readonly states?: Readonly<Record<string, Readonly<Record<string, string>>>>;
+  readonly copies?: readonly object[];
+  readonly delivers?: Readonly<Record<string, readonly string[]>>;
+  /** A cancelled job that waits again after a reset. */
+  readonly resets?: { readonly group: string; readonly id: string };
+  readonly hold?: object;
+  /** The consumer groups that hold retention in turn. */
+  readonly holders?: readonly Holder[];
+  /** The jobs of a consumer group whose recorded worker never returns. */
+  readonly long?: { readonly group: string; readonly ids: readonly string[] };
+}
+
+const COPIES = ['/$due/**', '/$parked/**', '/$cancelled/**'];
+
+/** Checks the state without finishing a job. If retention is held, it also appends events. */
+export async function assertUnfinished(client: FlotillaClient, expected: ExpectedVersion8): Promise<void> {
+  const { delivers: _, resets: __, holders: ___, long: ____, ...unchanged } = expected;
+  const { states = {}, copies, hold, ...others } = unchanged;
+  assertNoOtherKeys(others);
+  for (const [name, jobs] of Object.entries(states))
+    for (const [id, state] of Object.entries(jobs))
+      assert.equal((await client.group(name).job(id)).state, state, `job ${id} of ${name}`);
+  if (copies !== undefined) assertContains(await toArray(client.read({ glob: COPIES })), copies);
+  if (hold === undefined) return;
+  await client.append(Array.from({ length: 10 }, () => ({ namespace: '/further' })));
+  await holdBecomes(client, hold);
+}
+
+/** Runs the consumer groups, so it can be called only once. */
+export async function assertFinishes(client: FlotillaClient, expected: ExpectedVersion8): Promise<void> {
+  const { delivers = {}, resets, holders, long } = expected;
+  for (const [name, ids] of Object.entries(delivers)) {
+    await client.group(name).retryNow();
+    await assertDelivers(client, name, ids);
+  }
+  if (resets !== undefined) {
+    await client.group(resets.group).reset('beginning');
+    assert.equal((await client.group(resets.group).job(resets.id)).state, 'waiting');
+  }
+  if (holders !== undefined) await assertReleased(client, holders);
+  if (long !== undefined) await assertDelivers(client, long.group, long.ids);
+}
+
+/** Returns the time of the first delivery of a long job, on the clock of `performance.now()`. */
+export async function firstLongDelivery(client: FlotillaClient, { long }: ExpectedVersion8): Promise<number> {
+  assert.ok(long !== undefined);
+  for await (const { event } of client.group(long.group)) {
+    assert.ok(long.ids.includes(event.id), event.id);
+    return performance.now();
+  }
+  return assert.fail(`${long.group} has ended`);
+}
+
+async function assertReleased(client: FlotillaClient, holders: readonly Holder[]): Promise<void> {
+  for (const { group, state, id } of holders) {
+    await holdBecomes(client, { group, state, eventId: id });
+    if (state === 'unsettled') await client.group(group).retryNow();
+    if (state === 'parked') await client.group(group).replayParked();
+    await assertDelivers(client, group, [id]);
+  }
+  await until('only maxEvents remain', async () => {
+    const { events, settings } = await client.stream();
+    return events === settings.maxEvents;
+  });
+  for (const group of await client.groups()) assertContains(group, { name: group.name, skipped: 0, parkedLost: 0 });
+}
+
+async function holdBecomes(client: FlotillaClient, expected: object): Promise<void> {
+  let hold: Record<string, unknown> | undefined;
+  const isExpected = async (): Promise<boolean> => {
+    const { retentionHold } = await client.stream();
+    hold = retentionHold && { ...retentionHold };
+    return hold !== undefined && Object.entries(expected).every(([key, value]) => (hold?.[key] ?? null) === value);
+  };
+  await until(`retention is held by ${JSON.stringify(expected)}`, isExpected, { state: () => JSON.stringify(hold) });
+}
