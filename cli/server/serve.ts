@@ -172,7 +172,7 @@ async function runNode(logging: Logging, stopping: Promise<string>, starting: Pr
     const hasStopped = await Promise.race([node.stop(reason).then(() => true), sleep(timeoutMs, false)]);
     if (hasStopped) return EXIT.success;
     log.error({}, `the node did not stop within ${timeoutMs} ms; forcing exit`);
-    if (node.isDiskHanging === true) {
+    if (node.isDiskHanging) {
       await logging.flush();
       // `process.exit()` would wait for the threads that the disk holds.
       process.kill(process.pid, 'SIGKILL');

@@ -24,10 +24,8 @@ import { Watchdog } from './watchdog.js';
 /** A handle to a running node. */
 export type RunningNode = Pick<
   NodeSupervisor,
-  'actor' | 'address' | 'httpPort' | 'renewCertificates' | 'stop' | 'stopped' | 'streams' | 'service'
-> & {
-  readonly isDiskHanging?: boolean;
-};
+  'actor' | 'address' | 'httpPort' | 'renewCertificates' | 'stop' | 'stopped' | 'streams' | 'service' | 'isDiskHanging'
+>;
 
 /** Overrides for tests. */
 type Internals = Pick<NodeParts, 'versions'>;

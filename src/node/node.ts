@@ -97,7 +97,7 @@ export class FlotillaNode implements NodeBackend {
     this.stopWatchingLookups = watchLookups(parts);
   }
 
-  /** The client operations, which an embedding program can call in process. */
+  /** The client operations, without a transport. */
   get service(): Service {
     return this.servers.service;
   }

@@ -26,12 +26,12 @@ export class ClusterKey {
     return new ClusterKey(randomBytes(SECRET_BYTES));
   }
 
-  /** @internal Whether an option's value is a key itself, and not the path of a key file. */
+  /** Whether an option's value is a key itself, and not the path of a key file. */
   static isKey(value: string): boolean {
     return KEY_FORM.test(value.trim());
   }
 
-  /** @internal Reads the value of `--cluster-key`, which is a key or the path of a key file. */
+  /** Reads the value of `--cluster-key`, which is a key or the path of a key file. */
   static fromOption(value: string, readFile: (path: string) => string): ClusterKey {
     if (ClusterKey.isKey(value)) return ClusterKey.parse(value);
     const expected = 'the path of a key file, or the whole key as flotilla keygen prints it, without quotes or Base64';

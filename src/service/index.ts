@@ -46,21 +46,20 @@ export {
 export type * from './produce/produce-messages.js';
 export type { ProjectionStatus } from './projections/projection-status.js';
 export type { ProjectionUseCases } from './projections/projections.js';
-export type { ChannelUseCases, NewChannel } from './read/channels.js';
+export type { ChannelUseCases } from './read/channels.js';
 export type { Consistency, ReadPart, ReadRequest, ReadSink, ReadStarted, Sink } from './read/read-request.js';
 export { ReadResources, type ScanThreads } from './read/read-resources.js';
 export type { Subscribed } from './read/subscriptions.js';
-export type { TracedEvent, TracePart, TraceRequest, TraceUseCases } from './read/traces.js';
+export type { TracedEvent, TraceRequest, TraceUseCases } from './read/traces.js';
 export type { Relay } from './routing/relayed-calls.js';
 export type { RecurringStatus } from './schedule/recurring.js';
 export type { ScheduleUseCases } from './schedule/schedule.js';
 export { Service, type ServiceObserver, type ServiceOptions } from './service.js';
 export type { CreateStreamRequest, StreamSummary } from './streams/catalogue.js';
-export type { EventUseCases, GetRequest, OpenedAs } from './streams/events.js';
+export type { EventUseCases, GetRequest } from './streams/events.js';
 export type { NamespaceSummary } from './streams/namespace-pages.js';
 export { namespaceChildren } from './streams/namespace-tree.js';
 export type {
-  NamespacesRequest,
   StreamInfo,
   StreamUseCases,
 } from './streams/stream-use-cases.js';

@@ -44,8 +44,8 @@ export interface Logging {
   flush(): Promise<void>;
   /** Reopens the log file after rotation. On failure, it throws and keeps using the old file. */
   reopen(): void;
-  /** @internal Releases the log's file descriptor. */
-  close?(): void;
+  /** Releases the log's file descriptor. */
+  close(): void;
 }
 
 /**

@@ -34,7 +34,7 @@ test('a replica reports divergence and keeps committed records that its leader l
   const stopAll = async (): Promise<void> => {
     await Promise.all([...nodes.values()].map((node) => node.stop('the test stops it')));
     nodes.clear();
-    for (const logging of loggings.splice(0)) logging.close?.();
+    for (const logging of loggings.splice(0)) logging.close();
   };
   const produce = async (count: number, through: string[]): Promise<void> => {
     const client = new FlotillaClient({ hosts: through, stream: 'orders' });

@@ -148,7 +148,7 @@ test('errors, their causes and log lines mask secrets', async (context) => {
     logging.logger('node').warn({ user: pasted, error: cause, count: 7 }, JSON.stringify(pasted));
   }
   await logging.flush();
-  logging.close?.();
+  logging.close();
   const log = readFileSync(path, 'utf8');
   for (const [, confidential] of SECRETS) assertHidden(log, confidential);
   assert.deepEqual(

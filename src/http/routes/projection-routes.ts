@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument } from '../../base/index.js';
+import { invalidArgument, present } from '../../base/index.js';
 import { parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { ProjectionStatus, Service } from '../../service/index.js';
@@ -151,11 +151,9 @@ function missedRoutes(projections: Service['projections']): Route[] {
 }
 
 function projectionToJson(status: ProjectionStatus): Json<typeof responses.PROJECTION> {
-  const { name, filter, checkpoint, instance, details, health } = status;
-  if (details === undefined || health === undefined)
-    throw new FlotillaError('UPGRADE_NEEDED', "a projection's state requires cluster version 5; upgrade all nodes");
-  const { failure, skipped, missedEvent } = details;
-  const { state, lag, stalledMs, rebuild, batch } = health;
+  const { name, filter, checkpoint, instance } = status;
+  const { failure, skipped, missedEvent } = present(status.details, 'the status lacks its details');
+  const { state, lag, stalledMs, rebuild, batch } = present(status.health, 'the status lacks its health');
   return jsonOf(responses.PROJECTION, {
     name,
     state,

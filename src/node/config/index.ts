@@ -11,7 +11,6 @@ export {
   OPTION_NAMES,
   type OptionName,
   optionOf,
-  type ServerOption,
 } from './options.js';
 export type { BackupConfig, ConfigInput, Environment, Flags, Resolution, ServerConfig } from './server-config.js';
 

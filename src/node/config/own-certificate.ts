@@ -36,7 +36,7 @@ export class OwnCertificate {
     return identity;
   }
 
-  /** @internal For a start, which must succeed with an expired certificate, because the peers do not use it. */
+  /** For a start, which must succeed with an expired certificate, because the peers do not use it. */
   readIgnoringDates(): Identity {
     const certificate = this.readWith('--tls-cert', this.#certificate, (text) => {
       // A context validates the whole chain and the key strength, but accepts an empty file.

@@ -34,9 +34,9 @@ export interface ServerConfig {
   readonly clusterKeys: readonly ClusterKey[];
   /** The certificate presented to clients. If undefined, one is derived from the cluster key. */
   readonly ownCertificate: OwnCertificate | undefined;
-  /** @internal The networks of the proxies that end TLS. Absent if the HTTP port does so itself. */
+  /** The networks of the proxies that end TLS. Absent if the HTTP port does so itself. */
   readonly proxyNetworks?: readonly Network[];
-  /** @internal A function, so that printing the configuration does not reveal the password. */
+  /** A function, so that printing the configuration does not reveal the password. */
   readonly initialAdminPassword?: () => string;
   /** The maximum lifetime of tokens that this node issues. */
   readonly maxTokenAgeMs: number;
@@ -82,7 +82,7 @@ export interface ServerConfig {
   readonly retention: StreamSettings;
   /** The maximum size of an event's data. */
   readonly eventDataBytes: number;
-  /** @internal Absent if the node has no continuous backup. */
+  /** Absent if the node has no continuous backup. */
   readonly backup?: BackupConfig;
   readonly logLevels: LogLevels;
   readonly logDestination: LogDestination;

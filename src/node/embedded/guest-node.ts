@@ -42,7 +42,7 @@ export class GuestNode {
       clock.close();
       metrics.close();
       await logging.flush();
-      logging.close?.();
+      logging.close();
     };
     for (const warning of config.warnings) logging.logger('node').warn({}, warning);
     try {

@@ -75,6 +75,16 @@ test(
 );
 
 test(
+  'unnamed producers keep separate sequence numbers',
+  withTestCluster({}, async ({ client }) => {
+    const producers = [await client.openProducer(), await client.openProducer()];
+    await Promise.all([...producers, ...producers].map((producer) => producer.append(order('same'))));
+    for (const { name, lastSequence } of producers) assert.deepEqual([name, lastSequence], ['', 2]);
+    assert.equal((await client.stream()).events, 4);
+  }),
+);
+
+test(
   'an idempotency key is remembered after its events are removed and after a restart',
   withTestCluster({}, async (cluster) => {
     await cluster.client.createStream('short', { maxEvents: 2 });

@@ -80,7 +80,7 @@ export class EmbeddedNode extends ClusterNode {
     } finally {
       metrics.close();
       await logging.flush();
-      logging.close?.();
+      logging.close();
     }
   }
 }
