@@ -3,12 +3,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { chooseHistory } from '../../src/backup/index.js';
-import { releaseBuild } from '../cluster/compat/release-build.js';
+import { LAST_RELEASE, releaseBuild } from '../cluster/compat/release-build.js';
 import { DAY_MS, MINUTE_MS, Site } from './fixture.js';
 
-const released = await import(pathToFileURL(join(await releaseBuild('d3fca2f'), 'dist/src/backup/index.js')).href);
+const released = await import(pathToFileURL(join(await releaseBuild(LAST_RELEASE), 'dist/src/backup/index.js')).href);
 
-/** A cluster whose uploader alternates between this version and 0.4.0, as in a rolling upgrade or a rollback. */
+/** A cluster whose uploader alternates between this version and the last release, as in a rolling upgrade or a rollback. */
 function setUp() {
   const site = new Site();
   const cluster = site.start();
@@ -26,7 +26,7 @@ function setUp() {
 
 for (const harm of ['missing', 'corrupt'])
   for (const isDeleted of [false, true])
-    test(`0.4.0 takes over after a ${harm} delta of a ${isDeleted ? 'deleted' : 'live'} stream`, async () => {
+    test(`the last release takes over after a ${harm} delta of a ${isDeleted ? 'deleted' : 'live'} stream`, async () => {
       const { site, cluster, rollBack, upgrade, damages } = setUp();
       const orders = cluster.create('orders');
       for (const text of ['a', 'b', 'secret']) {
@@ -45,7 +45,8 @@ for (const harm of ['missing', 'corrupt'])
 
       rollBack();
       await cluster.settle();
-      assert.deepEqual([await site.texts(), await damages(released.chooseHistory)], [['a', 'b', 'secret'], []]);
+      assert.deepEqual(await site.texts(), ['a', 'b', 'secret']);
+      assert.deepEqual(await damages(released.chooseHistory), await damages());
       assert.match((await damages()).join(), isDeleted ? /the deleted stream orders may lack events$/ : /^$/);
 
       upgrade();

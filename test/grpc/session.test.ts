@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
+import { EventEmitter, once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { type CarriedHandlers, sessionHandlers } from '../../src/grpc/session/server-session.js';
 import { CARRIED, frameOf, MESSAGE_BYTES_MAX, RpcClient, serialise } from '../../src/rpc/index.js';
 import { decodeMessage, proto } from '../../src/wire/index.js';
-import { startFixture } from '../rpc/rpc-fixture.js';
+import { produceRequest, startFixture } from '../rpc/rpc-fixture.js';
 import { until } from '../support/until.js';
 
 const { FrameKind } = proto;
@@ -169,6 +169,42 @@ test('a request in parts has the size limit of a message', async (context) => {
   for (let bytes = 0; bytes <= MESSAGE_BYTES_MAX; bytes += MiB) await stream.send({ frames: [part] });
   assert.deepEqual(await next(), ['2 MESSAGE_TOO_LARGE']);
   assert.deepEqual(await exchange(get(3)), [ok(3)]);
+});
+
+/** Starts a producer whose handler is busy with its first request until `resume` is called. */
+async function startBusyProducer(context: TestContext) {
+  const gate = new EventEmitter();
+  const resumed = once(gate, 'open');
+  const seen: string[] = [];
+  const session = await start(context, {
+    produce: (stream) =>
+      stream.receive(async ({ requestId }) => {
+        seen.push(requestId);
+        await resumed;
+      }),
+  });
+  await session.exchange(open(1, 'produce', FrameKind.UNSPECIFIED));
+  const batch = (id: number, bytes = 0): proto.SessionFrame =>
+    frameOf(1, FrameKind.MESSAGE, serialise(proto.ProduceRequest, produceRequest(id, new Uint8Array(bytes))));
+  return { ...session, seen, batch, resume: () => gate.emit('open') };
+}
+
+test('the queued requests of a call are handled in order after its last one has arrived', async (context) => {
+  const { exchange, next, seen, batch, resume } = await startBusyProducer(context);
+  assert.deepEqual(await exchange(batch(1), batch(2), batch(3), frameOf(1, FrameKind.END), get(2)), [ok(2)]);
+  assert.deepEqual(seen, ['1']);
+  resume();
+  assert.deepEqual(await next(), [`1 ${FrameKind.END}`]);
+  assert.deepEqual(seen, ['1', '2', '3']);
+});
+
+test('a call that overfills its queue ends after its accepted request', async (context) => {
+  const { stream, exchange, next, seen, batch, resume } = await startBusyProducer(context);
+  for (let id = 1; id <= 80; id++) await stream.send({ frames: [batch(id, 32 * 1024)] });
+  assert.deepEqual(await exchange(get(2)), [ok(2)]);
+  resume();
+  assert.deepEqual(await next(), ['1 TOO_MANY_REQUESTS']);
+  assert.deepEqual(seen, ['1']);
 });
 
 test('a failing session first reports that a running change has an unknown outcome', async (context) => {

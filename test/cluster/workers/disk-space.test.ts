@@ -11,7 +11,7 @@ import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { COMMAND } from '../../support/processes/command-process.js';
 import { until } from '../../support/until.js';
 import { captureCodedWarnings } from '../../support/warnings.js';
-import { releaseBuild, releasedClient } from '../compat/release-build.js';
+import { LAST_RELEASE, releaseBuild, releasedClient } from '../compat/release-build.js';
 import { appendJobs, gate, reaches, startWorker } from './jobs.js';
 
 const PRELOAD = join(dirname(COMMAND), '../test/support/faults/free-space.cjs');
@@ -106,7 +106,7 @@ test(
   'a job that appends pauses its consumer group, which reports why, and uses no attempt',
   withCluster({ nodes: 1, args }, async (cluster, context) => {
     const warnings = captureCodedWarnings(context);
-    await using old = new (await releasedClient('68dee4a'))({ hosts: cluster.node(1).address });
+    await using old = new (await releasedClient(LAST_RELEASE))({ hosts: cluster.node(1).address });
     const client = await start(cluster);
     await fill(cluster, 'low');
     const impatient = cluster.client({ timeoutMs: 3000 });
@@ -140,10 +140,10 @@ test(
 );
 
 test(
-  'with full followers of 0.5.0, the log stays open and a finished job does not run again',
+  'with full followers of the last release, the log stays open and a finished job does not run again',
   withCluster({ args }, async (cluster) => {
-    const client = await start(cluster, join(await releaseBuild('68dee4a'), 'cli/flotilla.cjs'));
-    await using old = new (await releasedClient('68dee4a'))({ hosts: cluster.node(2).address, followLeader: false });
+    const client = await start(cluster, join(await releaseBuild(LAST_RELEASE), 'cli/flotilla.cjs'));
+    await using old = new (await releasedClient(LAST_RELEASE))({ hosts: cluster.node(2).address, followLeader: false });
     const { opened, open } = gate();
     const outcomes: unknown[] = [];
     const workers = [client, old].map((each, at) =>
@@ -154,7 +154,6 @@ test(
     );
     await until('the handlers run', () => workers.every(({ runs }) => runs.length === 1));
     await fill(cluster, 'full', cluster.nodes.slice(1));
-    // A node of 0.5.0 that relays the call drops the reason.
     const atLeader = cluster.client({ hosts: cluster.node(1).address });
     assert.match(await blocked(atLeader.group('g0')), /majority/);
     await fill(cluster, 'low', [cluster.node(1)]);

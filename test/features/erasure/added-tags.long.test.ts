@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { backUp, eraseInBackup, restoreInto, salvageStream } from '../../../src/offline/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
-import { releasedClient } from '../../cluster/compat/release-build.js';
+import { LAST_RELEASE, releasedClient } from '../../cluster/compat/release-build.js';
 import { versionActive } from '../../cluster/upgrade/releases.js';
 import { flipNear } from '../../offline/rescue-fixture.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
@@ -61,11 +61,11 @@ test(
 );
 
 test(
-  'an export and the client of 0.3.0 see added tags',
+  'an export and the client of the last release see added tags',
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
     await versionActive(node, SUPPORTED_VERSIONS.highest);
-    const Client = await releasedClient('1e824f7');
+    const Client = await releasedClient(LAST_RELEASE);
     await using old = new Client({ hosts: node.address, aggregateCacheBytes: 1 << 20 });
     const tags = ['slot:9'];
     const [id = ''] = (await old.append([{ namespace: '/a' }, { namespace: '/b', tags }])).ids();

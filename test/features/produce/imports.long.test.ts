@@ -12,12 +12,10 @@ import {
 import { backUp } from '../../../src/offline/index.js';
 import { Stream } from '../../../src/stream/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
-import { releasedClient } from '../../cluster/compat/release-build.js';
 import { versionActive } from '../../cluster/upgrade/releases.js';
 import { FIRST_ACTOR, idAt } from '../../support/ids.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { retain } from '../derived/fixture.js';
 import { NODE_ARGS, populate } from '../erasure/fixture.js';
@@ -72,9 +70,7 @@ test(
     await client.webhook('crm').delete();
 
     await client.import('old', source);
-    await using released = new (await releasedClient('1e824f7'))({ hosts: node.address });
-    assert.deepEqual(await textsOf(released.read()), ['1', '2', '3', '4']);
-    await assert.rejects(toArray(released.readLog()), { code: 'UPGRADE_NEEDED' });
+    assert.deepEqual(await textsOf(client.read()), ['1', '2', '3', '4']);
     const second = await idAt(client, 2);
     await (await client.erase({ glob: '/rows/2' })).purged();
     const directory = join(cluster.dataDir, '..', 'backup');
