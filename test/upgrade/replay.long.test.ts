@@ -16,8 +16,9 @@ import { recordsBetween } from '../../src/offline/new-cluster-membership.js';
 import type { GroupLog } from '../../src/raft-group/index.js';
 import { actorsIn } from '../../src/storage/directory/index.js';
 import { migrateDirectory } from '../../src/upgrade/index.js';
-import { sha256Hex } from '../../src/wire/index.js';
+import { type LogRecord, sha256Hex } from '../../src/wire/index.js';
 import { LAST_RELEASE, releaseBuild } from '../cluster/compat/release-build.js';
+import { toArray } from '../support/to-array.js';
 import { expectedOf } from './expected.js';
 import { ARCHIVES, Unpacked } from './fixtures.js';
 
@@ -32,18 +33,29 @@ const textOf = (machine: StateMachine): string => Buffer.from(machine.encode()).
 /** Encoding a stream's state after every record would take quadratic time. */
 const STREAM_RECORDS_PER_COMPARISON = 50;
 
-async function assertSameStates(log: GroupLog, label: string): Promise<void> {
+interface StoredLog {
+  readonly kind: string;
+  /** The encoded state before the first record, if the log was compacted. */
+  readonly state: Uint8Array | undefined;
+  readonly records: readonly LogRecord[];
+}
+
+async function contentsOf(log: GroupLog): Promise<StoredLog> {
   const { begin, tail, machine: kind } = log.recovered;
-  const checkpoint = begin.index === 0 ? undefined : await log.checkpointAt(begin.index);
+  const state = begin.index === 0 ? undefined : (await log.checkpointAt(begin.index)).state;
+  return { kind, state, records: await toArray(recordsBetween(log, begin.index, tail.index)) };
+}
+
+function assertSameStates({ kind, state, records }: StoredLog, label: string): void {
   const machineOf = (kinds: typeof MACHINES): StateMachine => {
     const known = kinds[kind] ?? assert.fail(`${label} has the machine ${kind}`);
-    return checkpoint === undefined ? known.initial() : known.decode(checkpoint.state);
+    return state === undefined ? known.initial() : known.decode(state);
   };
   const current = machineOf(MACHINES);
   const old = machineOf(released.MACHINES);
   const compare = (): void => assert.equal(textOf(current), textOf(old), `${label}, index ${old.appliedIndex}`);
   compare();
-  for await (const record of recordsBetween(log, begin.index, tail.index)) {
+  for (const record of records) {
     current.apply(record, sha256Hex);
     old.apply(record, sha256Hex);
     if (kind === 'cluster' || record.index % STREAM_RECORDS_PER_COMPARISON === 0) compare();
@@ -67,13 +79,9 @@ for (const name of directories)
       if (!existsSync(join(path, 'groups/0'))) await migrateDirectory({ path, actor: actorId(actor) });
       const groups = readdirSync(join(path, 'groups')).filter((entry) => /^\d+$/.test(entry));
       assert.ok(groups.includes('0'));
-      await withLockedNode({ dataDir, actor }, async (node) => {
-        for (const group of groups) {
-          const scratchPath = join(node.scratchPath, group);
-          await withStoppedGroup(groupId(Number(group)), { ...node, scratchPath }, (log) =>
-            assertSameStates(log, `node ${actor}, group ${group}`),
-          );
-        }
-      });
+      for (const group of groups.map((name) => groupId(Number(name)))) {
+        const log = await withLockedNode({ dataDir, actor }, (node) => withStoppedGroup(group, node, contentsOf));
+        assertSameStates(log, `node ${actor}, group ${group}`);
+      }
     }
   });

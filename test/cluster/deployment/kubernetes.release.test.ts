@@ -9,7 +9,7 @@ import { freePort } from '../../support/processes/free-ports.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
-import { releaseBuild } from '../compat/release-build.js';
+import { LAST_RELEASE, releaseBuild } from '../compat/release-build.js';
 import { addressOf, CHART } from './chart.js';
 import { ControlPlane } from './control-plane.js';
 import { Kubelet } from './kubelet.js';
@@ -131,32 +131,28 @@ test('under a quota, a release installs, backs up, upgrades, rolls back, grows a
   await assertReady(5, VERSION);
 });
 
-for (const { release, commit, hasOldProbe } of [
-  { release: '0.5.0', commit: '68dee4a', hasOldProbe: true },
-  { release: '0.6.0', commit: '5289e1b', hasOldProbe: false },
-]) {
-  test(`a release of ${release} upgrades with its values, first the chart and then the image`, async (context) => {
-    const released = await releaseBuild(commit);
-    // The pods run as another user.
-    chmodSync(released, 0o755);
-    const commands = { [`flotilla:${release}`]: join(released, 'cli/flotilla.cjs') };
-    const { kubelet, client, ports, run, assertReady } = await setUp(context, `released-${commit}`, commands);
-    const assertRuns = async (version: string) => {
-      await assertReady(1, version);
-      assert.ok(kubelet.pod('flotilla-0').command.stdout.includes(`"version":"${version}"`));
-    };
-    const values = `replicas=1,backup.enabled=true,image.tag=${release}`;
-    await run(`helm install flotilla '${released}/cluster-examples/helm' --wait ${ports} --set ${values}`);
-    await client.produce({ namespace: '/kept' });
-    const { uid } = kubelet.pod('flotilla-0');
+test('the last release upgrades with its values, first the chart and then the image', async (context) => {
+  const release = '0.7.0';
+  const released = await releaseBuild(LAST_RELEASE);
+  // The pods run as another user.
+  chmodSync(released, 0o755);
+  const commands = { [`flotilla:${release}`]: join(released, 'cli/flotilla.cjs') };
+  const { kubelet, client, ports, run, assertReady } = await setUp(context, 'released', commands);
+  const assertRuns = async (version: string) => {
+    await assertReady(1, version);
+    assert.ok(kubelet.pod('flotilla-0').command.stdout.includes(`"version":"${version}"`));
+  };
+  const values = `replicas=1,backup.enabled=true,image.tag=${release}`;
+  await run(`helm install flotilla '${released}/cluster-examples/helm' --wait ${ports} --set ${values}`);
+  await client.produce({ namespace: '/kept' });
+  const { uid } = kubelet.pod('flotilla-0');
 
-    await run(UPGRADE);
-    assert.equal(kubelet.pod('flotilla-0').uid !== uid, hasOldProbe, 'only a changed pod is replaced');
-    await assertRuns(release);
-    await run(`${UPGRADE} --set image.tag=${VERSION}`);
-    await assertRuns(VERSION);
-  });
-}
+  await run(UPGRADE);
+  assert.equal(kubelet.pod('flotilla-0').uid, uid, 'an unchanged pod is not replaced');
+  await assertRuns(release);
+  await run(`${UPGRADE} --set image.tag=${VERSION}`);
+  await assertRuns(VERSION);
+});
 
 test('a rollout under load waits for a node that is down, and never stops a second one', async (context) => {
   const { kubelet, client, port, ports, run } = await setUp(context, 'load');

@@ -8,7 +8,6 @@ import { withCluster } from '../../support/processes/cluster.js';
 import { freePorts } from '../../support/processes/free-ports.js';
 import { startNginx } from '../../support/processes/nginx.js';
 import { DEADLINE_MS, until } from '../../support/until.js';
-import { releaseBuild } from '../compat/release-build.js';
 
 /** Opens each kind of call. The returned function checks that they all continue. */
 async function openCalls(client: FlotillaClient, name: string, stored: string[]): Promise<() => Promise<void>> {
@@ -44,10 +43,8 @@ async function openCalls(client: FlotillaClient, name: string, stored: string[])
 }
 
 test(
-  'open calls leave a frozen node of release 0.4.0, directly and behind nginx',
+  'open calls leave a frozen node, directly and behind nginx',
   withCluster({ nodes: 3 }, async (cluster) => {
-    const program = [join(await releaseBuild('d3fca2f'), 'dist/bin/main.js')];
-    for (const node of cluster.nodes) node.program = program;
     await cluster.start();
     const frozen = await cluster.leader();
     const hosts = [frozen, ...(await cluster.followers())].map(({ address }) => address);

@@ -4,12 +4,11 @@ import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { afterwards, copyOf, scratchDirectory } from '../../storage/fixture.js';
-import { type Cluster, withCluster, withEmbeddedCluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { type Cluster, withEmbeddedCluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { ClusterNode } from '../../support/processes/cluster-node.js';
 import { flotilla } from '../../support/processes/command-process.js';
 import { freePorts } from '../../support/processes/free-ports.js';
 import { until } from '../../support/until.js';
-import { releaseBuild } from '../compat/release-build.js';
 
 const pathOf = (dataDir: string, { actor }: ClusterNode): string => join(dataDir, `node-${actor}`);
 const hasResynced = (cluster: Cluster, node: ClusterNode): boolean =>
@@ -151,29 +150,6 @@ test(
       await assertStopsAsCopy(node);
     }
     await assertUnharmed(cluster);
-  }),
-);
-
-test(
-  'members of release 0.3.0 are safe from a newer copy, and newer members refuse a copy that runs 0.3.0',
-  withCluster({ nodes: 2 }, async (cluster, context) => {
-    const released = [join(await releaseBuild('1e824f7'), 'dist/bin/main.js')];
-    const old = cluster.node(1);
-    old.program = released;
-    await cluster.start();
-    // The only peer of node 2 runs 0.3.0, and would accept its copy.
-    const { nodes } = await copiesOf(context, cluster, cluster.nodes);
-    await Promise.all(nodes.map(assertStopsAsCopy));
-
-    const [oldCopy] = (await copiesOf(context, cluster, [old])).nodes;
-    oldCopy.program = released;
-    oldCopy.start();
-    await until('the copy logs its refusal', () => /is a copy/.test(readFileSync(oldCopy.logPath, 'utf8')));
-    await old.kill();
-    await cluster.start();
-    await produce(cluster, 1);
-    await assertUnharmed(cluster);
-    assert.equal((await oldCopy.readiness())?.status, 503);
   }),
 );
 

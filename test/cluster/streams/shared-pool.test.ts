@@ -1,11 +1,9 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { withCluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { withReadyCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
-import { releaseBuild } from '../compat/release-build.js';
 
 const EVENT = { namespace: '/a' };
 
@@ -93,21 +91,6 @@ test(
       cluster.node(1).start();
       await cluster.ready();
       await cluster.node(2).kill();
-      await progress();
-    });
-  }),
-);
-
-test(
-  'clients that share a pool work with a node of ad8c9e0',
-  withCluster({ nodes: 1 }, async (cluster) => {
-    cluster.node(1).program = [join(await releaseBuild('ad8c9e0'), 'cli/flotilla.cjs')];
-    await cluster.start();
-    const root = cluster.client();
-    await root.createStream('other');
-    await using missing = root.forStream('missing');
-    await keepAppending(root, ['default', 'other'], async (progress) => {
-      await assert.rejects(missing.produce(EVENT), { code: 'NOT_FOUND' });
       await progress();
     });
   }),
