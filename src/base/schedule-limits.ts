@@ -16,8 +16,6 @@ export const SCHEDULE_LIMITS = {
   scheduleRetryMs: 500,
   /** A leader with pending events reads the clock at least this often, in case it was set forward. */
   scheduleClockMs: 5000,
-  /** For this long after a replica starts, an append that needs a newer cluster version waits briefly for it. */
-  scheduleActivationMs: 5000,
   /** The recurring schedules of one stream. */
   recurringSchedules: 2000,
   recurringEveryMsMin: 1000,

@@ -32,7 +32,7 @@ import {
   type RestoredStream,
   type User,
 } from '../machine/cluster/index.js';
-import { type Feature, versionHas } from '../operations/index.js';
+import { type ActiveVersion, BASELINE, type Feature, versionHas } from '../operations/index.js';
 import type { Clock, RaftGroup } from '../raft-group/index.js';
 
 /** The Raft group that holds the cluster state. Every member has a replica. */
@@ -49,6 +49,10 @@ export interface ClusterOptions {
   /** Raft group 0, which must not have been started yet. */
   readonly group: RaftGroup<ClusterCommand, ClusterMachine>;
   readonly clock: Clock;
+  /** The version that this node has adopted. After a restart, it can be ahead of the applied state. */
+  readonly activeVersion: ActiveVersion;
+  /** The other members that are not connected with a supported release. */
+  readonly missingMembers?: () => readonly Member[];
 }
 
 interface Joining extends Balancing {
@@ -60,13 +64,16 @@ interface Joining extends Balancing {
 export class Cluster {
   readonly group: RaftGroup<ClusterCommand, ClusterMachine>;
   private readonly clock: Clock;
+  private readonly options: ClusterOptions;
   private readonly listeners: ((state: ClusterState) => void)[] = [];
   private seen: ClusterState;
   private versionFromPeers = FIRST_VERSION;
   /** The streams by lowercase name, and the catalogue from which this index was built. */
   private names: { readonly of: ClusterState['streams']; readonly entries: ReadonlyMap<string, CatalogueEntry> };
 
-  constructor({ group, clock }: ClusterOptions) {
+  constructor(options: ClusterOptions) {
+    const { group, clock } = options;
+    this.options = options;
     this.group = group;
     this.clock = clock;
     this.seen = this.state;
@@ -101,23 +108,41 @@ export class Cluster {
 
   /** Whether this node knows that a feature is active. Once true, it stays true. */
   has(feature: Feature): boolean {
-    return versionHas(this.activeVersion, feature);
+    return this.options.activeVersion.has(feature) || versionHas(this.activeVersion, feature);
+  }
+
+  /** Why the baseline version is not active on this node, and what to do about it. Undefined once it is active. */
+  get baselineProblem(): string | undefined {
+    if (this.has(BASELINE)) return undefined;
+    const waiting = `cluster version ${BASELINE.version} is not active yet`;
+    const missing = this.options.missingMembers?.() ?? [];
+    if (missing.length === 0) return waiting;
+    const named = missing.map(({ actor, address }) => `actor ${actor} (${address})`).join(', ');
+    const actor = missing.length === 1 ? missing[0]?.actor : 'ACTOR';
+    return (
+      `${waiting}, because it needs every member. Missing: ${named}. Start each missing member with this release ` +
+      `or, if it is lost, run "flotilla cluster remove ${actor}"`
+    );
   }
 
   /**
-   * Rejects with UPGRADE_NEEDED unless a feature is active. It waits briefly first, because a cluster that has
-   * just formed, or whose last member was just upgraded, takes a moment to activate the version.
+   * Rejects unless a feature is active: with NOT_READY before the baseline version, and otherwise with UPGRADE_NEEDED.
+   * It waits briefly first, because a cluster that has just formed, or whose last member was just upgraded, takes a
+   * moment to activate the version.
    */
   async requireFeature(feature: Feature): Promise<void> {
     if (this.has(feature)) return;
-    await this.group.confirmReadIndex();
+    // UPGRADE_NEEDED is final, so it must not rest on an outdated state.
+    if (this.has(BASELINE)) await this.group.confirmReadIndex();
     const late = new AbortController();
     const timer = this.clock.after(ACTIVATION_WAIT_MS, () => late.abort());
     try {
       await this.until(() => this.has(feature), late.signal);
     } catch (error) {
       if (!late.signal.aborted) throw error;
-      if (!this.has(feature)) throw versionError(feature, this.activeVersion);
+      if (this.has(feature)) return;
+      const problem = this.baselineProblem;
+      throw problem === undefined ? versionError(feature, this.activeVersion) : new FlotillaError('NOT_READY', problem);
     } finally {
       timer.cancel();
     }

@@ -27,7 +27,7 @@ import {
   type StreamStorage,
 } from '../stream/index.js';
 import { ChangeLimiter } from './change-limiter.js';
-import { CLUSTER_GROUP, Cluster } from './cluster.js';
+import { CLUSTER_GROUP, Cluster, type ClusterOptions } from './cluster.js';
 import { ClusterReconciler, type MemberReport } from './cluster-reconciler.js';
 import { CopyLimiter } from './copy-limiter.js';
 import { LeaderReconciler } from './leader-reconciler.js';
@@ -53,7 +53,9 @@ export class ClusterReplicaLost extends FlotillaError {
   }
 }
 
-export interface ReplicationOptions extends Omit<GroupHostOptions, 'self' | 'instance'> {
+export interface ReplicationOptions
+  extends Omit<GroupHostOptions, 'self' | 'instance'>,
+    Pick<ClusterOptions, 'missingMembers'> {
   readonly self: MemberReport;
   /** Stores group 0 and the Raft groups of streams. */
   readonly storage: StreamStorage & GroupDirectory;
@@ -111,7 +113,10 @@ export class Replication {
     const { streamClock } = clock;
     this.options = options;
     this.groups = new GroupHost({ ...options, self: self.actor, instance: self.instance });
-    this.cluster = new Cluster({ group: this.groups.add(this.hosted(CLUSTER_GROUP), { kind: CLUSTER_KIND }), clock });
+    this.cluster = new Cluster({
+      ...options,
+      group: this.groups.add(this.hosted(CLUSTER_GROUP), { kind: CLUSTER_KIND }),
+    });
     const time = streamClock && { clock: streamClock, deadlines: new Deadlines(streamClock, Number.POSITIVE_INFINITY) };
     this.streams = new StreamHost({ ...options, ...time, groups: this.groups });
     // Start the stored streams without waiting for a leader of group 0. Only a stream that is missing from the local

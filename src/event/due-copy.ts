@@ -31,14 +31,14 @@ export function deliveredNamespace(stored: string): string {
 }
 
 /** Builds the copy of a scheduled event that is due. A linked copy has the event as its parent, so its id finds it. */
-export function dueCopy(event: Event, isLinked = false): NewEvent {
+export function dueCopy(event: Event): NewEvent {
   const { id, timestampMs, deliverAt = timestampMs, parentId, namespace, data, type, contentType, tags } = event;
   const shadowed = event.metadata?.get(ORIGIN);
   const origin = [shortId(id), timestampMs, deliverAt, parentId ? shortId(parentId) : ''] as const satisfies Origin;
   const text = JSON.stringify(shadowed === undefined ? origin : [...origin, shadowed]);
   const metadata = new Map(event.metadata).set(ORIGIN, text);
-  const copy = { namespace: dueNamespace(namespace), data, type, contentType, metadata, tags };
-  return withOccurrence(isLinked ? { parentId: id, ...copy } : copy, event.occurredAt);
+  const copy = { parentId: id, namespace: dueNamespace(namespace), data, type, contentType, metadata, tags };
+  return withOccurrence(copy, event.occurredAt);
 }
 
 function shortId({ counter, actor }: EventId): string {

@@ -35,7 +35,6 @@ export function projectionHandlers(useCases: ProjectionUseCases): Handlers<typeo
 function toProto(status: ProjectionStatus): proto.Projection {
   const filter = filterToProto(status.filter);
   return {
-    defersCommits: false,
     erasureGeneration: 0,
     ...status,
     filter,

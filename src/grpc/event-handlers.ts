@@ -66,7 +66,7 @@ export function readFromProto(request: proto.ReadRequest): ReadRequest {
 export function partToProto(part: ReadPart): proto.ReadResponse['content'] {
   switch (part.kind) {
     case 'started': {
-      const { incarnation, endId, confirmed, firstCounter = 0, erasureGeneration = 0 } = part;
+      const { incarnation, endId, confirmed, firstCounter, erasureGeneration } = part;
       const id = endId === undefined ? '' : formatEventId(endId);
       const { found, maySave: maySaveSnapshot = false, generation: snapshotGeneration = 0 } = part.snapshot ?? {};
       const snapshot = found && {

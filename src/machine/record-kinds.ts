@@ -1,5 +1,4 @@
 import { FlotillaError } from '../base/index.js';
-import { FEATURES } from '../operations/index.js';
 
 /** The rules for appending records of one kind. */
 export interface RecordKindTraits {
@@ -35,21 +34,15 @@ const STREAM_KINDS = {
   'log-time': { code: 6, since: 1, isTakenUnderPressure: true },
   group: { code: 13, since: 1, time: 'where known', isRoutine: true, isTakenUnderPressure: true },
   channel: { code: 14, since: 1, time: 'where known' },
-  definitions: { code: 62, since: FEATURES.definitions.version, time: 'where known', isTakenUnderPressure: true },
-  projection: {
-    code: 15,
-    since: FEATURES.projections.version,
-    time: 'where known',
-    isRoutine: true,
-    isTakenUnderPressure: true,
-  },
-  'aggregate-snapshot': { code: 26, since: FEATURES.snapshots.version, isRoutine: true },
-  'attributed-snapshot': { code: 27, since: FEATURES.snapshotAccounts.version, isRoutine: true },
-  'snapshot-discard': { code: 28, since: FEATURES.snapshotDiscarding.version, isTakenUnderPressure: true },
-  'tag-links': { code: 61, since: FEATURES.addedTags.version, time: 'where known' },
-  recurring: { code: 66, since: FEATURES.recurring.version, time: 'where known', isTakenUnderPressure: true },
-  ancestry: { code: 60, since: FEATURES.ancestry.version },
-  erasure: { code: 47, since: FEATURES.erasure.version, time: 'where known', isTakenUnderPressure: true },
+  definitions: { code: 62, since: 6, time: 'where known', isTakenUnderPressure: true },
+  projection: { code: 15, since: 4, time: 'where known', isRoutine: true, isTakenUnderPressure: true },
+  'aggregate-snapshot': { code: 26, since: 4, isRoutine: true },
+  'attributed-snapshot': { code: 27, since: 5, isRoutine: true },
+  'snapshot-discard': { code: 28, since: 5, isTakenUnderPressure: true },
+  'tag-links': { code: 61, since: 6, time: 'where known' },
+  recurring: { code: 66, since: 6, time: 'where known', isTakenUnderPressure: true },
+  ancestry: { code: 60, since: 6 },
+  erasure: { code: 47, since: 5, time: 'where known', isTakenUnderPressure: true },
 } as const satisfies Readonly<Record<string, RecordKindTraits>>;
 
 /** The kinds of the cluster state machine. */
@@ -69,11 +62,11 @@ const CLUSTER_KINDS = {
   'api-key-revoked': { code: 22, since: 1, isTakenUnderPressure: true },
   'stream-restored': { code: 23, since: 1, isTakenUnderPressure: true },
   'api-key-secret': { code: 24, since: 1, isTakenUnderPressure: true },
-  'member-key': { code: 25, since: FEATURES.memberKeys.version, isTakenUnderPressure: true },
+  'member-key': { code: 25, since: 4, isTakenUnderPressure: true },
   user: { code: 30, since: 1 },
   'user-password': { code: 31, since: 1, isTakenUnderPressure: true },
   'user-deleted': { code: 32, since: 1, isTakenUnderPressure: true },
-  backup: { code: 33, since: FEATURES.continuousBackup.version, isTakenUnderPressure: true },
+  backup: { code: 33, since: 6, isTakenUnderPressure: true },
 } as const satisfies Readonly<Record<string, RecordKindTraits>>;
 
 export const RECORD_KINDS = { ...GROUP_KINDS, ...STREAM_KINDS, ...CLUSTER_KINDS };

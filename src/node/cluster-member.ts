@@ -8,6 +8,7 @@ import {
   type Member,
   type NodeInstance,
   present,
+  sameInstance,
 } from '../base/index.js';
 import { CLUSTER_GROUP, QuarantineMonitor, Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
@@ -118,6 +119,7 @@ export class ClusterMember {
     const replication = createReplication(links, options, bootstrap, {
       onElected: notifying(this.electionListeners),
       onErased: notifying(this.erasureListeners),
+      missingMembers: () => this.missingMembers,
     });
     this.options = options;
     this.known = known;
@@ -142,6 +144,12 @@ export class ClusterMember {
   /** The known members, including this node. */
   get members(): readonly Member[] {
     return this.known.members;
+  }
+
+  /** A member of an unsupported release may accept this node's connections, but its own are refused. */
+  private get missingMembers(): Member[] {
+    const connected = [this.options.self, ...this.links.callers()];
+    return this.members.filter((member) => !connected.some((each) => sameInstance(each, member)));
   }
 
   /** The stream `default`, which every member has. */
@@ -412,12 +420,18 @@ function notifying<Args extends unknown[]>(listeners: readonly ((...args: Args) 
   };
 }
 
+interface MemberHooks {
+  readonly onElected: OnElected;
+  readonly onErased: OnErased;
+  readonly missingMembers: () => readonly Member[];
+}
+
 /** Creates this node's replication layer, which stays idle until it is started. */
 function createReplication(
   links: PeerLinks,
   options: ClusterMemberOptions,
   { noOpPayload }: ClusterBootstrap,
-  { onElected, onErased }: { readonly onElected: OnElected; readonly onErased: OnErased },
+  { onElected, onErased, missingMembers }: MemberHooks,
 ): Replication {
   const { config, logging, metrics, self, versions, onFatal, storage, space } = options;
   const raftLogger = logging.logger('raft');
@@ -466,6 +480,7 @@ function createReplication(
     // Called for every append on a follower. `randomInt` is fast because it caches random bytes.
     random: () => randomInt(2 ** 48 - 1) / 2 ** 48,
     activeVersion: versions,
+    missingMembers,
     settings: {
       electionTimeoutMs: config.electionTimeoutMs,
       heartbeatIntervalMs: config.heartbeatIntervalMs,

@@ -57,8 +57,7 @@ export class DiskFailover {
       return (await withTimeout(timeoutMs, checkDisk(peer, over.signal), clock)) === true;
     } catch (error) {
       ignoreFailure(error);
-      // A release before 0.6.0 cannot test its disk, but it has answered.
-      return error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED';
+      return false;
     } finally {
       over.abort();
     }

@@ -25,7 +25,7 @@ export async function createInitialAdmin(
       return logger.info({ user: NAME }, 'created the first administrator');
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
-      if (error.code === 'LIMIT_REACHED' || error.code === 'UPGRADE_NEEDED')
+      if (error.code === 'LIMIT_REACHED')
         return logger.warn({ reason: error.message }, 'failed to create the first administrator');
       await sleep(LIMITS.memberRetryMs, undefined, { ref: false });
     }

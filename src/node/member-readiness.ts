@@ -55,6 +55,7 @@ export class MemberReadiness {
         return [`the link to the leader, actor ${leader}, is down`];
     }
     if (cluster.state.clusterId === '') return ['the cluster is creating its catalogue'];
+    if (cluster.baselineProblem !== undefined) return [cluster.baselineProblem];
     if (quarantined.has(stream.group.id)) return [];
     return stream.state.settings === undefined ? ['the settings of the default stream are not in effect yet'] : [];
   }

@@ -1,9 +1,8 @@
 import { randomInt } from 'node:crypto';
-import { type ActorId, FlotillaError, type GroupId, LIMITS } from '../base/index.js';
+import { type ActorId, FlotillaError, type GroupId, LIMITS, VERSION_4 } from '../base/index.js';
 import { CLUSTER_GROUP, missingGroups, type Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
 import { type CatalogueEntry, isHeldBy, streamOf } from '../machine/cluster/index.js';
-import { FEATURES, versionHas } from '../operations/index.js';
 import type { Logger, QuarantineNote, ReplicaQuarantine } from '../raft-group/index.js';
 import type { NodeDirectory, QuarantinePolicy } from '../storage/index.js';
 import { DEFAULT_GROUP } from '../stream/index.js';
@@ -17,8 +16,8 @@ export function quarantinePolicy(directory: NodeDirectory, metrics: Metrics, log
   const isMember = (): boolean => directory.identity.clusterId !== undefined;
   return {
     allows: (corrupt, intact) => {
-      // Older releases ignore replica ids and would mistake the replacement for its predecessor.
-      if (!isMember() || !versionHas(directory.requiredVersion, FEATURES.replicaIds)) return false;
+      // Until version 4 is active, a member may ignore replica ids and mistake the replacement for its predecessor.
+      if (!isMember() || directory.requiredVersion < VERSION_4) return false;
       // A single-node cluster has nothing to serve if its catalogue or all of its streams are corrupt.
       return !directory.isAlone || (!corrupt.includes(CLUSTER_GROUP) && intact.some((id) => id !== CLUSTER_GROUP));
     },

@@ -1,6 +1,5 @@
 import { connect } from 'node:net';
 import { LIMITS, type Member } from '../base/index.js';
-import { FEATURES, versionHas } from '../operations/index.js';
 import { nameLookups } from '../outside/index.js';
 import { copyError, MigratedKeys, probe } from '../peer/index.js';
 import { NodeKey, SUPPORTED_VERSIONS } from '../wire/index.js';
@@ -25,9 +24,9 @@ export async function requireNoRunningOriginal(
   const { secret, ...original } = cluster.self;
   // A migration from release 0.1.0a may find no address, and a resync that it began has recorded no key.
   if (original.address === '' || secret === undefined) return;
-  // A node may be unable to reach its own address, and would wait at every start. Peers with version 6 check for it.
-  if (original.address === self.address && versionHas(directory.requiredVersion, FEATURES.copyDetection)) return;
-  if (original.address !== self.address && environment.bindsPort)
+  // A node may be unable to reach its own address, and would wait at every start. Its peers check for it.
+  if (original.address === self.address) return;
+  if (environment.bindsPort)
     await waitWhilePaused(original.address, signal, () => {
       const reason =
         `waiting for the process at this node's previous address ${original.address}, which accepts connections but ` +

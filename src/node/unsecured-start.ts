@@ -1,6 +1,6 @@
 import { invalidArgument } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
-import { FEATURES } from '../operations/index.js';
+import { BASELINE } from '../operations/index.js';
 import { securedMarkerPath } from '../storage/index.js';
 import type { NodeParts } from './node-parts.js';
 
@@ -45,7 +45,7 @@ export class UnsecuredStartGuard {
 
   /** Writes the marker once no older release, which would ignore it, can open the directory. */
   mark(cluster: Cluster): void {
-    if (this.pending !== 'marker' || !cluster.has(FEATURES.securedMarker)) return;
+    if (this.pending !== 'marker' || !cluster.has(BASELINE)) return;
     this.pending = 'nothing';
     const { directory, logging } = this.parts;
     this.settled = directory.disk

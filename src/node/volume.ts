@@ -13,8 +13,14 @@ import {
   openNodeDirectory,
 } from '../storage/index.js';
 import type { Logging } from '../telemetry/index.js';
-import { migrateDirectory, requireKnownFormats, requireLegacyPeersStopped } from '../upgrade/index.js';
+import {
+  clusterBeforeBaseline,
+  migrateDirectory,
+  requireKnownFormats,
+  requireOlderPeersStopped,
+} from '../upgrade/index.js';
 import type { ServerConfig } from './config/index.js';
+import { nodeSecurityOf } from './node-security.js';
 
 /** A node's locked directory and the disk that holds it. */
 export interface Volume {
@@ -48,11 +54,14 @@ export async function openHostVolume(
   const disk = ballastedDisk(fencedDisk(nodeDisk, guard), ballast);
   const prepare = async (path: string): Promise<void> => {
     await requireKnownFormats(path);
+    const cluster = await clusterBeforeBaseline(path);
+    if (cluster !== undefined) await requireOlderPeersStopped(cluster, peerAddresses, nodeSecurityOf(config)?.channel);
+    // Release 0.1.0a has no TLS, and only its log may name the members.
     await migrateDirectory({
       path,
       actor,
       logger,
-      beforeCommit: (cluster) => requireLegacyPeersStopped(cluster, peerAddresses),
+      beforeCommit: (found) => requireOlderPeersStopped(found, peerAddresses),
     });
   };
   const directory = await ballast.lend(LIMITS.runningSpareBytes / 2, () =>

@@ -3,6 +3,7 @@ import { type Feature, versionHas } from './features.js';
 /** The highest cluster version that a node or a client knows to be active. It never decreases. */
 export class ActiveVersion {
   private version: number;
+  private waiting: { readonly feature: Feature; readonly listener: () => void }[] = [];
 
   constructor(version: number) {
     this.version = version;
@@ -17,7 +18,17 @@ export class ActiveVersion {
     return versionHas(this.version, feature);
   }
 
+  /** Calls `listener` once, as soon as the feature is active. */
+  whenActive(feature: Feature, listener: () => void): void {
+    if (this.has(feature)) listener();
+    else this.waiting.push({ feature, listener });
+  }
+
   protected raiseTo(version: number): void {
-    this.version = Math.max(this.version, version);
+    if (version <= this.version) return;
+    this.version = version;
+    const { waiting } = this;
+    this.waiting = [];
+    for (const { feature, listener } of waiting) this.whenActive(feature, listener);
   }
 }

@@ -65,6 +65,12 @@ export interface AccountRequest {
   readonly permissions: readonly Permission[];
 }
 
+/**
+ * The version that every request for a stream, and all of a stream's background work, waits for (ADR 13). A member that
+ * does not support it is refused.
+ */
+export const BASELINE: Feature = { version: VERSION_8, name: 'serving streams' };
+
 /** Everything that waits for a cluster version (ADR 13). */
 export const FEATURES = {
   // Release 0.2.0

@@ -38,6 +38,11 @@ export interface Operation {
   readonly growsWithHistory?: boolean;
   /** The versioned features that a request can use. */
   readonly requires?: readonly Feature[];
+  /**
+   * Also runs on a leader before the baseline version is active. Set it only if the call helps to remove a missing
+   * member or to withdraw access, and proposes nothing that the first cluster version lacks.
+   */
+  readonly precedesBaseline?: true;
   /** Records every call in the audit log. Otherwise only rejected callers are recorded. */
   readonly audit?: true;
 }

@@ -973,6 +973,7 @@ export const OPERATIONS = {
     permission: 'manage',
     runsOn: 'cluster-leader',
     effect: 'write',
+    precedesBaseline: true,
     audit: true,
   },
   findLeader: {
@@ -1002,6 +1003,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'read',
+    precedesBaseline: true,
     growsWithHistory: false,
   },
   awaitStream: {
@@ -1113,6 +1115,7 @@ export const OPERATIONS = {
     permission: 'admin',
     runsOn: 'cluster-leader',
     effect: 'write',
+    precedesBaseline: true,
     audit: true,
   },
   balanceStreams: {
@@ -1208,6 +1211,7 @@ export const OPERATIONS = {
     runsOn: 'cluster-leader',
     confirmsLeadership: true,
     effect: 'write',
+    precedesBaseline: true,
     audit: true,
   },
   revokeApiKey: {
@@ -1217,6 +1221,7 @@ export const OPERATIONS = {
     runsOn: 'cluster-leader',
     confirmsLeadership: true,
     effect: 'write',
+    precedesBaseline: true,
     requires: [FEATURES.webhookAccounts],
     audit: true,
   },
@@ -1253,6 +1258,7 @@ export const OPERATIONS = {
     runsOn: 'cluster-leader',
     confirmsLeadership: true,
     effect: 'write',
+    precedesBaseline: true,
     audit: true,
   },
   deleteUser: {
@@ -1262,6 +1268,7 @@ export const OPERATIONS = {
     runsOn: 'cluster-leader',
     confirmsLeadership: true,
     effect: 'write',
+    precedesBaseline: true,
     requires: [FEATURES.webhookAccounts],
     audit: true,
   },

@@ -24,8 +24,6 @@ export interface CopyDetectorOptions {
   /** The address of this node's open link to a peer, if any. */
   readonly linkedAddress: (node: NodeInstance) => string | undefined;
   readonly probe: (member: Member) => Promise<ProbeAnswer | undefined>;
-  /** Asks the process at a member's address which address it advertises. */
-  readonly advertisedBy: (member: Member) => Promise<string>;
 }
 
 /**
@@ -34,10 +32,7 @@ export interface CopyDetectorOptions {
  */
 export class CopyDetector {
   private readonly options: CopyDetectorOptions;
-  /**
-   * The pending checks and the refusals, by instance and boot id. A copy on a release before 0.4.0 keeps dialing,
-   * and must stay refused while its original restarts.
-   */
+  /** The pending checks and the refusals, by instance and boot id. A copy must stay refused while its original restarts. */
   private readonly checks = new Map<string, Promise<void>>();
 
   constructor(options: CopyDetectorOptions) {
@@ -81,7 +76,8 @@ export class CopyDetector {
     const isFirstContact = (memory.lastBoot(member.instance)?.bootCounter ?? 0) === 0;
     if (isFirstContact && !hasMoved) return;
     const answer = await probe(member);
-    if (answer !== undefined && (await this.isOtherProcess(member, answer, caller))) throw copyError(member);
+    if (answer !== undefined && latestBoot(answer.history).bootId !== latestBoot(caller).bootId)
+      throw copyError(member);
     if (answer === undefined && linkedAddress(member) === member.address) {
       // The keepalive closes the link within seconds if the process is gone.
       throw new FlotillaError('NOT_READY', `actor ${member.actor} may still be running at ${member.address}`);
@@ -93,12 +89,6 @@ export class CopyDetector {
         `actor ${member.actor} does not answer at its address ${member.address}; check its --advertise and the network`,
       );
     if (hasMoved && this.isInMajorityWithout(member)) await this.requireNoCopiesSeen(caller);
-  }
-
-  private async isOtherProcess(member: Member, { history }: ProbeAnswer, caller: Hello): Promise<boolean> {
-    if (history !== undefined) return latestBoot(history).bootId !== latestBoot(caller).bootId;
-    // The answer came from a release before 0.4.0, whose hello has no `seenBoots`.
-    return caller.seenBoots !== undefined || (await this.options.advertisedBy(member)) !== caller.address;
   }
 
   /**

@@ -103,7 +103,7 @@ export async function requireReachable(
 }
 
 /** Returns the node at `address` as it describes itself, without proof. */
-export async function identify(address: string, self: Member, security: ChannelSecurity | undefined): Promise<Member> {
+async function identify(address: string, self: Member, security: ChannelSecurity | undefined): Promise<Member> {
   const discovery = new RpcDiscoveryClient(security);
   try {
     return (await fetchIntroduction(discovery, address, self)).self;

@@ -1,4 +1,5 @@
 import { type ActorId, actorId, FlotillaError, LIMITS, type NodeInstance } from '../base/index.js';
+import { BASELINE } from '../operations/index.js';
 import type { CallContext } from '../rpc/index.js';
 import { formatVersions, parseVersions, type VersionRange } from '../wire/index.js';
 
@@ -21,7 +22,7 @@ export interface Hello extends BootHistory {
   readonly instance: string;
   /** The caller's advertised HOST:PORT. */
   readonly address: string;
-  /** The latest boots of other members that the caller has accepted, by instance. Absent before release 0.4.0. */
+  /** The latest boots of other members that the caller has accepted, by instance. Absent in a probe or a relay. */
   readonly seenBoots?: ReadonlyMap<string, Boot> | undefined;
   /** The supported protocol versions, starting at the cluster's active version. */
   readonly versions: VersionRange;
@@ -30,7 +31,7 @@ export interface Hello extends BootHistory {
   readonly wanted: NodeInstance;
 }
 
-/** The fields that the handshake signs. Earlier releases expect exactly these. */
+/** The fields that the handshake signs. Both sides must sign exactly the same ones. */
 export function helloMetadata(hello: Hello): Record<string, string> {
   return {
     'flotilla-cluster': hello.clusterId,
@@ -161,8 +162,17 @@ export function requireLaterBoot(hello: Pick<Hello, 'actor' | 'bootCounter' | 'b
   );
 }
 
+/** The refusal of nodes that cannot activate the baseline version. */
+export function unsupportedRelease(nodes: string): string {
+  return (
+    `a release before 0.7.0 runs on ${nodes}, and cannot share a cluster with a release after it. Either upgrade ` +
+    'every node to 0.7.0 first, or stop all nodes and then start each with the new release'
+  );
+}
+
 /** Throws UPGRADE_NEEDED, naming the node to upgrade, if `peer` and this node have no version in common. */
 export function requireCommonVersion(peer: string, theirs: VersionRange, ours: VersionRange): void {
+  if (theirs.highest < BASELINE.version) throw new FlotillaError('UPGRADE_NEEDED', unsupportedRelease(peer));
   const they = `${peer} speaks protocol ${formatVersions(theirs)}`;
   const tooOld = (why: string): FlotillaError => new FlotillaError('UPGRADE_NEEDED', `${they}, and ${why}`);
   if (theirs.highest < ours.lowest) throw tooOld(`version ${ours.lowest} is active in this cluster: upgrade ${peer}`);

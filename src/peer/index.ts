@@ -5,7 +5,7 @@ export { type DiscoveryClient, fetchIntroduction, PeerDiscovery, RpcDiscoveryCli
 export { Formation, type FormationOptions, type FormationStore } from './formation.js';
 export type { Founded, Predecessor } from './founding.js';
 export { CallerHandshake } from './handshake.js';
-export type { BootRegistry } from './hello.js';
+export { type BootRegistry, unsupportedRelease } from './hello.js';
 export { InboundStreams } from './inbound-streams.js';
 export { PeerLinks, type PeerLinksOptions } from './links.js';
 export { MigratedKeys } from './migrated-keys.js';

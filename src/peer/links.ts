@@ -21,12 +21,10 @@ import {
   nodeHeartbeat,
   openRecord,
   peerMessageToProto,
-  plainEncodingFor,
   proto,
   voucherToProto,
 } from '../wire/index.js';
 import { CopyDetector } from './copies.js';
-import { identify } from './discovery.js';
 import { CallerHandshake, callAfterHandshake } from './handshake.js';
 import type { Boot, Hello, LinkKind } from './hello.js';
 import { InboundStreams, type InboundStreamsOptions } from './inbound-streams.js';
@@ -193,9 +191,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
 
   /** Relays a client's call to the leader of its stream. Throws NO_LEADER if the link to it is down. */
   relay(to: ActorId, call: RelayedCall, options: RelayOptions): OutboundRelay {
-    // The lowest version that this node accepts is the cluster's active version.
-    const encoding = plainEncodingFor(this.options.membership.versions().lowest);
-    const relay = this.peers.get(to)?.bulk.streams?.relay(call, options, encoding);
+    const relay = this.peers.get(to)?.bulk.streams?.relay(call, options);
     if (relay !== undefined) return relay;
     throw new FlotillaError('NO_LEADER', `the link to the leader, actor ${to}, is down; nothing was done: try again`);
   }
@@ -319,7 +315,6 @@ export class PeerLinks implements GroupsTransport, RecordSource {
       peers: () => [...this.peers.values()].map(({ member }) => this.located(member)),
       linkedAddress: (node) => this.peerAt(node)?.control.address,
       probe: (member) => probe(member.address, this.helloTo(member, 'control'), credentials),
-      advertisedBy: async ({ address }) => (await identify(address, self, security)).address,
     });
   }
 

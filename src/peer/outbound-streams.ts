@@ -21,15 +21,7 @@ import {
   RpcClient,
 } from '../rpc/index.js';
 import type { SubmittedBatch } from '../stream/index.js';
-import {
-  conditionsToProto,
-  frameOf,
-  keyToProto,
-  type NodeKey,
-  type PlainEncoding,
-  proto,
-  stampToProto,
-} from '../wire/index.js';
+import { conditionsToProto, frameOf, keyToProto, type NodeKey, proto, stampToProto } from '../wire/index.js';
 import { isCopyError } from './copies.js';
 import { CallerHandshake } from './handshake.js';
 import { foreign, type Hello } from './hello.js';
@@ -171,11 +163,10 @@ export class OutboundStreams {
   }
 
   /** Relays a client's call. A streaming call gets its own connection, with a window of two messages. */
-  relay(call: RelayedCall, options: RelayOptions, encoding: PlainEncoding): OutboundRelay {
+  relay(call: RelayedCall, options: RelayOptions): OutboundRelay {
     const { key, vouchers } = this.options;
     return new OutboundRelay(call, {
       ...options,
-      encoding,
       to: this.hello.wanted.actor,
       client: options.isLasting
         ? connectionTo(this.client.address, this.options, streamingOptions(options))

@@ -7,8 +7,7 @@ import type { MigratedKeys } from './migrated-keys.js';
 
 /** Evidence that a process with the wanted member's key is running. */
 export interface ProbeAnswer {
-  /** Undefined if it runs a release before 0.4.0. */
-  readonly history: BootHistory | undefined;
+  readonly history: BootHistory;
 }
 
 export interface ProbeOptions {
@@ -21,7 +20,7 @@ export interface ProbeOptions {
 
 /**
  * Checks whether `hello.wanted` runs at `address` right now, and resolves with undefined if it does not prove that in
- * time. A probe is the first half of a handshake. Every release answers it, and records nothing about the caller.
+ * time. A probe is the first half of a handshake. The callee records nothing about the caller.
  */
 export async function probe(
   address: string,
@@ -47,7 +46,7 @@ export async function probe(
         try {
           handshake.verifyHeaders(header);
           resolve({
-            history: header('flotilla-boot') === undefined ? undefined : readBootHistory({ metadata: header }),
+            history: readBootHistory({ metadata: header }),
           });
         } catch (error) {
           if (error instanceof FlotillaError) giveUp();

@@ -1,6 +1,6 @@
 import { type ActorId, type ErrorCode, FlotillaError, LIMITS } from '../base/index.js';
 import type { CallContext, ClientDuplex, DuplexStream, OnMessage, RpcClient } from '../rpc/index.js';
-import { decodePlainData, encodePlainData, type PlainEncoding, plainEncodingOf, type proto } from '../wire/index.js';
+import { decodePlainData, encodePlainData, type proto } from '../wire/index.js';
 import type { CallerHandshake } from './handshake.js';
 import type { InboundPeerStream } from './inbound-streams.js';
 
@@ -31,8 +31,6 @@ export interface RelayOptions {
 
 export interface OutboundRelayOptions extends RelayOptions {
   readonly to: ActorId;
-  /** Applies to every message of the call, including the responses. */
-  readonly encoding: PlainEncoding;
   readonly client: RpcClient<typeof proto.PeerServiceDefinition>;
   readonly handshake: CallerHandshake;
   readonly vouchers: () => proto.Voucher[];
@@ -59,7 +57,7 @@ export class OutboundRelay {
     const prove = (): void => {
       if (this.hasFailed) return;
       this.isSent = true;
-      const request = encodePlainData(call.request, options.encoding);
+      const request = encodePlainData(call.request);
       const permissions = call.permissions.map((permission) => ({ groups: [], ...permission }));
       void this.stream.send({
         proof: handshake.proof(vouchers()),
@@ -108,7 +106,7 @@ export class OutboundRelay {
   /** Sends a further client message, after the call itself has been sent. Otherwise like `ClientDuplex.send`. */
   send(said: unknown, written?: () => void): Promise<void> | undefined {
     if (!this.isSent) return this.sent.then(() => this.send(said, written));
-    const encoded = encodePlainData(said, this.options.encoding);
+    const encoded = encodePlainData(said);
     return this.stream.send({ proof: undefined, call: undefined, said: encoded }, written);
   }
 
@@ -149,7 +147,6 @@ export async function serveRelayed(
       new Promise((listening) => {
         if (call === undefined) throw new FlotillaError('INVALID_ARGUMENT', 'call: is missing');
         const { accountRef, ...rest } = call;
-        const encoding = plainEncodingOf(call.request);
         const relay: InboundRelay = {
           from: inbound.caller.actor,
           call: { ...rest, ...(accountRef !== '' && { accountRef }), request: decodePlainData(call.request) },
@@ -160,7 +157,7 @@ export async function serveRelayed(
             listening();
             return received;
           },
-          send: (said) => stream.send({ said: encodePlainData(said, encoding) }),
+          send: (said) => stream.send({ said: encodePlainData(said) }),
         };
         answer(relay).then(resolve, reject);
       });

@@ -2,5 +2,4 @@
 
 export { JsonSchema } from './json-schema.js';
 export { SchemaError } from './schema-error.js';
-export { loadingOnVersion3 } from './version-3.js';
 export type { Violation } from './violation.js';

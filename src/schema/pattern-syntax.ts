@@ -67,7 +67,7 @@ function parse(source: string, unicode: boolean): Regexpp.AST.Pattern | undefine
 const REPEAT = /(\)?)\{(\d+)(?:,(\d*))?\}/g;
 
 /** Reads a pattern as RE2 syntax. Without a syntax tree, the steps assume that all repeated groups are nested. */
-export function asRe2(source: string): Re2Pattern {
+function asRe2(source: string): Re2Pattern {
   let steps = source.length + PROPERTY_STEPS * (source.match(/\\p/gi)?.length ?? 0);
   let times = 1;
   for (const [, group, min, max] of source.matchAll(REPEAT)) {

@@ -15,14 +15,12 @@ interface Pattern {
 export class Patterns {
   private readonly effort: Effort;
   private readonly stepsMax: number;
-  private readonly translate: (source: string) => Re2Pattern;
   private readonly known = new Map<string, Pattern>();
   private steps = 0;
 
-  constructor(effort: Effort, stepsMax: number, translate = translatePattern) {
+  constructor(effort: Effort, stepsMax: number) {
     this.effort = effort;
     this.stepsMax = stepsMax;
-    this.translate = translate;
   }
 
   /** Throws a SyntaxError that names the cause. */
@@ -35,7 +33,7 @@ export class Patterns {
   private compileNew(source: string): Pattern {
     if (source.length > this.stepsMax)
       throw new SyntaxError(`the pattern ${excerpt(source)} is longer than ${this.stepsMax} characters`);
-    const translated = this.translate(source);
+    const translated = translatePattern(source);
     const { steps, lookaround } = translated;
     this.steps += steps;
     if (this.steps > this.stepsMax)

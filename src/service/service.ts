@@ -33,6 +33,7 @@ import type { Relay, RelayedCalls } from './routing/relayed-calls.js';
 import { RecurringUseCases } from './schedule/recurring.js';
 import { ScheduleUseCases } from './schedule/schedule.js';
 import { TagUseCases } from './streams/added-tags.js';
+import { behindBaseline } from './streams/baseline-gate.js';
 import { Catalogue } from './streams/catalogue.js';
 import { DefinitionUseCases } from './streams/definitions.js';
 import { EventUseCases } from './streams/events.js';
@@ -106,14 +107,11 @@ export class Service {
   readonly admission: AppendAdmission;
 
   constructor(options: ServiceOptions) {
-    const { streams, limits, metrics, storage, view, fetchNodeStatus, readResources, observer } = options;
+    const { limits, metrics, storage, view, fetchNodeStatus, readResources, observer } = options;
     const { versionView = view } = options;
-    this.admission = new AppendAdmission({
-      limits,
-      metrics,
-      activeVersion: () => versionView().cluster?.activeVersion ?? 0,
-    });
-    const dispatcher = new Dispatcher(options.relay, streams, versionView);
+    const streams = behindBaseline(options.streams, versionView);
+    this.admission = new AppendAdmission({ limits, metrics });
+    const dispatcher = new Dispatcher(options.relay, options.streams, versionView);
     this.relayedCalls = dispatcher.relayed;
     this.events = new EventUseCases({
       streams,
@@ -142,7 +140,7 @@ export class Service {
     const logIn = new LogIn(() => confirmedAccounts(view()), passwords);
     const tokens = { ...options.tokens, logIn };
     const isSecured = tokens.keys !== undefined;
-    this.tokens = new TokenUseCases(tokens, view);
+    this.tokens = new TokenUseCases(tokens);
     this.schedule = new ScheduleUseCases(dispatcher, readResources, tokens.keys?.cursors);
     this.recurring = new RecurringUseCases(dispatcher, limits, isSecured);
     this.projections = new ProjectionUseCases(dispatcher, { view: versionView, isSecured, storeRun: options.storeRun });

@@ -10,7 +10,6 @@ import {
   type StreamSettings,
   settingsCommand,
 } from '../machine/stream/index.js';
-import { FEATURES } from '../operations/index.js';
 import type { Deadline } from '../raft-group/index.js';
 import type { LogRecord } from '../wire/index.js';
 import { firstOf, indexFrom } from './base/stream-group.js';
@@ -41,8 +40,6 @@ interface PlannedRemoval {
   readonly deferredEvents: number;
   readonly retainedEvents: number;
 }
-
-const VERSION_POLL_MS = 100;
 
 /**
  * Enforces a stream's retention settings. At most once per interval, the leader computes the new start of the log and
@@ -84,6 +81,14 @@ export class Retention {
     const { settings } = this.state;
     const applies = this.options.group.role === 'leader' && settings?.keepUnfinished && hasRetention(settings);
     return applies ? this.lastHold : undefined;
+  }
+
+  /** Commits the initial settings, unless the stream already has settings. Must be called on the leader. */
+  async initialize(): Promise<void> {
+    const { group, initialSettings } = this.options;
+    if (initialSettings === undefined || this.state.settings !== undefined) return;
+    const { validation, ...changes } = initialSettings;
+    await group.execute(settingsCommand(group.self, { changes, validation, onlyFirst: true }));
   }
 
   stop(): void {
@@ -169,17 +174,10 @@ export class Retention {
   }
 
   private async enforce(): Promise<void> {
-    const { group, clock, initialSettings, activeVersion } = this.options;
+    const { group, clock } = this.options;
     if (!group.isEstablishedLeader) return;
     const { appliedIndex, nextCounter, settings, ancestry } = this.state;
-    if (settings === undefined) {
-      if (initialSettings === undefined) return;
-      const { validation, ...changes } = initialSettings;
-      if (changes.keepUnfinished && !activeVersion.has(FEATURES.keepUnfinished))
-        this.nextCheckMs = clock.nowMs() + VERSION_POLL_MS;
-      else await group.execute(settingsCommand(group.self, { changes, validation, onlyFirst: true }));
-      return;
-    }
+    if (settings === undefined) return await this.initialize();
     const applied = { index: appliedIndex, nextCounter };
     const basis = { term: group.term, index: appliedIndex };
     const wanted = await this.firstToKeep(settings, applied, (maxAgeMs) => group.time.reachedMs(maxAgeMs));
@@ -325,5 +323,4 @@ const EXPECTED: ReadonlySet<string> = new Set([
   'OUTCOME_UNKNOWN',
   'POSITION_REMOVED',
   'SHUTTING_DOWN',
-  'UPGRADE_NEEDED',
 ]);

@@ -2,7 +2,7 @@ import { Semaphore, TimeSlicer } from '../async/index.js';
 import { type ActorId, FlotillaError, type GroupId, LIMITS, type Random } from '../base/index.js';
 import type { Proposed } from '../machine/index.js';
 import { STREAM_KIND, type StreamCommand } from '../machine/stream/index.js';
-import type { ActiveVersion } from '../operations/index.js';
+import { type ActiveVersion, BASELINE } from '../operations/index.js';
 import type { Clock, CommandTransport, Deadlines, GroupHost, OwnOptions } from '../raft-group/index.js';
 import type { SubmittedBatch } from './base/ports.js';
 import { GroupMemory } from './context/group-memory.js';
@@ -52,6 +52,9 @@ export class StreamHost {
       listenerBuffer: new ListenerBuffer(),
       matches: new MatchMemory(),
     };
+    options.activeVersion.whenActive(BASELINE, () => {
+      for (const stream of this.streams.values()) stream.runParts();
+    });
   }
 
   /** Adds a stream whose Raft group already exists in storage. */
@@ -89,6 +92,11 @@ export class StreamHost {
     const stream = this.streams.get(group);
     if (stream === undefined)
       throw new FlotillaError('NOT_LEADER', `group ${group} is not on this node; the batch was not proposed`);
+    if (!this.options.activeVersion.has(BASELINE))
+      throw new FlotillaError(
+        'NOT_READY',
+        "the stream's leader is waiting for the cluster version; nothing was proposed",
+      );
     return await stream.proposeFor(from, batch.body, batch);
   }
 }

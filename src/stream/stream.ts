@@ -26,7 +26,7 @@ import {
   type ValidationChanges,
   withImportStep,
 } from '../machine/stream/index.js';
-import { FEATURES } from '../operations/index.js';
+import { BASELINE } from '../operations/index.js';
 import { CommitWaiters } from '../raft-group/index.js';
 import { batchesOf, type EventRows, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
 import { Tagger } from './added-tags/tagger.js';
@@ -96,11 +96,13 @@ export class Stream {
   readonly projectionMonitor: ProjectionMonitor;
   readonly eraser: Eraser;
   readonly tagger: Tagger;
-  readonly retention: Pick<Retention, 'preview' | 'hold'>;
+  readonly retention: Pick<Retention, 'preview' | 'hold' | 'initialize'>;
   readonly purge: Pick<Purger, 'progress'>;
   private readonly options: StreamOptions;
   private readonly positions: LogPositions;
   private readonly appender: Appender;
+  /** Notified in this order after a turn that changed the Raft group, and in reverse when it stops. */
+  private readonly parts: readonly { onTurn(): void; stop?(): void }[];
   readonly keys: KeyLookup;
   readonly checks: EventChecks;
   readonly consumers: Consumers;
@@ -113,7 +115,7 @@ export class Stream {
   readonly subscribers: Pick<Subscribers, 'run'>;
 
   constructor(options: StreamOptions) {
-    const { group, stored, clock, budget, streamObserver, onFatal, activeVersion } = options;
+    const { group, stored, clock, budget, streamObserver, onFatal } = options;
     const { slices } = budget;
     this.group = group;
     this.options = options;
@@ -139,7 +141,7 @@ export class Stream {
     this.checks = new EventChecks({ group, slices });
     this.appender = new Appender(options, { index, conditions, keys: this.keys, checks: this.checks, deferred });
     const { events } = this;
-    const node = { clock, budget, activeVersion, storeRun: options.storeRun };
+    const node = { clock, budget, storeRun: options.storeRun };
     const consumers = new Consumers({ ...node, group, index, events, deferred, matcher }, append);
     this.consumers = consumers;
     const hidden = new HiddenEvents(group, stored.purge, slices, (counters) => consumers.erase(counters));
@@ -165,16 +167,21 @@ export class Stream {
       },
     });
     this.retention = retention;
-    const parts = { group, index, events: this.events, slices, scheduler, consumers, erasedKeys, activeVersion };
+    const parts = { group, index, events: this.events, slices, scheduler, consumers, erasedKeys };
     this.eraser = new Eraser({ observer: streamObserver?.erasure, recurring: this.recurring, ...parts });
     this.tagger = new Tagger({ group, index, slices, eraser: this.eraser });
     const purger = new Purger(options, hidden, index);
     this.purge = purger;
-    this.listen([purger, index, matcher, scheduler, this.recurring, retention, consumers, webhooks, subscribers]);
+    this.parts = [purger, index, matcher, scheduler, this.recurring, retention, consumers, webhooks, subscribers];
+    this.listen();
   }
 
-  /** Notifies the stream's parts, in this order, after a turn that changed the Raft group, and when it stops. */
-  private listen(parts: readonly { onTurn(): void; stop?(): void }[]): void {
+  /** Runs the stream's background work. Before the baseline version is active, the stream is only replicated. */
+  runParts(): void {
+    if (this.options.activeVersion.has(BASELINE)) for (const part of this.parts) part.onTurn();
+  }
+
+  private listen(): void {
     const { group, clock, streamObserver } = this.options;
     const logTime = new LogTimeCorrector(this.options);
     let { firstCounter } = this.state.begin;
@@ -182,7 +189,7 @@ export class Stream {
       changed: () => {
         const { appliedIndex, begin } = this.state;
         this.positions.record(arrivalMs(clock), appliedIndex);
-        for (const part of parts) part.onTurn();
+        this.runParts();
         // The writes fail, which sends their callers to the new leader.
         if (group.role !== 'leader') void this.deferred.flush();
         if (begin.firstCounter > firstCounter)
@@ -197,7 +204,7 @@ export class Stream {
       stopped: () => {
         void this.deferred.flush();
         // Webhooks stop before their consumer groups, so that no webhook is restarted.
-        for (const part of parts.toReversed()) part.stop?.();
+        for (const part of this.parts.toReversed()) part.stop?.();
       },
     });
   }
@@ -208,12 +215,11 @@ export class Stream {
   }
 
   /**
-   * A number that changes when events are erased or gain tags. Read it before reading events. Undefined until cluster
-   * version 5 is active, because an older leader might ignore it. The protocol calls it `erasureGeneration`.
+   * A number that changes when events are erased or gain tags. Read it before reading events. The protocol calls it
+   * `erasureGeneration`.
    */
-  get revision(): number | undefined {
-    const { revisionIndex } = this.state;
-    return revisionIndex > 0 || this.options.activeVersion.has(FEATURES.erasure) ? revisionIndex + 1 : undefined;
+  get revision(): number {
+    return this.state.revisionIndex + 1;
   }
 
   /** The node's share of event loop time for work whose cost depends on the data. */
@@ -300,15 +306,9 @@ export class Stream {
   async changeSettings(changes: SettingsChanges, validation?: ValidationChanges): Promise<void> {
     checkSettingsChanges(changes);
     if (validation !== undefined) await this.checkValidation(validation);
-    const { activeVersion, initialSettings } = this.options;
-    const { keepUnfinished, ...limits } = changes;
-    const { settings } = this.state;
-    // The initial setting waits for its cluster version, and is ignored once the stream has other settings.
-    if (settings === undefined && initialSettings?.keepUnfinished && keepUnfinished === undefined)
-      throw new FlotillaError('NOT_READY', 'the stream has no settings yet; nothing was changed: try again');
-    const isSupported = activeVersion.has(FEATURES.keepUnfinished) || keepUnfinished || settings?.keepUnfinished;
-    const command = { changes: isSupported ? changes : limits, validation, onlyFirst: false };
-    await this.group.execute(settingsCommand(this.group.self, command));
+    // The initial settings would be ignored once the stream has others.
+    await this.retention.initialize();
+    await this.group.execute(settingsCommand(this.group.self, { changes, validation, onlyFirst: false }));
   }
 
   async checkValidation(validation: ValidationChanges): Promise<void> {

@@ -5,4 +5,4 @@ export { ClusterBootstrap } from './cluster-bootstrap.js';
 export { requireKnownFormats } from './known-formats.js';
 export { legacyMembersOf } from './legacy-members.js';
 export { migrateDirectory, needsMigration } from './migrate-directory.js';
-export { requireLegacyPeersStopped } from './running-peers.js';
+export { clusterBeforeBaseline, requireOlderPeersStopped } from './running-peers.js';

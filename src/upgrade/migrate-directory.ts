@@ -20,7 +20,7 @@ import { NodeKey } from '../wire/index.js';
 import { BOOTSTRAP_TERM } from './bootstrap-checkpoint.js';
 import { undoFalseQuarantine } from './false-quarantine.js';
 import { legacyMembersOf } from './legacy-members.js';
-import type { LegacyCluster } from './running-peers.js';
+import type { StoredCluster } from './running-peers.js';
 
 /*
  * Migrates a node directory from release 0.1.0a. No record, segment header or checkpoint is rewritten.
@@ -40,7 +40,7 @@ export interface MigrationOptions {
   readonly disk?: Disk;
   readonly logger?: Logger;
   /** Runs just before the commit point. If it rejects, the directory stays unchanged. */
-  readonly beforeCommit?: (cluster: LegacyCluster, log: RecoveredGroup) => Promise<void>;
+  readonly beforeCommit?: (cluster: StoredCluster, log: RecoveredGroup) => Promise<void>;
 }
 
 interface MemberFolder {
@@ -157,7 +157,7 @@ async function withStorage<Result>(
 /**
  * Lists every node that may still be a member. An uncommitted configuration may be replaced, so earlier ones count too.
  */
-function clusterOf(identity: MemberFolder['identity'], known: KnownMembers, log: RecoveredGroup): LegacyCluster {
+function clusterOf(identity: MemberFolder['identity'], known: KnownMembers, log: RecoveredGroup): StoredCluster {
   const { clusterId, actor, instance } = identity;
   const committed = log.memberships.findLastIndex(({ index }) => index <= log.commitIndex);
   const logged = log.memberships.slice(committed).flatMap(({ membership }) => legacyMembersOf(membership));

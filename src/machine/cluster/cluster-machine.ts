@@ -11,8 +11,8 @@ import {
   type NodeInstance,
   sameInstance,
   VERSION_4,
+  VERSION_7,
 } from '../../base/index.js';
-import { FEATURES, versionHas } from '../../operations/index.js';
 import { decodeContent, encodeContent } from '../content.js';
 import type { StreamRecordKind } from '../record-kinds.js';
 import type { CommittedRecord, StateMachine } from '../state-machine.js';
@@ -197,8 +197,8 @@ function deleted(state: ClusterState, group: GroupId): ClusterState {
   if (entry === undefined) return state;
   const streams = state.streams.filter((each) => each !== entry);
   const { incarnation, placement } = entry;
-  if (placement === undefined || !versionHas(state.activeVersion, FEATURES.deletedHolders))
-    return { ...state, streams };
+  // This decides how an old record is applied, so it must stay.
+  if (placement === undefined || state.activeVersion < VERSION_7) return { ...state, streams };
   const last = { incarnation, holders: [...placement.replicas, ...(placement.former ?? [])] };
   return { ...state, streams, deleted: [...(state.deleted ?? []), last].slice(-LIMITS.deletedStreams) };
 }

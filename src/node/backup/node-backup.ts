@@ -1,7 +1,7 @@
 import { type Caller, counter, FlotillaError, unrestricted } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
 import { hasBackup } from '../../machine/cluster/index.js';
-import { FEATURES } from '../../operations/index.js';
+import { BASELINE } from '../../operations/index.js';
 import type { BackupAgent, ReplicaHead, Service, StreamLag, UploaderState } from '../../service/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { ClusterMember } from '../cluster-member.js';
@@ -91,7 +91,7 @@ export class NodeBackup implements BackupAgent {
       );
     // Record the stream's end even if its backup is complete, so that a later loss of its newest objects is detected.
     const end = { incarnation: entry.incarnation, lastCounter, erasureIndex };
-    if (cluster.has(FEATURES.deletedEnds)) await cluster.changeBackups({ kind: 'deleting', end });
+    if (cluster.has(BASELINE)) await cluster.changeBackups({ kind: 'deleting', end });
   }
 
   heads(): ReplicaHead[] {

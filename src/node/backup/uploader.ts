@@ -1,6 +1,6 @@
 import { SerialQueue, withTimeout } from '../../async/index.js';
-import { type ActorId, ignoreFailure, LIMITS, messageOf, versionError } from '../../base/index.js';
-import { FEATURES } from '../../operations/index.js';
+import { type ActorId, ignoreFailure, LIMITS, messageOf } from '../../base/index.js';
+import { BASELINE } from '../../operations/index.js';
 import { outsideFiles } from '../../outside/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { UploaderState } from '../../service/index.js';
@@ -22,8 +22,6 @@ const RETRY_MS = 10_000;
 const STREAM_RETRY_MS = 2000;
 /** The pause between checks while the node starts. */
 const SOON_MS = 250;
-/** A new cluster activates its version well within this time. */
-const ACTIVATION_MS = 10_000;
 const FLUSH_MS = 2000;
 /** How long `doctor` waits for the bucket, and the shortest time between two checks that it starts. */
 const RECHECK_WAIT_MS = 2000;
@@ -47,7 +45,6 @@ export class Uploader {
   private readonly parts: BackupParts;
   private readonly observer: UploaderObserver;
   private readonly rounds = new SerialQueue();
-  private readonly startedMs: number;
   private phase: 'starting' | 'running' | 'finishing' | 'stopped' = 'starting';
   /** The round that has not started yet. All requests share it. */
   private queued: Promise<void> | undefined;
@@ -73,7 +70,6 @@ export class Uploader {
   constructor(parts: BackupParts, observer: UploaderObserver) {
     this.parts = parts;
     this.observer = observer;
-    this.startedMs = parts.clock.nowMs();
   }
 
   get state(): UploaderState {
@@ -240,14 +236,12 @@ export class Uploader {
 
   /** A node that has just started may have an outdated catalogue, which must not be uploaded as the current one. */
   private async catchUp(): Promise<boolean> {
-    const { cluster, member, clock } = this.parts;
-    if (cluster.group.leader === undefined) return false;
+    const { cluster, member } = this.parts;
+    if (cluster.group.leader === undefined || !cluster.has(BASELINE)) return false;
     const isCurrent = await member.replication.catchUp().then(() => true, ignoreFailure);
     if (!isCurrent || cluster.state.clusterId === '' || this.isEnding) return false;
-    if (cluster.has(FEATURES.continuousBackup)) this.phase = 'running';
-    else if (clock.nowMs() - this.startedMs > ACTIVATION_MS)
-      throw versionError(FEATURES.continuousBackup, cluster.activeVersion);
-    return this.phase === 'running';
+    this.phase = 'running';
+    return true;
   }
 
   private async isAnotherResponsible(): Promise<boolean> {
@@ -282,7 +276,7 @@ export class Uploader {
   /** Returns why the backup is incomplete, or an empty string. */
   private async uploadRest(): Promise<string> {
     const { cluster } = this.parts;
-    await cluster.requireFeature(FEATURES.continuousBackup);
+    await cluster.requireFeature(BASELINE);
     if (cluster.state.clusterId === '') return '';
     for (;;) {
       const session = this.sessionAs('uploader');

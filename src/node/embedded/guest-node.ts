@@ -1,7 +1,6 @@
 import { type FlotillaError, toFlotillaError } from '../../base/index.js';
 import type { LocalServer } from '../../rpc/server.js';
 import { createLogging, createMetrics } from '../../telemetry/index.js';
-import { SUPPORTED_VERSIONS } from '../../wire/index.js';
 import type { ClusterMember } from '../cluster-member.js';
 import type { ServerConfig } from '../config/index.js';
 import type { NodeEnvironment } from '../environment.js';
@@ -62,10 +61,8 @@ export class GuestNode {
     return this.supervisor.node?.member;
   }
 
-  /** Whether the node can serve requests, including those that need the latest cluster version. */
   get isReady(): boolean {
-    const isCurrent = this.member?.replication.cluster.activeVersion === SUPPORTED_VERSIONS.highest;
-    return isCurrent && this.supervisor.node?.readiness().ready === true;
+    return this.supervisor.node?.readiness().ready === true;
   }
 
   /** Transfers leadership and finishes the appends in flight. */

@@ -5,7 +5,6 @@ import type { SaveOutcome } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
 import { accountRefOf } from '../auth/account-ref.js';
 import { authorizeCall } from '../auth/authorize.js';
-import { requireCluster } from '../cluster/members.js';
 import { endPosition } from '../read/read-position.js';
 import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { requireIncarnation } from '../streams/streams.js';
@@ -22,8 +21,7 @@ export interface NewSnapshot extends SnapshotName {
 
 /** Saves and discards aggregate snapshots. A read with `snapshotKey` loads them. */
 export class AggregateUseCases {
-  /** The result is undefined if the leader runs 0.2.0, which reports no outcome. */
-  readonly saveSnapshot: Call<NewSnapshot, SaveOutcome | undefined>;
+  readonly saveSnapshot: Call<NewSnapshot, SaveOutcome>;
   readonly discardSnapshots: Call<{ readonly stream: string }, void>;
 
   constructor(dispatcher: Dispatcher) {
@@ -64,7 +62,7 @@ async function save(
     throw invalidArgument(`first_counter: must be from 1 to ${lastId.counter}, the counter of last_id`);
   if (firstCounter < stream.first.firstCounter) return 'outdated';
   const { index: lastIndex } = await endPosition(stream, { id: lastId, included: true, field: 'last_id' });
-  const account = accountRefOf(caller, requireCluster(view()).state);
+  const account = accountRefOf(caller);
   const snapshot = { key, firstCounter, lastId, lastIndex, state, account };
   return await stream.aggregateSnapshots.save(snapshot, { generation, isTrusted });
 }

@@ -29,7 +29,7 @@ import { OPERATIONS } from '../../operations/index.js';
 import type { Passwords } from '../../security/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { requireCluster } from '../cluster/members.js';
-import { type Call, type Dispatcher, requireVersion } from '../routing/dispatcher.js';
+import type { Call, Dispatcher } from '../routing/dispatcher.js';
 import { hashOf } from './authenticate.js';
 import { authorizeCall, requireCaller } from './authorize.js';
 import type { LogIn } from './log-in.js';
@@ -189,7 +189,6 @@ export class AccessUseCases {
     const operation = kind === 'key' ? OPERATIONS.revokeApiKey : OPERATIONS.deleteUser;
     authorizeCall(caller, operation);
     checkAccountName(name, 'name');
-    await requireVersion(operation, request, this.view);
     const remove = () => (kind === 'key' ? this.revokeApiKey(caller, name) : this.deleteUser(caller, name));
     return await this.revocations.run(caller, request, remove);
   }

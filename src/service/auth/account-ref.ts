@@ -37,16 +37,9 @@ export function refOfUser(user: User): AccountRef {
   return ref;
 }
 
-/**
- * Returns a reference to the caller's account, including for a forwarded call. A 0.2.0 node forwards only the
- * principal, which is then looked up in `accounts`. If it is not found there, the result is never valid.
- */
-export function accountRefOf({ accountRef, principal }: Caller, accounts: Accounts): AccountRef {
-  if (accountRef !== undefined) return accountRef;
-  const [, label, name] = /^(API key|user) (\S+)$/.exec(principal) ?? [];
-  if (name === undefined) return CLUSTER_ACCOUNT;
-  const kind = label === 'user' ? 'user' : 'key';
-  return currentRef({ kind, name }, accounts) ?? `${kind}:${name}:`;
+/** Returns a reference to the caller's account, including for a forwarded call. */
+export function accountRefOf({ accountRef = CLUSTER_ACCOUNT }: Caller): AccountRef {
+  return accountRef;
 }
 
 /**

@@ -6,8 +6,6 @@ import { isDeepStrictEqual } from 'node:util';
 import { type Caller, FlotillaError } from '../../base/index.js';
 import { compileGlob, patternsOf } from '../../event/index.js';
 import type { ConsumerGroup, FilterOrigin, Projection, StoredFilter } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
-import type { VersionView } from '../cluster/members.js';
 import { addedNamespaces, grownFilter, hasOnlyTemplates } from '../read/stored-filter.js';
 import { isPermitted, namespacesFor, type Scope, scopeOf, uncounted } from './authorize.js';
 import { selectsWithin } from './query-scope.js';
@@ -18,11 +16,6 @@ interface StreamCaller {
   readonly scope: Scope | undefined;
 }
 
-/** Returns the `grows` field to store with a new filter. Empty before cluster version 6. */
-export function growthOf(view: VersionView, grows = false): FilterOrigin {
-  return view().cluster?.has(FEATURES.filterGrowthFlag) ? { grows } : {};
-}
-
 /** Like `grownFilter`, but throws PERMISSION_DENIED if the caller may not add the namespaces to the consumer group. */
 export function grownGroupFilter(
   access: StreamCaller,
@@ -31,7 +24,7 @@ export function grownGroupFilter(
 ): StoredFilter | undefined {
   const { name, settings, limitedTo } = group;
   const { filter, derivedOrder = false } = settings;
-  // Before version 6, the intent was not stored. Such a filter grows if the caller could get the events through another
+  // Data from before 0.4.0 lacks the intent. Such a filter grows if the caller could get the events through another
   // consumer group, or if a caller with the same namespaces or a typed client appears to have created it.
   const grows =
     group.grows ??

@@ -5,16 +5,11 @@
  */
 import { FlotillaError } from '../../base/index.js';
 import type { FilterOrigin, StoredFilter } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
-import { requireCluster, type VersionView } from '../cluster/members.js';
 import { isCoveredBy, type Scope, scopeOf } from './authorize.js';
 
-/**
- * Returns the `limitedTo` restrictions to store with a filter chosen by a caller with this scope. Empty before cluster
- * version 5.
- */
-export function originOf(scope: Scope | undefined, view: VersionView): FilterOrigin {
-  return scope !== undefined && requireCluster(view()).has(FEATURES.filterOrigins) ? { limitedTo: scope.globs } : {};
+/** Returns the `limitedTo` restrictions to store with a filter chosen by a caller with this scope. */
+export function originOf(scope: Scope | undefined): FilterOrigin {
+  return scope === undefined ? {} : { limitedTo: scope.globs };
 }
 
 /** Throws ALREADY_EXISTS if the caller's scope is wider than that of the caller who chose the filter. */

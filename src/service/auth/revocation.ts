@@ -1,5 +1,4 @@
 import { type Account, type Caller, FlotillaError, ignoreFailure, LIMITS, unrestricted } from '../../base/index.js';
-import { FEATURES } from '../../operations/index.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
 import type { AccountWebhook, WebhookUseCases } from '../consumers/webhooks.js';
 import type { RecurringUseCases } from '../schedule/recurring.js';
@@ -7,7 +6,7 @@ import { type AccountRef, accountOf, currentRef } from './account-ref.js';
 import { uncounted } from './authorize.js';
 
 export interface RevocationRequest extends Pick<Account, 'kind' | 'name'> {
-  /** Also pause the account's webhooks. Requires cluster version 5. */
+  /** Also pause the account's webhooks. */
   readonly pauseWebhooks?: boolean | undefined;
 }
 
@@ -52,7 +51,7 @@ export class Revocations {
     await cluster.group.confirmReadIndex();
     const account = currentRef(named, cluster.state);
     await remove();
-    if (account === undefined || !cluster.has(FEATURES.webhookAccounts)) return { webhooks: [], uncheckedStreams: [] };
+    if (account === undefined) return { webhooks: [], uncheckedStreams: [] };
     const streams = cluster.state.streams.map(({ name }) => name).sort();
     return await this.search(uncounted(caller), streams, account, pauseWebhooks);
   }
@@ -97,7 +96,7 @@ export class Revocations {
     signal: AbortSignal,
   ): Promise<AccountSchedule[]> {
     const account = accountOf(ref);
-    if (account === undefined || !this.view().cluster?.has(FEATURES.recurring)) return [];
+    if (account === undefined) return [];
     // An administrator of accounts may lack `read`, and learns only the names.
     const all = await this.recurring.list(unrestricted(principal), { stream }, signal);
     return all.filter(({ owner }) => owner === `${account.kind}:${account.name}`).map(({ name }) => ({ stream, name }));

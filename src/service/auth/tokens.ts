@@ -1,8 +1,5 @@
 import { type Caller, invalidArgument, LIMITS } from '../../base/index.js';
-import { OPERATIONS } from '../../operations/index.js';
 import type { TokenKeys } from '../../security/index.js';
-import type { VersionView } from '../cluster/members.js';
-import { requireVersion } from '../routing/dispatcher.js';
 import { checkPermissions, type UncheckedPermission } from './access.js';
 import { loggedIn, subjectOf, type TokenClaims } from './authenticate.js';
 import { requireCaller, requireCovered } from './authorize.js';
@@ -36,10 +33,8 @@ export interface TokenOptions {
 /** Logs users in and issues tokens, which are expiring bearer credentials with limited permissions. */
 export class TokenUseCases {
   private readonly options: TokenOptions;
-  private readonly view: VersionView;
 
-  constructor(options: TokenOptions, view: VersionView) {
-    this.view = view;
+  constructor(options: TokenOptions) {
     this.options = options;
   }
 
@@ -60,7 +55,6 @@ export class TokenUseCases {
     if (holder.account === undefined)
       throw invalidArgument('a token requires a user or an API key; log in as a user or authenticate with an API key');
     for (const [at, permission] of (allowed ?? []).entries()) requireCovered(holder, permission, `permissions[${at}]`);
-    await requireVersion(OPERATIONS.createToken, { permissions: allowed ?? [] }, this.view);
     const expiresMs = Math.min(endMs, holder.expiresMs ?? endMs);
     // A token derived from another token must not exceed that token's permissions.
     const may = allowed ?? (holder.expiresMs === undefined ? undefined : holder.permissions);

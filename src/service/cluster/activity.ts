@@ -1,5 +1,4 @@
 import { type ActorId, type Caller, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
-import { isHeldBy } from '../../machine/cluster/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { authorizeCall, uncounted } from '../auth/authorize.js';
@@ -58,25 +57,17 @@ export class ActivityUseCases {
     const view = this.view();
     const { streams } = requireCluster(view).state;
     const samples = new Map<ActorId, Sample>();
-    // A node of an earlier release is reachable, but does not report which streams it leads.
-    const outdated = new Set<ActorId>();
     const ask = async (actor: ActorId): Promise<void> => {
       try {
         const signal = AbortSignal.timeout(LIMITS.activityTimeoutMs);
         samples.set(actor, await this.sampleAt(uncounted(caller), { stream: '', actor }, signal));
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
-        if (error.code === 'UPGRADE_NEEDED') outdated.add(actor);
       }
     };
     await Promise.all(view.members.map(({ actor }) => ask(actor)));
     const led = new Set([...samples.values()].flatMap(({ ledGroups }) => ledGroups));
-    const unavailable = streams.filter(
-      (entry) =>
-        entry.restoredBy === undefined &&
-        !led.has(entry.group) &&
-        ![...outdated].some((actor) => isHeldBy(entry, actor)),
-    );
+    const unavailable = streams.filter((entry) => entry.restoredBy === undefined && !led.has(entry.group));
     const nodes = [...samples].map(([actorId, { counters }]) => ({
       actorId,
       replicaLag: [...samples.values()].reduce((sum, { followerLag }) => sum + (followerLag.get(actorId) ?? 0), 0),

@@ -94,7 +94,7 @@ export class ClusterUseCases {
     return this.view().members;
   }
 
-  /** The active cluster version, which tells a client whether it may compress batches. */
+  /** The active cluster version, from which a client learns which features it may use. */
   async activeVersion(caller: Caller): Promise<number> {
     authorizeCall(uncounted(caller), OPERATIONS.listMembers);
     return this.view().cluster?.activeVersion ?? 0;

@@ -1,13 +1,11 @@
 /** Creates a consumer group, or adapts an existing one to the release of the worker that is starting. */
 import { isDeepStrictEqual } from 'node:util';
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { checkedOrderRules, checkGroupName, isQuery, type OrderRule } from '../../event/index.js';
+import { checkedOrderRules, checkGroupName, type OrderRule } from '../../event/index.js';
 import type { ConsumerGroup, GroupSettings } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
-import { grownGroupFilter, growthOf } from '../auth/filter-growth.js';
+import { grownGroupFilter } from '../auth/filter-growth.js';
 import { originOf, requireAdoptable } from '../auth/filter-origin.js';
-import { requireCluster } from '../cluster/members.js';
 import { addedNamespaces, grownFilter } from '../read/stored-filter.js';
 import { checkDefinitions, findNewKinds, type WorkerDefinitions, withKnown } from '../read/worker-definitions.js';
 import type { StreamContext } from '../routing/dispatcher.js';
@@ -47,7 +45,7 @@ const COUNTED_AT_CREATION = 2000;
 
 export async function create(context: StreamContext, request: NewGroup): Promise<CreatedGroup> {
   const { name, settings, start } = request;
-  const { stream, scope, view } = context;
+  const { stream, scope } = context;
   const filter = filterWithin(settings.filter ?? {}, scope);
   const wanted = settingsOf({ ...settings, filter }, stream.state.groups.get(name)?.settings);
   checkGroupName(name, 'name');
@@ -61,17 +59,15 @@ export async function create(context: StreamContext, request: NewGroup): Promise
     );
   // An existing group ignores `start`, which retention may have removed by now.
   if (groups.get(name) === undefined) {
-    const hasOrderingKeys =
-      (request.growFilter === true || wantsDefaultOrder(request)) && (await awaitOrderingKeys(context));
     const derived = { orderBy: request.derivedOrderBy, derivedOrder: true } as const;
     await stream.consumers.change({
       action: 'create',
       name,
-      settings: hasOrderingKeys && wantsDefaultOrder(request) ? changedSettings(wanted, derived) : wanted,
-      ...(await startOf(context, start)),
+      settings: wantsDefaultOrder(request) ? changedSettings(wanted, derived) : wanted,
+      ...(await startOf(stream, start)),
       ...(request.definitions && { known: withKnown(stream, undefined, textsToRemember(request)) }),
-      ...originOf(scope, view),
-      ...growthOf(view, request.growFilter),
+      ...originOf(scope),
+      grows: request.growFilter ?? false,
     });
   }
   let given: NewGroup = { ...request, settings: { ...settings, filter: settings.filter && filter } };
@@ -104,33 +100,18 @@ function wantsDefaultOrder({ settings: { order, orderBy }, derivedOrderBy = [] }
 }
 
 /**
- * Returns whether ordering keys are active. This waits for a new cluster, which activates all versions at once. Its
- * first consumer groups would otherwise be stored without their default order and their permission to grow.
- */
-async function awaitOrderingKeys({ view }: StreamContext): Promise<boolean> {
-  try {
-    await requireCluster(view()).requireFeature(FEATURES.orderingKeys);
-    return true;
-  } catch (error) {
-    if (error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED') return false;
-    throw error;
-  }
-}
-
-/**
  * Adds the namespaces and ordering keys of the caller's new event definitions to the stored settings, unless the
  * request conflicts with them in another way. Returns the id of a newly matching event that the consumer group has
  * missed, if it finds one.
  */
 async function grow(context: StreamContext, request: NewGroup): Promise<string | undefined> {
-  const { stream, scope, view } = context;
+  const { stream, scope } = context;
   const { consumers } = stream;
   const found = groupOf(stream, request.name);
   const { name, known } = found;
   const { filter } = found.settings;
   const grown = changesFor(stream, found, request)?.settings.filter;
   if (grown === undefined) return undefined;
-  if (isQuery(grown)) await requireCluster(view()).requireFeature(FEATURES.growingGroups);
   // This search can take a while, so deliveries and other changes continue meanwhile.
   const newKinds = await findNewKinds(stream, { known, filter }, grown, request.definitions);
   await consumers.update(name, (group) => {

@@ -17,13 +17,11 @@ import {
   missedSpansOf,
   pauseOf,
 } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import { type BacklogStats, type ConsumerGroupStats, type Stream, unknownGroup } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
 import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.js';
 import { checkedTime } from '../read/read-request.js';
 import { storedFilter } from '../read/stored-filter.js';
-import type { StreamContext } from '../routing/dispatcher.js';
 import { requireIncarnation } from '../streams/streams.js';
 
 /** Identifies a consumer group. An empty `stream` means the default stream. */
@@ -53,13 +51,12 @@ export type GroupStart =
   /** Start at the first event appended at or after this log time, in Unix milliseconds. */
   | { readonly sinceMs: number };
 
-/** A consumer group's settings and progress. A leader of release 0.1.0b reports no backlog. */
+/** A consumer group's settings and progress. */
 export interface GroupInfo
   extends Pick<ConsumerGroup, 'name' | 'settings' | 'generation' | 'position' | 'acknowledged' | 'redelivered'>,
     Omit<ConsumerGroupStats, keyof BacklogStats | 'declined'>,
-    Partial<BacklogStats> {
-  /** Absent if the leader is older than 0.2.0. */
-  readonly paused?: boolean;
+    BacklogStats {
+  readonly paused: boolean;
   /**
    * The number of unsettled events with a failed attempt, and of events for which no connected consumer has a
    * definition. Each is absent if 0.
@@ -124,7 +121,7 @@ export function parkedLossOf(info: Pick<GroupInfo, ParkedLossField>): Record<Par
 
 type ParkedLossField = 'parkedLost' | 'releasedKeys';
 
-export function backlogOf(info: Partial<BacklogStats>): BacklogStats {
+export function backlogOf(info: BacklogStats): BacklogStats {
   const { backlog = 0, backlogAgeMs = 0, backlogComplete = false, backlogCountedThrough = 0 } = info;
   return { backlog, backlogAgeMs, backlogComplete, backlogCountedThrough };
 }
@@ -163,12 +160,9 @@ export async function positionOf(stream: Stream, start: GroupStart): Promise<num
 }
 
 /** The fields of a record that creates or resets a consumer group. */
-export async function startOf(
-  { stream, view }: StreamContext,
-  start: GroupStart,
-): Promise<Pick<ConsumerGroup, 'position' | 'start'>> {
+export async function startOf(stream: Stream, start: GroupStart): Promise<Pick<ConsumerGroup, 'position' | 'start'>> {
   const position = await positionOf(stream, start);
-  return position > 0 && view().cluster?.has(FEATURES.missedEvents) ? { position, start: position } : { position };
+  return position > 0 ? { position, start: position } : { position };
 }
 
 /** Applies the changes in `given` to `settings`. Throws INVALID_ARGUMENT if the result is invalid. */

@@ -152,15 +152,7 @@ export class MemberSession {
     if (this.joined === undefined) throw invalidArgument('join: must be the first message');
     if (settlement === undefined && credit === 0) throw invalidArgument('request: expected a settlement or credit');
     if (settlement !== undefined) this.openSettlements++;
-    if (settlement === undefined || (settlement.refused.length === 0 && settlement.response === undefined))
-      return this.submit(request);
-    const operation = settlement.response === undefined ? OPERATIONS.settle : OPERATIONS.respond;
-    const activation = this.options.dispatcher.awaitVersion(operation, settlement);
-    if (activation === undefined) return this.submit(request);
-    return activation.then(
-      () => this.submit(request),
-      (error: unknown) => this.settled(settlement, () => Promise.reject(error)).then(() => this.submit({ credit })),
-    );
+    return this.submit(request);
   }
 
   private submit(request: MemberRequest): Promise<void> | undefined {

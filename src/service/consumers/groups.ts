@@ -54,10 +54,9 @@ export interface GroupUseCasesOptions {
 }
 
 interface SettleRequest extends GroupName, Omit<Settlement, 'batch'> {
-  /** Return the expired ids, which a relayed error would lose. Nodes of release 0.1.0b expect the error. */
-  readonly returnsExpired?: boolean;
-  /** Allows a result with `hasLongDelay`, which nodes before 0.5.0 would take for expired ids. */
-  readonly returnsLongDelay?: boolean;
+  /** Without these two, a leader of 0.7.0 reports neither expired ids nor a long delay in its result. */
+  readonly returnsExpired: true;
+  readonly returnsLongDelay: true;
 }
 
 /** A list holds the ids of expired deliveries. */
@@ -173,7 +172,7 @@ async function sendParked(
 }
 
 async function change(context: StreamContext, { name, settings }: GroupChanges): Promise<GroupInfo> {
-  const { stream, view } = context;
+  const { stream } = context;
   const scope = requireAccess(stream, name, context);
   const filter = settings.filter && filterWithin(settings.filter, scope);
   await stream.consumers.update(name, () => {
@@ -183,7 +182,7 @@ async function change(context: StreamContext, { name, settings }: GroupChanges):
     // A restricted caller that resubmits the stored filter does not count as choosing it, so `limitedTo` is unchanged.
     const choosesFilter =
       filter !== undefined && (scope === undefined || !isDeepStrictEqual(wanted.filter, before.settings.filter));
-    const origin = choosesFilter ? originOf(scope, view) : before.limitedTo && { limitedTo: before.limitedTo };
+    const origin = choosesFilter ? originOf(scope) : before.limitedTo && { limitedTo: before.limitedTo };
     return { settings: wanted, ...origin };
   });
   return await countedInfoOf(stream, name);
@@ -203,7 +202,7 @@ async function list({ stream, caller }: StreamContext, request: Pick<GroupName, 
 async function reset(context: StreamContext, { name, start }: GroupReset): Promise<GroupInfo> {
   const { stream } = context;
   requireAccess(stream, name, context);
-  const position = await startOf(context, start);
+  const position = await startOf(stream, start);
   // A webhook may have taken the name in the meantime.
   requireAccess(stream, name, context);
   await stream.consumers.change({ action: 'reset', name, ...position });
@@ -237,20 +236,20 @@ async function pull(
 
 async function settle(
   context: StreamContext,
-  { name, acknowledged, refused, extended, returnsExpired = false, returnsLongDelay = false }: SettleRequest,
+  { name, acknowledged, refused, extended }: SettleRequest,
 ): Promise<SettleResult> {
   const { stream } = context;
   requireAccess(stream, name, context);
   requireOpenGroup(stream, name);
   let result: SettleResult;
   const onLongDelay = (): void => {
-    if (returnsLongDelay) result = { hasLongDelay: true };
+    result = { hasLongDelay: true };
   };
   try {
     await (await stream.consumers.pulled(name)).settle({ acknowledged, refused, extended, onLongDelay });
     return result;
   } catch (error) {
-    if (returnsExpired && error instanceof ExpiredDeliveries) return error.ids;
+    if (error instanceof ExpiredDeliveries) return error.ids;
     throw error;
   }
 }

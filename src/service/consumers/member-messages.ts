@@ -8,7 +8,7 @@ import type { JobResponse } from './responses.js';
 export type NumberedSettlement = Omit<Settlement, 'batch'> & {
   readonly requestId: string;
   readonly batch: NewBatch | undefined;
-  /** Replaces all other answers. Requires cluster version 8. */
+  /** Replaces all other answers. */
   readonly response?: JobResponse;
 };
 
@@ -51,7 +51,6 @@ export type MemberAnswer =
   | {
       readonly kind: 'expired';
       readonly ids: readonly number[];
-      /** Not a separate kind, because an older node that relays the session would reject that. */
       readonly erasedIds?: readonly number[];
       readonly isCancelled?: true;
     }

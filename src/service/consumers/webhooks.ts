@@ -20,7 +20,7 @@ import {
   type WebhookGroup,
   type WebhookSecret,
 } from '../../machine/stream/index.js';
-import { FEATURES, OPERATIONS } from '../../operations/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import { checkHeaders, checkSecret, newSecret } from '../../webhook/index.js';
 import { type AccountRef, accountOf, accountRefOf, currentRef, isSameAccount } from '../auth/account-ref.js';
@@ -291,16 +291,15 @@ async function webhookInfoOf(context: StreamContext, name: string): Promise<Webh
   return { ...webhook, pausedFor, headerNames: Object.keys(headers), ...(creator && { createdBy: creator }), ...info };
 }
 
-/** The caller's account. Undefined before cluster version 5, and in an unsecured cluster. */
-function recordedAccount({ caller, view }: StreamContext, isSecured: boolean): AccountRef | undefined {
-  const cluster = requireCluster(view());
-  return isSecured && cluster.has(FEATURES.webhookAccounts) ? accountRefOf(caller, cluster.state) : undefined;
+/** The caller's account. Undefined in an unsecured cluster. */
+function recordedAccount({ caller }: StreamContext, isSecured: boolean): AccountRef | undefined {
+  return isSecured ? accountRefOf(caller) : undefined;
 }
 
 /** Describes an account for the caller. Only administrators may learn the names of other accounts. */
 function shownAccount({ caller, view }: StreamContext, ref: AccountRef): string | undefined {
   const { state } = requireCluster(view());
-  if (!isPermitted(caller, 'admin') && !isSameAccount(ref, accountRefOf(caller, state))) return undefined;
+  if (!isPermitted(caller, 'admin') && !isSameAccount(ref, accountRefOf(caller))) return undefined;
   const account = accountOf(ref);
   if (account === undefined) return 'the holder of the cluster key';
   const [label, removal] = account.kind === 'key' ? ['API key', 'revoked'] : ['user', 'deleted'];
@@ -351,7 +350,7 @@ function targetOf(before: Target, settings: WebhookSettings): Target {
   return { url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable, ...addedOf(before, settings) };
 }
 
-/** The settings that need cluster version 4. They are omitted from the record unless they are in use. */
+/** These settings are omitted from the record unless they are in use. */
 function addedOf(before: Target, { url = before.url, headers, uniqueIds }: WebhookSettings): Partial<Target> {
   const hadHeaders = Object.keys(before.headers ?? {}).length > 0;
   if (headers !== undefined) checkHeaders(headers);

@@ -50,7 +50,7 @@ const REQUEST_CHECKS: TermChecks<EraseRequest> = {
 
 export interface ErasureResponse {
   readonly erasure: proto.Erasure;
-  /** Absent if there are none, or if the leader is older than 0.5.0. */
+  /** Absent if there are none. */
   readonly skippedEvents?: number;
   readonly backup?: proto.BackupPurge | undefined;
   readonly incarnation: string;
@@ -87,7 +87,6 @@ interface ReplicaRequest extends NodeRequest {
   readonly awaitedIndex: number;
   /** The last erasure record, if the replica has moved away from the node. Nothing else notifies such a node. */
   readonly formerThrough?: number;
-  /** Nodes before 0.5.0 ignore them. */
   readonly ancestors?: Ancestors;
 }
 

@@ -1,13 +1,4 @@
-import {
-  type Caller,
-  counter,
-  FlotillaError,
-  ignoreFailure,
-  invalidArgument,
-  LIMITS,
-  UNKNOWN_VERSION,
-  versionError,
-} from '../../base/index.js';
+import { type Caller, counter, FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../base/index.js';
 import type { MissingLabels } from '../../event/index.js';
 import {
   type AppendCondition,
@@ -26,14 +17,6 @@ import {
 } from '../../event/index.js';
 import type { Proposed } from '../../machine/index.js';
 import { isFirstOfUnnamed } from '../../machine/stream/index.js';
-import {
-  FEATURES,
-  newestFeatureOf,
-  OPERATIONS,
-  requirementOf,
-  type VersionedAppend,
-  versionHas,
-} from '../../operations/index.js';
 import type { Stream, SubmittedBatch } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../wire/index.js';
@@ -69,7 +52,7 @@ export interface NewBatch {
   readonly firstSentAfterMs?: number | undefined;
   /** All conditions must be met at the batch's position in the log. */
   readonly conditions?: readonly ConditionTerms[];
-  /** Requests {@link Receipt.missingLabels}. Nodes before 0.7.0 ignore it. */
+  /** Requests {@link Receipt.missingLabels}. */
   readonly checksLabels?: boolean;
 }
 
@@ -111,8 +94,8 @@ export interface Receipt {
   readonly incarnation: string;
   /** The positions within the batch of the events that were stored as dead letters. */
   readonly deadLetters: readonly number[];
-  /** The number of replicas that had fsynced the batch at its commit. Absent if a 0.1.0 node issued the receipt. */
-  readonly replicas?: number;
+  /** The number of replicas that had fsynced the batch at its commit. */
+  readonly replicas: number;
   /**
    * Set if this batch was not stored because an earlier batch had the same idempotency key. The receipt is then that of
    * the earlier batch.
@@ -181,8 +164,6 @@ export interface PendingAppend {
 export interface AppendAdmissionOptions {
   readonly limits: EventLimits;
   readonly metrics: Metrics;
-  /** Returns the cluster version that this node knows to be active. */
-  readonly activeVersion?: () => number;
 }
 
 interface Stoppable {
@@ -194,21 +175,14 @@ export class AppendAdmission {
   readonly window = new AppendWindow(() => this.metrics.budgetRefusals.inc({ budget: 'append_bytes' }));
   private readonly limits: EventLimits;
   private readonly metrics: Metrics;
-  private readonly activeVersion: () => number;
   /** In-flight calls that may have written to the log but have not responded yet. */
   private readonly running = new Set<Promise<unknown>>();
   private readonly sessions = new Set<Stoppable>();
   private stopping: FlotillaError | undefined;
 
-  constructor({ limits, metrics, activeVersion = () => UNKNOWN_VERSION }: AppendAdmissionOptions) {
-    this.activeVersion = activeVersion;
+  constructor({ limits, metrics }: AppendAdmissionOptions) {
     this.limits = limits;
     this.metrics = metrics;
-  }
-
-  /** Whether the cluster can store idempotency keys. */
-  get storesKeys(): boolean {
-    return versionHas(this.activeVersion(), FEATURES.idempotencyKeys);
   }
 
   /**
@@ -237,7 +211,7 @@ export class AppendAdmission {
     const mayBeKey = valid.key === undefined && isFirstOfUnnamed(batch.stamp ?? NO_PRODUCER);
     const scope = mayBeKey ? namespacesFor(caller, 'append', batch.stream) : undefined;
     const place = scope === undefined ? proposal : placeWithin(stream, proposal, scope);
-    const receipt = this.receiptFor(stream, body, place, isCommand && this.storesKeys);
+    const receipt = this.receiptFor(stream, body, place, isCommand);
     const check = batch.checksLabels ? labelCheckFor(caller, batch.stream, stream) : undefined;
     if (check === undefined) return { body, receipt };
     // The check runs beside the commit. It only serves a warning, so its failure must not fail a stored batch.
@@ -303,7 +277,6 @@ export class AppendAdmission {
   /** Validates and encodes a batch for relaying to another node. */
   toRelayed({ content, firstSentAfterMs, ...batch }: NewBatch): RelayedBatch {
     const packed = checkBatch(content, this.limits);
-    requireFeatures(this.activeVersion(), batch, packed);
     const firstSentMsAgo = firstSentAfterMs && performance.now() - firstSentAfterMs;
     return { ...batch, content: { kind: 'packed', packed }, firstSentMsAgo };
   }
@@ -387,19 +360,4 @@ export function receiptOf(stream: Stream, place: Proposed, count: number, deadLe
     deadLetters,
     replicas: stream.group.members.replicasAtCommit(index),
   };
-}
-
-const NEWEST_APPEND_FEATURE = newestFeatureOf(OPERATIONS.append);
-
-/** Keeps a batch away from an older node, which would ignore a key or part of a query. */
-function requireFeatures(activeVersion: number, batch: Omit<NewBatch, 'content'>, body: PackedBody): void {
-  if (versionHas(activeVersion, NEWEST_APPEND_FEATURE)) return;
-  const append: VersionedAppend = {
-    body,
-    idempotencyKey: batch.idempotencyKey,
-    contentDigest: batch.contentDigest,
-    conditions: batch.conditions,
-  };
-  const needed = requirementOf(OPERATIONS.append, append);
-  if (needed !== undefined && !versionHas(activeVersion, needed)) throw versionError(needed, activeVersion);
 }

@@ -11,8 +11,8 @@ export function hashOfKey({ principal }: Caller, key: unknown, field = 'idempote
 }
 
 /**
- * Like {@link hashOfKey}, with the hashes that the other callers without an account would store. Each keeps its own
- * hash, because nodes before 0.5.0 look up only that one.
+ * Like {@link hashOfKey}, with the hashes that the other callers without an account would store. They all share
+ * one set of keys.
  */
 export function hashesOfKey(caller: Caller, key: string): Pick<HashedKey, 'hash' | 'aliases'> {
   const { principal } = caller;

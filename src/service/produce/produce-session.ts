@@ -183,10 +183,6 @@ export class ProduceSession {
       const sending = this.send({ kind: 'receipt', requestId, receipt: await receipt });
       if (sending !== undefined) await sending;
     } catch (error) {
-      // Refund all but one event to the rate limit, because a 0.2.0 client combines many calls into one batch and
-      // resends them in smaller batches.
-      if (error instanceof FlotillaError && error.code === 'CONDITION_FAILED')
-        this.options.caller.meter?.events(1 - body.count);
       await this.fail(requestId, withLeader(error, this.options.streams, stream));
     } finally {
       this.hasSettled(bytes);

@@ -26,7 +26,7 @@ export async function mayHaveReceipt(
 ): Promise<boolean> {
   const { namespaces, timeMs = stream.state.timeOfKey(hash) } = await stream.keys.originOf(use);
   if (namespaces.length > 0) return namespaces.every((namespace) => scope.matches(namespace));
-  const { kind, name = '' } = accountOf(accountRefOf(caller, accounts)) ?? {};
+  const { kind, name = '' } = accountOf(accountRefOf(caller)) ?? {};
   const account = kind === 'user' ? accountNamed(accounts.users, name) : accountNamed(accounts.apiKeys, name);
   if (account !== undefined && (timeMs === undefined || account.createdMs <= timeMs)) {
     const whole = { principal: caller.principal, permissions: account.permissions };

@@ -9,10 +9,8 @@ import {
   type Projection,
   type StoredFilter,
 } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
-import { growthOf } from '../auth/filter-growth.js';
 import { originOf } from '../auth/filter-origin.js';
 import { eventAt, noSuchEvent, startPosition } from '../read/read-position.js';
 import { addedNamespaces, grownFilter, isSameFilter } from '../read/stored-filter.js';
@@ -20,7 +18,6 @@ import type { StreamContext } from '../routing/dispatcher.js';
 import { findProjection, permittedFilter } from './projection-access.js';
 import { ConcurrentChange, retryingConflicts } from './projection-conflicts.js';
 import { missedEventOf, revised } from './projection-growth.js';
-import { isTracking } from './projection-leases.js';
 import type { ResetProjectionRequest } from './projection-requests.js';
 import type { LeaseContext } from './projection-status.js';
 
@@ -51,7 +48,7 @@ export async function reset(context: StreamContext, request: ResetProjectionRequ
     checkpoint: id === undefined ? '' : formatEventId(id),
     isComplete: !allowPartial,
     ...originAfter(context, found, wanted),
-    ...(given && (found === undefined || request.growFilter) && growthOf(context.view, request.growFilter)),
+    ...(given && (found === undefined || request.growFilter) && { grows: request.growFilter ?? false }),
   });
   if (findProjection(stream, name, scope).generation < generation) throw new ConcurrentChange(name);
 }
@@ -60,10 +57,10 @@ export async function reset(context: StreamContext, request: ResetProjectionRequ
  * Returns the `limitedTo` restrictions to store with the filter. A restricted caller that resubmits the stored filter
  * does not count as choosing it.
  */
-function originAfter({ scope, view }: StreamContext, found?: Projection, wanted?: StoredFilter): Origin {
+function originAfter({ scope }: StreamContext, found?: Projection, wanted?: StoredFilter): Origin {
   const choosesFilter =
     found === undefined || (wanted !== undefined && (scope === undefined || !isSameFilter(wanted, found.filter)));
-  return choosesFilter ? originOf(scope, view) : originIn(found);
+  return choosesFilter ? originOf(scope) : originIn(found);
 }
 
 function originIn({ limitedTo }: Origin): Origin {
@@ -76,18 +73,18 @@ interface Beginning extends Pick<Projection, 'name' | 'filter' | 'pending' | 'ch
 
 /** Proposes a new generation. Returns its log index, which is the generation number if the change took effect. */
 export async function begin(
-  { stream, view }: StreamContext,
+  { stream }: StreamContext,
   found: Projection | undefined,
   { isComplete, ...start }: Beginning,
 ): Promise<number> {
   const { name, pending, checkpoint } = start;
   requireRoom(stream, name);
   const build = { from: stream.first.firstCounter - 1, to: stream.state.lastCounter, isComplete };
-  const tracking = isTracking(view) && (pending === 'seek' ? keptBySeek(stream, found, checkpoint) : { build });
+  const tracking = pending === 'seek' ? keptBySeek(stream, found, checkpoint) : { build };
   const fixed = { action: 'begin', incarnation: stream.group.incarnation, epoch: found?.epoch ?? 0 } as const;
   const exactAfter = pending === 'seek' ? stream.state.lastCounter : 0;
-  const covered = view().cluster?.has(FEATURES.missedEvents) && { coverage: revised(found, { exactAfter }) };
-  const index = await stream.projections.change({ ...fixed, ...start, ...tracking, ...covered });
+  const coverage = revised(found, { exactAfter });
+  const index = await stream.projections.change({ ...fixed, ...start, ...tracking, coverage });
   requireRoom(stream, name);
   const begun = stream.projections.get(name);
   if (begun?.generation === index) stream.projectionMonitor.moved(begun);
@@ -166,7 +163,7 @@ export async function setFilter(context: StreamContext, request: proto.SetProjec
  * wider filter without it.
  */
 export async function changeFilter(
-  { stream, view }: StreamContext,
+  { stream }: StreamContext,
   found: Projection,
   filter: StoredFilter,
   {
@@ -179,11 +176,7 @@ export async function changeFilter(
   const { missed: known, ...unsearched } = found;
   const added = await missedEventOf(stream, { ...unsearched, filter, growth: { previous, checked: 0 } });
   const [missed] = [known, added].sort();
-  const hasLedger = view().cluster?.has(FEATURES.missedEvents) === true;
-  const growth = (hasLedger || addedNamespaces(previous, filter)) && {
-    previous,
-    checked: checkpointCounter(checkpoint),
-  };
+  const growth = { previous, checked: checkpointCounter(checkpoint) };
   // Cancel a requested replay if the filter gains namespaces, because the request covers only the events
   // missed until then.
   const coverage = revised(found, {
@@ -203,8 +196,8 @@ export async function changeFilter(
     ...(skipped && { skipped }),
     ...removed,
     ...(missed && { missed }),
-    ...(growth && { growth }),
-    ...(hasLedger && { coverage }),
+    growth,
+    coverage,
   });
   const changed = projections.get(name);
   if (changed === undefined || !isSameFilter(changed.filter, filter)) throw new ConcurrentChange(name);

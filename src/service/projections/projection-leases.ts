@@ -1,6 +1,5 @@
 import { type Caller, FlotillaError, isInProcess, LIMITS } from '../../base/index.js';
 import type { Projection } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import { type AccountRef, accountRefOf, CLUSTER_ACCOUNT, isValidAccount } from '../auth/account-ref.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
@@ -13,22 +12,13 @@ export interface LeaseOptions {
   readonly storeRun?: string | undefined;
 }
 
-/** Whether the cluster version allows the fields and actions that were added after release 0.2.0. */
-export function isTracking(view: VersionView): boolean {
-  return requireCluster(view()).has(FEATURES.projectionTracking);
-}
-
-export function defersCommits(view: VersionView): boolean {
-  return requireCluster(view()).has(FEATURES.deferredCheckpoints);
-}
-
 /**
  * The leases of a stream's projections during one call on its leader. A lease belongs to the account that acquired it,
  * and counts as expired once that account is invalid. Every call checks the account, so a revocation needs no log
  * record.
  *
- * Before cluster version 5, only the leader's memory has the owner. A lease with an unknown owner goes to the first
- * account that renews it, and expires early if none does.
+ * A lease that was stored without an owner, as before a cluster is secured, goes to the first account that renews it,
+ * and expires early if none does.
  */
 export class ProjectionLeases {
   private readonly stream: Stream;
@@ -41,7 +31,7 @@ export class ProjectionLeases {
   constructor(stream: Stream, caller: Caller, options: LeaseOptions) {
     this.stream = stream;
     this.options = options;
-    this.account = accountRefOf(caller, requireCluster(options.view()).state);
+    this.account = accountRefOf(caller);
     const run = isInProcess(caller) ? options.storeRun : undefined;
     this.host = run === undefined ? undefined : { actor: stream.group.self, run };
   }
@@ -87,24 +77,20 @@ export class ProjectionLeases {
     this.stream.projections.updateRemnant(name, instance, this.account, release);
   }
 
-  /** Stores the caller as the owner of a lease that it acquired before cluster version 5. */
+  /** Stores the caller as the owner of a lease that has none. */
   async claim({ name, epoch, owner }: Projection): Promise<void> {
-    if (owner === undefined && this.storesOwner)
+    if (owner === undefined && this.options.isSecured)
       await this.stream.projections.change({ action: 'claim', name, epoch, owner: this.account });
   }
 
   /** Starts an epoch for an instance of the caller, unless the projection has changed in the meantime. */
   async assign({ name, epoch }: Projection, instance: string, leaseMs: number): Promise<void> {
     const { projections } = this.stream;
-    const owner = this.storesOwner && { owner: this.account };
-    const host = this.host !== undefined && isTracking(this.options.view) && { host: this.host };
+    const owner = this.options.isSecured && { owner: this.account };
+    const host = this.host !== undefined && { host: this.host };
     const index = await projections.change({ action: 'assign', name, epoch, instance, leaseMs, ...owner, ...host });
     const assigned = projections.get(name);
     if (assigned?.epoch === index) this.renew(assigned);
-  }
-
-  private get storesOwner(): boolean {
-    return this.options.isSecured && isTracking(this.options.view);
   }
 
   private ownerOf(projection: Projection): AccountRef | undefined {

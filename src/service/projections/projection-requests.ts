@@ -1,4 +1,4 @@
-/** Requests about projections. Fields added after 0.2.0 are optional, because older programs and nodes omit them. */
+/** Requests about projections. A field is optional if HTTP callers or relaying nodes may omit it. */
 
 import type { FilterTerms, proto } from '../../wire/index.js';
 

@@ -4,7 +4,7 @@ import type { proto } from '../../wire/index.js';
 import type { StreamContext } from '../routing/dispatcher.js';
 import { ancestryOf } from '../streams/streams.js';
 import { reportedCheckpoint } from './projection-checkpoints.js';
-import { defersCommits, isTracking, type ProjectionLeases } from './projection-leases.js';
+import type { ProjectionLeases } from './projection-leases.js';
 import { replayStatusOf } from './projection-replay.js';
 
 interface ProjectionFailure extends Omit<proto.ProjectionFailure, 'endsRun'> {
@@ -24,10 +24,9 @@ export interface ProjectionStatus
     'name' | 'filter' | 'incarnation' | 'generation' | 'pending' | 'checkpoint' | 'epoch' | 'instance' | 'leaseMs'
   > {
   readonly endCounter: number;
-  /** Absent before cluster version 5. */
-  readonly details?: ProjectionDetails | undefined;
+  readonly details: ProjectionDetails;
   readonly health?: ProjectionHealth | undefined;
-  readonly defersCommits?: boolean;
+  readonly defersCommits: boolean;
   readonly erasureGeneration?: number;
 }
 
@@ -48,12 +47,12 @@ export async function statusFor(
 }
 
 function storedStatus(context: LeaseContext, projection: Projection, recipient?: string): ProjectionStatus {
-  const { stream, leases, view } = context;
+  const { stream, leases } = context;
   const { name, filter, generation, pending, checkpoint, epoch, instance, leaseMs } = projection;
   const { incarnation } = stream.projectionMonitor.sharesHistory(projection) ? stream.group : projection;
   const status = {
-    details: isTracking(view) ? detailsOf(context, projection, instance === recipient) : undefined,
-    defersCommits: defersCommits(view),
+    details: detailsOf(context, projection, instance === recipient),
+    defersCommits: true,
     endCounter: stream.state.lastCounter,
     ...{ name, filter, incarnation, generation, pending, checkpoint, epoch, instance, leaseMs },
     ...(stream.state.erasureIndex > 0 && { erasureGeneration: stream.state.erasureRevision }),
@@ -69,17 +68,15 @@ function storedStatus(context: LeaseContext, projection: Projection, recipient?:
 /** Like {@link statusFor}, but also searches for the next unhandled event. */
 export async function statusWithHealth(context: LeaseContext, projection: Projection): Promise<ProjectionStatus> {
   const status = await statusFor(context, projection);
-  if (status.details === undefined) return status;
   const health = await context.stream.projectionMonitor.healthOf(projection, status.instance !== '');
   // The search may have found that the failed events no longer exist.
   return { ...status, health, details: detailsOf(context, projection) };
 }
 
-function detailsOf({ stream, view }: StreamContext, projection: Projection, isActive = false): ProjectionDetails {
+function detailsOf({ stream }: StreamContext, projection: Projection, isActive = false): ProjectionDetails {
   const { base = projection.generation, skipped = [], missed = '' } = projection;
   const { firstCounter } = stream.first;
   const failure = stream.projectionMonitor.failureOf(projection);
-  const replay = defersCommits(view) && replayStatusOf(projection, isActive);
   return {
     firstCounter,
     resumableCounter: resumableCounter(projection, firstCounter),
@@ -90,6 +87,6 @@ function detailsOf({ stream, view }: StreamContext, projection: Projection, isAc
     missedEvent: missed,
     ancestry: ancestryOf(stream),
     failure: failure && { endsRun: false, ...failure },
-    replay: replay || undefined,
+    replay: replayStatusOf(projection, isActive),
   };
 }

@@ -8,11 +8,11 @@ import {
   type Projection,
   type StoredFilter,
 } from '../../machine/stream/index.js';
-import { FEATURES, OPERATIONS } from '../../operations/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import { orderRulesFromProto, type proto } from '../../wire/index.js';
 import { namespacesFor, uncounted } from '../auth/authorize.js';
-import { grownProjectionFilter, growthOf } from '../auth/filter-growth.js';
+import { grownProjectionFilter } from '../auth/filter-growth.js';
 import { narrower, originOf, requireAdoptable } from '../auth/filter-origin.js';
 import { refuseLost } from '../read/read-position.js';
 import { isSameFilter } from '../read/stored-filter.js';
@@ -23,7 +23,7 @@ import { begin, changeFilter, remove, reset, setFilter, skip } from './projectio
 import { reportedCheckpoint } from './projection-checkpoints.js';
 import { ConcurrentChange, retryingConflicts } from './projection-conflicts.js';
 import { missedEventOf } from './projection-growth.js';
-import { defersCommits, isTracking, type LeaseOptions, ProjectionLeases } from './projection-leases.js';
+import { type LeaseOptions, ProjectionLeases } from './projection-leases.js';
 import { changesCoverage, commitWithCoverage, resolveMissed } from './projection-replay.js';
 import type {
   AcquireProjectionRequest,
@@ -85,7 +85,7 @@ function afterCatchUp<Request extends { readonly name: string }, Response>(
 }
 
 async function acquire(context: LeaseContext, request: AcquireProjectionRequest): Promise<ProjectionStatus> {
-  const { stream, caller, scope, leases, view } = context;
+  const { stream, caller, scope, leases } = context;
   const { name, instance, leaseMs } = request;
   const { projections } = stream;
   checkProjectionName(name, 'name');
@@ -103,7 +103,7 @@ async function acquire(context: LeaseContext, request: AcquireProjectionRequest)
     const filter = wanted ?? permittedFilter({}, scope);
     requireWhole(filter, readable);
     const start = { name, filter, pending: 'create', checkpoint: '', isComplete: false } as const;
-    const origin = { ...originOf(reach, view), ...growthOf(view, request.growFilter) };
+    const origin = { ...originOf(reach), grows: request.growFilter ?? false };
     if (existing === undefined) await begin(context, undefined, { ...start, ...origin });
   }
   const find = (): Projection => joined(findProjection(stream, name, scope, readable), request.joinedGeneration);
@@ -189,11 +189,11 @@ function requireResumable(stream: Stream, projection: Projection, wanted?: Store
 }
 
 async function update(context: LeaseContext, request: UpdateProjectionRequest): Promise<ProjectionStatus> {
-  const { stream, caller, scope, leases, view } = context;
+  const { stream, caller, scope, leases } = context;
   const { name, instance, epoch, release } = request;
   checkProjectionName(name, 'name');
   checkProjectionName(instance, 'instance');
-  const isPlain = defersCommits(view) && hasPlainCommit(stream, request);
+  const isPlain = hasPlainCommit(stream, request);
   const isDeferrable = isPlain && request.commit?.deferrable === true;
   // A plain commit needs no read barrier, because committing proves the leadership too.
   if (!isPlain) await stream.group.confirmReadIndex();
@@ -209,9 +209,9 @@ async function update(context: LeaseContext, request: UpdateProjectionRequest): 
   const checkpoint = await reportedCheckpoint(stream, found);
   if (found.epoch === epoch) {
     // A renewal can overtake a deferred commit with a newer report.
-    if (isTracking(view)) reportBatch(stream, found, request);
+    reportBatch(stream, found, request);
     if (request.commit?.expected === checkpoint) await commit(context, found, request.commit, isDeferrable);
-    if (isTracking(view) && request.failure !== undefined) await reportFailure(stream, found, request.failure);
+    if (request.failure !== undefined) await reportFailure(stream, found, request.failure);
   }
   if (release)
     await stream.projections.change({ action: 'assign', name, epoch: found.epoch, instance: '', leaseMs: 0 });
@@ -231,7 +231,7 @@ function hasPlainCommit({ projections, state }: Stream, request: UpdateProjectio
 }
 
 async function commit(
-  { stream, view }: StreamContext,
+  { stream }: StreamContext,
   projection: Projection,
   request: CheckpointCommit,
   isDeferrable: boolean,
@@ -243,7 +243,7 @@ async function commit(
     // The application's database can be ahead of the checkpoint's copy, by events handled with the previous filter.
     const reached = request.isStart ? checkpoint : expected;
     const missed = projection.growth && (await missedEventOf(stream, projection, reached));
-    if (view().cluster?.has(FEATURES.missedEvents) && changesCoverage(projection, checkpoint))
+    if (changesCoverage(projection, checkpoint))
       await commitWithCoverage(
         stream,
         { ...projection, ...(missed && { missed }) },

@@ -263,10 +263,10 @@ export interface ReadStarted {
   readonly endId: EventId | undefined;
   /** Whether a majority confirmed that end. */
   readonly confirmed: boolean;
-  /** The counter of the first retained event. Absent if a node older than 0.2.0 serves the read. */
-  readonly firstCounter?: number;
-  /** Absent until cluster version 5 is active. */
-  readonly erasureGeneration?: number;
+  /** The counter of the first retained event. */
+  readonly firstCounter: number;
+  /** See `Stream.revision`. */
+  readonly erasureGeneration: number;
   /** Only in a read with `snapshotKey`. If a snapshot was found, the read starts after it. */
   readonly snapshot?: SnapshotStart;
   /** Only in a read with `listTargets`. */
@@ -276,8 +276,7 @@ export interface ReadStarted {
 export interface SnapshotStart {
   readonly found: AggregateSnapshot | undefined;
   readonly maySave: boolean;
-  /** Absent if a 0.2.0 node serves the read. */
-  readonly generation?: number;
+  readonly generation: number;
 }
 
 /** Receives the parts of a read and applies backpressure. */

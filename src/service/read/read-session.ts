@@ -66,8 +66,8 @@ export class ReadSession {
       endId: this.cachedEndId(end.index) ?? (await this.endId(end.index)),
       confirmed: end.confirmed,
       firstCounter: stream.first.firstCounter,
+      erasureGeneration: revision,
     };
-    if (revision !== undefined) started.erasureGeneration = revision;
     if (snapshot !== undefined) started.snapshot = snapshot;
     if (targets !== undefined) started.targets = targets;
     // A read cannot be forwarded after its first response.

@@ -1,10 +1,11 @@
 import { type ActorId, type Caller, FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
-import { type Operation, requirementOf } from '../../operations/index.js';
+import { BASELINE, type Operation } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import { authorizeCall, type Scope } from '../auth/authorize.js';
 import { requireCluster, type VersionView } from '../cluster/members.js';
 import { pulled, type Sink } from '../read/read-request.js';
+import { behindBaseline } from '../streams/baseline-gate.js';
 import { findStream, type LeaderScope, type Streams, withLeaderHint } from '../streams/streams.js';
 import { LeaderLocator } from './leader-locator.js';
 import { asRetryable, type Relay, RelayedCalls } from './relayed-calls.js';
@@ -85,7 +86,7 @@ interface Done {
 }
 
 /**
- * Runs operations as their table entries specify: it authorizes the call, checks the cluster version, routes the call,
+ * Runs operations as their table entries specify: it authorizes the call, routes it,
  * confirms leadership and runs the handler. A forwarded call carries the caller's identity, is authorized again, and is
  * not forwarded a second time. Requests and responses must be plain data.
  */
@@ -94,12 +95,14 @@ export class Dispatcher {
   readonly relayed: RelayedCalls;
   readonly locator: LeaderLocator;
   private readonly streams: Streams;
+  private readonly gatedStreams: Streams;
   private readonly view: VersionView;
 
   constructor(relay: Relay, streams: Streams, view: VersionView) {
     this.relayed = new RelayedCalls(relay);
     this.locator = new LeaderLocator(streams, this.relayed);
     this.streams = streams;
+    this.gatedStreams = behindBaseline(streams, view);
     this.view = view;
   }
 
@@ -118,7 +121,6 @@ export class Dispatcher {
     });
     return async (caller, request, signal) => {
       const context = this.authorize(operation, caller, request, signal);
-      if (this.lacksVersion(operation, request)) await requireVersion(operation, request, this.view);
       let response: unknown;
       try {
         response = await run(context, request);
@@ -155,7 +157,6 @@ export class Dispatcher {
     });
     return async (caller, request, sink, signal) => {
       const context = authorize(caller, request, sink, signal);
-      if (this.lacksVersion(operation, request)) await requireVersion(operation, request, this.view);
       try {
         await handler(context, request);
       } catch (error) {
@@ -178,24 +179,17 @@ export class Dispatcher {
     }
   }
 
-  /** Checks the version for a message within a session. Returns undefined if there is nothing to wait for. */
-  awaitVersion(operation: Operation, request: unknown): Promise<void> | undefined {
-    return this.lacksVersion(operation, request) ? requireVersion(operation, request, this.view) : undefined;
-  }
-
-  private lacksVersion(operation: Operation, request: unknown): boolean {
-    const needed = requirementOf(operation, request);
-    return needed !== undefined && this.view().cluster?.has(needed) !== true;
-  }
-
   private authorize(operation: Operation, caller: Caller, request: object, signal?: AbortSignal): CallContext {
     return { operation, caller, scope: authorizeCall(caller, operation, request), signal, view: this.view };
   }
 
   /** Runs the handler if this node is the operation's target, and otherwise forwards the call to the target. */
   private async route(operation: Routed, handler: Handler, context: CallContext, request: NodeRequest): Promise<Done> {
+    const streams = operation.precedesBaseline ? this.streams : this.gatedStreams;
+    if (operation.runsOn === 'cluster-leader' && !operation.precedesBaseline)
+      await requireCluster(this.view()).requireFeature(BASELINE);
     // Look up only once. If the replica is removed in the meantime, a completed call must not be reported as rejected.
-    const stream = operation.runsOn === 'stream-leader' ? await findStream(this.streams, request.stream) : undefined;
+    const stream = operation.runsOn === 'stream-leader' ? await findStream(streams, request.stream) : undefined;
     const owner = stream ?? requireCluster(this.view());
     const target = operation.runsOn === 'node' ? ledBy(request.actor, owner) : owner;
     const { group } = target;
@@ -226,12 +220,6 @@ export class Dispatcher {
 /** Treats a node as the leader, so that a call for that node is routed like a call for a leader. */
 function ledBy(actor: ActorId, { group: { self, state } }: LeaderScope): LeaderScope {
   return { group: { self, state, leader: actor, role: actor === self ? 'leader' : 'follower' } };
-}
-
-/** Rejects with UPGRADE_NEEDED until the version that a request needs is active, so that no older node receives it. */
-export async function requireVersion(operation: Operation, request: unknown, view: VersionView): Promise<void> {
-  const needed = requirementOf(operation, request);
-  if (needed !== undefined) await requireCluster(view()).requireFeature(needed);
 }
 
 export function iterated<Request, Part>(call: StreamingCall<Request, Part>): IteratedCall<Request, Part> {

@@ -34,7 +34,7 @@ export class RecurringAccess {
 
   /** `isDelegated` comes with the request, because a forwarded caller lacks it. */
   constructor(context: StreamContext, isDelegated = false) {
-    this.account = accountRefOf(context.caller, requireCluster(context.view()).state);
+    this.account = accountRefOf(context.caller);
     this.context = context;
     this.isDelegated = isDelegated;
   }

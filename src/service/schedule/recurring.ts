@@ -35,7 +35,7 @@ interface SetRequest extends Named, Omit<RecurringDefinition, 'event'> {
   readonly event: NewEvent | undefined;
 }
 
-/** What only the receiving node knows about the caller. A node of 0.4.0 does not send it. */
+/** What only the receiving node knows about the caller. */
 interface CallerFacts {
   readonly isDelegated?: boolean | undefined;
   readonly appendLimits?: readonly RateLimit[] | undefined;

@@ -1,11 +1,10 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { globOfTemplate, mayMatchTemplate, parseEventId } from '../../event/index.js';
 import { type Definition, definitionsCommand, mergedDefinitions } from '../../machine/stream/index.js';
-import { FEATURES, OPERATIONS } from '../../operations/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import type { Scope } from '../auth/authorize.js';
-import { requireCluster } from '../cluster/members.js';
 import { catchUpWithLeader, committedEnd } from '../read/read-position.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { Call, CallContext, Dispatcher, StreamContext } from '../routing/dispatcher.js';
@@ -40,11 +39,9 @@ export class DefinitionUseCases {
 async function sampleTags(
   streams: Streams,
   readResources: ReadResources,
-  { scope, view, signal = new AbortController().signal }: CallContext,
+  { scope, signal = new AbortController().signal }: CallContext,
   request: proto.SampleTagsRequest,
 ): Promise<TagSamples> {
-  if (!requireCluster(view()).has(FEATURES.tagSamples))
-    throw new FlotillaError('UPGRADE_NEEDED', `${FEATURES.tagSamples.name} needs 0.5.0 or later on every member`);
   const stream = await findStream(streams, request.stream);
   requireIncarnation(stream, request.incarnation);
   // A replaced leader could miss the events that lack a tag. If they would only cause a warning, the next check is soon

@@ -1,6 +1,6 @@
 import { type ActorId, type Caller, FlotillaError } from '../../base/index.js';
 import { checkProducerName, type Event, type EventId, parseEventId } from '../../event/index.js';
-import { FEATURES, OPERATIONS } from '../../operations/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import type { OpenedProducer, Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { compileStoredFilter, type proto } from '../../wire/index.js';
@@ -217,9 +217,7 @@ export class EventUseCases {
         ? (knownStream(streams, request.stream) ?? (await streams.seek(request.stream)))
         : this.spreading.currentReplica(request.stream);
     const plan = planRead(request, stream, scope);
-    // List other replicas only from cluster version 5, because an older replica would ignore `spread`.
-    const mayList = request.listTargets === true && this.options.view().cluster?.has(FEATURES.spreadReads) === true;
-    const targets = mayList ? this.spreading.targetsFor(caller, stream) : undefined;
+    const targets = request.listTargets ? this.spreading.targetsFor(caller, stream) : undefined;
     const snapshot =
       snapshotKey === ''
         ? undefined

@@ -25,7 +25,7 @@ import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { outlookOf } from './import-outlook.js';
 import { requireIncarnation } from './streams.js';
 
-/** Nodes omit an empty `previousCursor`, like those of 0.4.0, which do not know it. */
+/** Nodes omit an empty `previousCursor` when they relay a message. */
 type Relayed<Message> = Omit<Message, 'previousCursor'> & { readonly previousCursor?: string };
 
 type StepRequest = Relayed<Omit<proto.AppendToImportRequest, 'events' | 'packed' | 'checkLabels'>> &

@@ -7,7 +7,7 @@ import {
   type Validation,
   type ValidationChanges,
 } from '../../machine/stream/index.js';
-import { FEATURES, OPERATIONS } from '../../operations/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import { retryIfOvertaken, type Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import { ANY_GROUP, authorizeCall, isPermitted, uncounted } from '../auth/authorize.js';
@@ -91,11 +91,6 @@ export class StreamUseCases {
     );
     this.change = dispatcher.register(OPERATIONS.setStream, async ({ stream }, { changes, validation }) => {
       checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
-      if (validation?.schemas?.length) {
-        const { cluster } = catalogue;
-        if (!cluster.has(FEATURES.extendedSchemas) && (await stream.checks.needVersion4(validation)))
-          await cluster.requireFeature(FEATURES.extendedSchemas);
-      }
       await stream.changeSettings(changes, validation);
       return await infoOf(catalogue, stream);
     });

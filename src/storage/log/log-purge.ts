@@ -125,7 +125,7 @@ export class LogPurge implements StoredPurge {
       );
     this.recordErasure(erased.through);
     await this.writing(log.checkpoints.thin());
-    const mayJoin = (segment: Segment): boolean => pacing.mayMerge === true && log.checkpoints.isDispensable(segment);
+    const mayJoin = (segment: Segment): boolean => log.checkpoints.isDispensable(segment);
     do {
       for (const run of planMerges(unchecked(), log.parts.settings.segmentBytes, mayJoin)) {
         if (pacing.slices.isDue) await pacing.slices.next();

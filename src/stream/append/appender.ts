@@ -9,8 +9,7 @@ import {
   OutdatedGuard,
   type UnplacedEvents,
 } from '../../machine/stream/index.js';
-import { FEATURES, type Feature } from '../../operations/index.js';
-import { decompressBody, type PackedBody } from '../../wire/index.js';
+import type { PackedBody } from '../../wire/index.js';
 import type { DeferredProgress } from '../base/deferred-progress.js';
 import type { SubmittedBatch } from '../base/ports.js';
 import type { StreamGroup } from '../base/stream-group.js';
@@ -23,7 +22,6 @@ import type { KeyLookup } from './key-lookup.js';
 import { OvertakenLookups } from './overtaken-lookups.js';
 import { maxAgeRejection } from './schedule-checks.js';
 import { ValidationQueue } from './validation-queue.js';
-import { missingFeature, requireFeature } from './version-wait.js';
 
 type AppendedBatch = SubmittedBatch & Partial<Pick<AppendCommand, 'progress' | 'schedule'>>;
 
@@ -40,7 +38,7 @@ interface AppenderParts {
   readonly deferred: DeferredProgress;
 }
 
-/** Checks a batch's features, schemas, idempotency key and conditions, and proposes it. */
+/** Checks a batch's schemas, idempotency key and conditions, and proposes it. */
 export class Appender {
   private readonly options: StreamOptions;
   private readonly group: StreamGroup;
@@ -52,7 +50,6 @@ export class Appender {
   private readonly turns: CommandTurns;
   private readonly overtaken: OvertakenLookups;
   private readonly validationQueue = new ValidationQueue();
-  private readonly startedMs: number;
 
   constructor(options: StreamOptions, parts: AppenderParts) {
     const { group, clock } = options;
@@ -65,7 +62,6 @@ export class Appender {
     this.deferred = parts.deferred;
     this.turns = new CommandTurns({ clock, whenReadable: () => group.waitCommitted(group.tail.index) });
     this.overtaken = new OvertakenLookups(clock);
-    this.startedMs = clock.nowMs();
   }
 
   /** See `Stream.checkNonDurable`. */
@@ -103,9 +99,7 @@ export class Appender {
     batch: AppendedBatch,
     propose: (command: AppendCommand) => Promise<Proposed>,
   ): Promise<Proposed> {
-    const { stamp = NO_PRODUCER, key, conditions = [], progress, schedule, isOwn = false } = batch;
-    // A client may learn that compression is active before this node does.
-    const sent = this.options.activeVersion.has(FEATURES.compression) ? batch.body : decompressBody(batch.body);
+    const { body: sent, stamp = NO_PRODUCER, key, conditions = [], progress, schedule, isOwn = false } = batch;
     if (
       this.group.role === 'leader' &&
       this.group.state.machine.settings === undefined &&
@@ -117,9 +111,8 @@ export class Appender {
     /** Set after the log has overtaken a lookup. The batch then skips the queue, in which others wait for it. */
     let overtaken: Partial<ValidatedBatch> | undefined;
     for (let tries = 1; ; tries++) {
-      const missing = missingFeature(this.options.activeVersion, sent, batch);
       const validated: Partial<ValidatedBatch> =
-        overtaken ?? (missing || this.mustQueue(sent) ? await this.validateQueued(sent, missing) : {});
+        overtaken ?? (this.mustQueue(sent) ? await this.validateQueued(sent) : {});
       const { check, unplaced } = validated;
       const hasPriority = overtaken !== undefined;
       if (hasPriority) this.overtaken.count++;
@@ -159,17 +152,14 @@ export class Appender {
     return this.index.isOverloaded && this.group.role === 'leader';
   }
 
-  private validateQueued(sent: PackedBody, missing: Feature | undefined): Promise<ValidatedBatch> {
+  private validateQueued(sent: PackedBody): Promise<ValidatedBatch> {
     const { checks, conditions } = this;
     const arrivedMs = this.options.clock.nowMs();
     return this.validationQueue.run(plainLengthOf(sent.body), async () => {
-      if (missing !== undefined) await requireFeature(this.options, missing, this.startedMs, arrivedMs);
       if (this.isThrottled) await this.index.throttle(arrivedMs);
       if (this.overtaken.delays(sent.count)) await this.overtaken.giveWay(arrivedMs);
-      const isScheduled = hasSchedules(sent.body);
-      if (isScheduled) await requireFeature(this.options, FEATURES.scheduling, this.startedMs, arrivedMs);
       const checked = await checks.check(sent);
-      const refusal = isScheduled ? maxAgeRejection(this.options, sent) : undefined;
+      const refusal = hasSchedules(sent.body) ? maxAgeRejection(this.options, sent) : undefined;
       const check = refusal === undefined ? checked : { ...checked, refusal };
       const { body } = check;
       return { check, unplaced: conditions.needsSlicing(body) ? await conditions.lastEventsSliced(body) : undefined };

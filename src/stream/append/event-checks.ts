@@ -1,14 +1,8 @@
 import { runSliced, type TimeSlicer } from '../../async/index.js';
 import { actorId, counter, FlotillaError, invalidArgument, LIMITS, messageOf, type Work } from '../../base/index.js';
 import { compileGlob, type EventId, excerpt, type Glob, namespaceProblem } from '../../event/index.js';
-import {
-  type BatchCheck,
-  checkValidationChanges,
-  type EventSchema,
-  type Validation,
-  type ValidationChanges,
-} from '../../machine/stream/index.js';
-import { JsonSchema, loadingOnVersion3, SchemaError } from '../../schema/index.js';
+import type { BatchCheck, EventSchema, Validation, ValidationChanges } from '../../machine/stream/index.js';
+import { JsonSchema, SchemaError } from '../../schema/index.js';
 import {
   type BodyReader,
   decodePayload,
@@ -62,15 +56,6 @@ export class EventChecks {
   /** Throws INVALID_ARGUMENT if a schema is invalid or its cost is unbounded. */
   async checkSchemas({ schemas = [] }: ValidationChanges, field: string): Promise<void> {
     await runSliced(this.slices, compilingNew(schemas, field));
-  }
-
-  /** Whether one of these schemas needs cluster version 4. Throws INVALID_ARGUMENT if no version accepts it. */
-  async needVersion4(changes: ValidationChanges): Promise<boolean> {
-    checkValidationChanges(changes, 'schemas');
-    await this.checkSchemas(changes, 'schemas');
-    for (const { schema } of changes.schemas ?? [])
-      if (schema !== '' && !(await runSliced(this.slices, loadingOnVersion3(schema)))) return true;
-    return false;
   }
 
   /** Validates a batch. If `isStored` is false, invalid events are rejected instead of becoming dead letters. */

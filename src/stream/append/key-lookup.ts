@@ -51,7 +51,7 @@ export class KeyLookup {
   /** Looks up the facts that the leader needs to decide on a keyed batch. A follower only forwards the key. */
   async claim(key: HashedKey, { body }: PackedBody, waiter = FORWARDABLE): Promise<KeyClaim> {
     const { group, slices } = this.options;
-    if (group.role !== 'leader') return { key: this.forwarded(key), digest: 0, through: undefined, found: undefined };
+    if (group.role !== 'leader') return { key: key, digest: 0, through: undefined, found: undefined };
     const digest = key.digest ?? (await runSliced(slices, digestingBody(body)));
     const through = group.state.appliedIndex;
     const hashes = hashesOf(key);
@@ -113,12 +113,6 @@ export class KeyLookup {
     const batch = record && batchesOf(record).find(({ header }) => header.baseCounter === firstCounter);
     if (record === undefined || batch === undefined) return undefined;
     return { batch, body: await runSliced(slices, openingStoredBatch(batch)), timeMs: record.timeMs };
-  }
-
-  /** A leader before 0.5.0 ignores aliases, so a recent key is forwarded with the hash under which it is stored. */
-  private forwarded(key: HashedKey): HashedKey {
-    const { keys } = this.options.group.state.machine;
-    return { ...key, hash: hashesOf(key).find((hash) => keys?.get(hash) !== undefined) ?? key.hash };
   }
 
   private async searchOnce(hashes: readonly Uint8Array[]): Promise<KeyUse | undefined> {

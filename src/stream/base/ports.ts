@@ -50,8 +50,6 @@ export interface RecordPurge extends Erased {
 /** Limits the resources of a node's purges. */
 export interface PurgePacing {
   readonly slices: TimeSlices;
-  /** Whether small segments may be merged. Release 0.3.0 cannot finish a merge after a crash. */
-  readonly mayMerge?: boolean;
   /** Runs the work for one segment. A node runs only one such step at a time. */
   step(run: () => Promise<void>): Promise<void>;
   /** Waits in proportion to the bytes that were processed. Rejects with SHUTTING_DOWN if the replica has stopped. */

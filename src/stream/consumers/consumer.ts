@@ -65,7 +65,7 @@ export interface ConsumerPort {
   cancelled?(id: number): void;
   /** Called when the settings change. Leases remain valid. */
   changed?(ackTimeoutMs: number): void;
-  /** Waiting jobs leave no room for new events. Earlier releases take this for a notice of the timeout. */
+  /** Waiting jobs leave no room for new events. */
   full?(ackTimeoutMs: number): void;
   /** Like `full`, if retention has deleted unsettled events. `total` counts all of them so far. */
   skipped?(ackTimeoutMs: number, total: number): void;
@@ -95,7 +95,7 @@ export interface Nack {
    * Only used with `isReleased`. Set if the consumer does not recognize the event, which must go to another consumer.
    */
   readonly isDeclined?: boolean | undefined;
-  /** Redelivers the event after `retryMs`, without counting an attempt. Requires cluster version 6. */
+  /** Redelivers the event after `retryMs`, without counting an attempt. */
   readonly isPostponed?: boolean | undefined;
 }
 

@@ -23,7 +23,6 @@ import {
   type Unparking,
   type Webhook,
 } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import type { DeferredProgress } from '../base/deferred-progress.js';
 import type { SubmittedBatch } from '../base/ports.js';
 import { firstOf } from '../base/stream-group.js';
@@ -71,7 +70,7 @@ type IsVisible = (event: { readonly namespace: string }) => boolean;
 export class Consumers {
   readonly unfinished: UnfinishedEvents;
   readonly single: SingleJobs;
-  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion' | 'storeRun'> & {
+  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun'> & {
     readonly index: EventIndex;
     readonly events: EventLookup;
     readonly deferred: DeferredProgress;
@@ -147,17 +146,12 @@ export class Consumers {
 
   /** Lowers the first retained counter, so that a removal drops few waiting jobs and no unrecorded replay. */
   async firstToKeep(wanted: number): Promise<number> {
-    return await this.recordReplays(limitExpiringJobs(this.log, wanted));
-  }
-
-  private async recordReplays(wanted: number): Promise<number> {
-    if (!this.options.activeVersion.has(FEATURES.expiringReplays)) return wanted;
-    return await recordExpiringReplays(this.log, wanted);
+    return await recordExpiringReplays(this.log, limitExpiringJobs(this.log, wanted));
   }
 
   /** Runs `remove`, which applies retention, and counts the events that each consumer group loses as a result. */
   async removing(begin: LogBeginContent, remove: () => Promise<unknown>): Promise<void> {
-    const { group, clock, activeVersion } = this.options;
+    const { group, clock } = this.options;
     const { firstCounter: firstKept } = begin;
     const mayLose = firstKept > (begin.finishedBefore ?? 0);
     const untilMs = clock.nowMs() + LIMITS.skipCountMs;
@@ -171,9 +165,8 @@ export class Consumers {
         .prepare(state, firstKept, () => clock.nowMs() < untilMs);
     await this.unparks.run(async () => {
       // More events may have been replayed meanwhile. If they are too many, their record triggers another check.
-      if ((await this.recordReplays(firstKept)) !== firstKept) return;
-      if (mayLose && activeVersion.has(FEATURES.lostParked))
-        await recordExpiringParked(this.log, firstKept, clock.utcMs());
+      if ((await recordExpiringReplays(this.log, firstKept)) !== firstKept) return;
+      if (mayLose) await recordExpiringParked(this.log, firstKept, clock.utcMs());
       const removal = remove();
       this.removal = removal.catch(ignoreFailure);
       await removal.finally(() => {
@@ -302,7 +295,7 @@ export class Consumers {
 
   /** Whether a change of the filter or the order can be recorded in the consumer group's ledger. */
   keepsLedger({ webhook, ledger }: ConsumerGroup): boolean {
-    return webhook === undefined && this.options.activeVersion.has(FEATURES.missedEvents) && !isLedgerFull(ledger);
+    return webhook === undefined && !isLedgerFull(ledger);
   }
 
   canReorder(state: ConsumerGroup, settings: Pick<GroupSettings, 'orderBy'>): boolean {
@@ -420,7 +413,7 @@ export class Consumers {
   async join(name: string, port: ConsumerPort, worker?: WorkerJoin): Promise<ConsumerHandle> {
     // Ensures that a new leader has applied all entries from earlier terms.
     await this.options.group.confirmReadIndex();
-    if (worker !== undefined && this.options.activeVersion.has(FEATURES.longJobs)) {
+    if (worker !== undefined) {
       const state = this.stateOf(name);
       worker.authorize();
       const runner = (): Promise<Runner> => this.runnerOf(name);

@@ -25,7 +25,7 @@ export interface Job {
   readonly nextTryMs: number;
   /** The name or address of the consumer that holds the event. */
   readonly consumer: string;
-  /** Absent while the job runs. A leader older than 0.4.0 omits this field and the next three. */
+  /** Absent while the job runs. */
   readonly reason?: JobReason | undefined;
   /** A namespace or a tag. Empty with the orders `all` and `none`. */
   readonly key?: string;

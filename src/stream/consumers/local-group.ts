@@ -21,8 +21,7 @@ import { SkipCount } from './skip-count.js';
 import type { CountedLog } from './tally.js';
 import { WorkerRecords } from './worker-records.js';
 
-export interface LocalGroupOptions
-  extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion' | 'storeRun'> {
+export interface LocalGroupOptions extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun'> {
   readonly deferred: DeferredProgress;
   readonly log: CountedLog;
   readonly matcher: RunnerOptions['matcher'];
@@ -227,7 +226,7 @@ export class LocalGroup {
 
   /** `run` numbers the runners of the stream. */
   startRunner(state: ConsumerGroup, run: number): Runner {
-    const { group, clock, budget, activeVersion, log, deferred, matcher, onAhead } = this.options;
+    const { group, clock, budget, log, deferred, matcher, onAhead } = this.options;
     // Wait for the previous runner's progress writes. Otherwise an event whose acknowledgement is in flight would be
     // redelivered and acknowledged twice.
     if (this.isWriting)
@@ -240,7 +239,7 @@ export class LocalGroup {
     workers.elected();
     const skips = this.skipsOf(state);
     const runner: Runner = new Runner({
-      ...{ group: state, term: group.term, clock, log, activeVersion, skips, deferred, matcher, onAhead, workers },
+      ...{ group: state, term: group.term, clock, log, skips, deferred, matcher, onAhead, workers },
       // Delivery ids have 53 bits: 13 for the term, 8 for the runner and 32 for a sequence number.
       firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (run % 2 ** 8) * 2 ** 32,
       append: (...entry) => this.appendFor(runner, ...entry),
@@ -277,9 +276,9 @@ export class LocalGroup {
   }
 
   private countsOf({ generation }: ConsumerGroup): Counts {
-    const { group, log, activeVersion } = this.options;
+    const { group, log } = this.options;
     if (this.counts?.generation !== generation || this.counts.term !== group.term)
-      this.counts = { generation, term: group.term, skips: new SkipCount(log, this.name, activeVersion) };
+      this.counts = { generation, term: group.term, skips: new SkipCount(log, this.name) };
     return this.counts;
   }
 

@@ -8,8 +8,6 @@ import type { Slot } from './rate-window.js';
 interface RateLimiterOptions extends RateReservationsOptions {
   /** Schedules a dispatch. */
   readonly plan: () => void;
-  /** Whether the used slots can be stored in the replicated state. */
-  readonly canReplicate: () => boolean;
 }
 
 /**
@@ -37,7 +35,7 @@ export class RateLimiter {
 
   /** If defined, a slot must be reserved before an event is sent. */
   get reservations(): RateReservations | undefined {
-    return this.limit.perMs > LIMITS.shortRatePeriodMs && this.options.canReplicate() ? this.replicated : undefined;
+    return this.limit.perMs > LIMITS.shortRatePeriodMs ? this.replicated : undefined;
   }
 
   /** The number of free slots. */

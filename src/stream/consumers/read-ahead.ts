@@ -1,7 +1,6 @@
 import { Wakeup } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../../machine/stream/index.js';
-import { type ActiveVersion, FEATURES } from '../../operations/index.js';
 import type { Clock, Timer } from '../../raft-group/index.js';
 import { firstOf } from '../base/stream-group.js';
 import type { ScannedLog } from '../lookup/log-scan.js';
@@ -24,7 +23,6 @@ export interface GroupReadAheadOptions {
   readonly log: ScannedLog;
   readonly matcher: FeedWaking['matcher'];
   readonly clock: Clock;
-  readonly activeVersion: ActiveVersion;
   readonly memory: GroupShare;
   readonly skips: SkipCount;
   readonly lanes: Lanes;
@@ -200,9 +198,9 @@ export class GroupReadAhead {
   }
 
   private get mayUnload(): boolean {
-    const { backoffs, group, activeVersion } = this.options;
+    const { backoffs, group } = this.options;
     if (backoffs.size === backoffs.unloadedCount) return false;
-    return group.settings.order !== 'all' && activeVersion.has(FEATURES.unloadedJobs);
+    return group.settings.order !== 'all';
   }
 
   /** Retries precede new events, so they do not wait for the memory that those have filled. */
@@ -370,8 +368,8 @@ export class GroupReadAhead {
 
   /** Defers ordering keys if consumers have been idle for a while. Returns whether that freed memory. */
   private makeRoom(): boolean {
-    const { group, dispatcher, activeVersion, clock, memory, progress } = this.options;
-    if (group.settings.order !== 'namespace' || !activeVersion.has(FEATURES.deferredKeys)) return false;
+    const { group, dispatcher, clock, memory, progress } = this.options;
+    if (group.settings.order !== 'namespace') return false;
     // Until the feed has caught up, it is unknown whether a key has settled events after its waiting events.
     if (!dispatcher.isStarved || this.isCatchingUp) return false;
     this.starving ??= clock.after(LIMITS.groupDeferMs, () => {

@@ -16,7 +16,6 @@ import {
   type RecordedWorker,
   rateLimitOf,
 } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { DeferredProgress } from '../base/deferred-progress.js';
 import { type ClaimedJob, claimFor } from './claims.js';
@@ -116,7 +115,7 @@ export class Runner {
     this.losses = new LossNotices(clock, dispatcher, progress, group.skippedMs);
     progress.onSkipped = () => {
       this.losses.lost();
-      if (options.activeVersion.has(FEATURES.lossTimes)) progress.skippedMs = this.losses.skippedMs;
+      progress.skippedMs = this.losses.skippedMs;
     };
     const shared = { progress, dispatcher, signal: this.ending.signal, plan };
     const onReadFailed = (error: unknown): void => {
@@ -431,7 +430,6 @@ export class Runner {
         progress: this.progress,
         plan: () => this.plan(),
         dispatch: () => this.dispatch(),
-        canReplicate: () => options.activeVersion.has(FEATURES.rateUsage),
       });
   }
 

@@ -7,7 +7,6 @@ import {
   isIn,
   type StoredFilter,
 } from '../../machine/stream/index.js';
-import { type ActiveVersion, FEATURES } from '../../operations/index.js';
 import { firstOf } from '../base/stream-group.js';
 import { openFilter } from './group-filters.js';
 import { type CountedLog, EventSet, scanToCount } from './tally.js';
@@ -33,15 +32,13 @@ const UNFILTERED_PREVIEW_EVENTS = 10_000;
 export class SkipCount {
   private readonly log: CountedLog;
   private readonly name: string;
-  private readonly activeVersion: ActiveVersion;
   private preview: Preview | undefined;
   /** Removed events before this counter have been counted. */
   private next = 1;
   /** The number of skipped events not yet added to the consumer group's progress. */
   private untaken = 0;
 
-  constructor(log: CountedLog, name: string, activeVersion: ActiveVersion) {
-    this.activeVersion = activeVersion;
+  constructor(log: CountedLog, name: string) {
     this.log = log;
     this.name = name;
   }
@@ -119,9 +116,7 @@ export class SkipCount {
     const passed = (first: number, last: number): number =>
       first > last ? 0 : ancestry.count(first, last) - countUnsettled(group, ancestry, first, last);
     const start = Math.max(this.next, firstUncountedOf(group));
-    // Without `countedBefore`, each new runner would count the same events again.
-    const isKnown = this.next > 1 || this.activeVersion.has(FEATURES.expiredBacklogs);
-    const before = isKnown ? passed(start, preview === undefined ? end : preview.first - 1) : 0;
+    const before = passed(start, preview === undefined ? end : preview.first - 1);
     if (preview === undefined) return before;
     const deferredSince = group.deferred?.filter(([key]) => !preview.cursors.has(key));
     const unseen = Math.min(end + 1, Math.max(preview.first, firstUncountedOf(group, deferredSince)));

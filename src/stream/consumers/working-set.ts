@@ -9,7 +9,6 @@ import {
   mergeRanges,
   without,
 } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import { firstOf } from '../base/stream-group.js';
 import { Backoffs } from './backoffs.js';
 import { CarriedEvents } from './carried-events.js';
@@ -23,7 +22,7 @@ import { GroupReadAhead, type GroupReadAheadOptions } from './read-ahead.js';
 
 export type SourceOptions = Pick<
   GroupReadAheadOptions,
-  'group' | 'log' | 'matcher' | 'clock' | 'activeVersion' | 'memory' | 'skips' | 'workers'
+  'group' | 'log' | 'matcher' | 'clock' | 'memory' | 'skips' | 'workers'
 > & {
   /** Schedules a call of {@link WorkingSet.commitPosition} for all of the stream's consumer groups. */
   readonly onAhead: () => void;
@@ -400,8 +399,8 @@ export class WorkingSet {
    * feed reads takes its place.
    */
   private endCarried(open: OpenEvent, isSettled: boolean): void {
-    // The new feed counts a removed replay if the state lists it.
-    const isListed = open.copies !== undefined && this.source.activeVersion.has(FEATURES.expiringReplays);
+    // The new feed counts a removed replay, which the state lists.
+    const isListed = open.copies !== undefined;
     if (this.carried.end(open, isSettled).isLost && !isListed) {
       this.progress.pass({ gaps: [[open.key, open.key]], skipped: 1 });
       this.commitSkips();
@@ -459,10 +458,9 @@ export class WorkingSet {
 
   /** Records how far the losses of deferred keys are counted. A running job can still be handled or lost. */
   private passCounted(): void {
-    const { activeVersion } = this.source;
     const first = firstUncountedOf(this.state);
     const { firstCounter } = this.readAhead;
-    if (first >= firstCounter || !activeVersion.has(FEATURES.expiredBacklogs)) return;
+    if (first >= firstCounter) return;
     const running = this.held().filter(this.isRemovedBacklog);
     const countedBefore = running.reduce((least, { key }) => Math.min(least, key), firstCounter);
     if (countedBefore <= first) return;

@@ -8,14 +8,12 @@ import {
   type RecurringSchedule,
   recurringErasure,
 } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import { type ErasureSelector, type FilterTerms, requireAtMost, skippedByGlobs } from '../../wire/index.js';
 import { addKeysOf, type ErasedKeys } from '../append/erased-keys.js';
 import type { Erasure } from '../base/erasure.js';
 import type { StreamGroup } from '../base/stream-group.js';
 import type { Consumers } from '../consumers/consumers.js';
 import type { ErasureObserver } from '../context/observers.js';
-import type { StreamOptions } from '../context/stream-options.js';
 import type { EventIndex } from '../event-index/index.js';
 import type { EventLookup } from '../lookup/event-lookup.js';
 import type { RecurringSchedules } from '../schedule/recurring-schedules.js';
@@ -45,7 +43,6 @@ export interface EraserOptions {
   readonly recurring: Pick<RecurringSchedules, 'matching' | 'erasing'>;
   readonly consumers: Pick<Consumers, 'flushed'>;
   readonly erasedKeys: ErasedKeys;
-  readonly activeVersion: StreamOptions['activeVersion'];
   readonly observer: ErasureObserver | undefined;
 }
 
@@ -130,10 +127,10 @@ export class Eraser {
   }
 
   private async run(selection: ErasureSelection, writer: ErasureWriter): Promise<void> {
-    const { group, consumers, activeVersion } = this.options;
+    const { group, consumers } = this.options;
     const { groups, erasesErrorsFrom } = group.state.machine;
     // The log can hold the errors of a webhook that was deleted since.
-    if (!groups.isUntouched && !Number.isFinite(erasesErrorsFrom) && activeVersion.has(FEATURES.webhookErrorErasure))
+    if (!groups.isUntouched && !Number.isFinite(erasesErrorsFrom))
       await group.execute(groupCommand(group.self, ERROR_ERASURE_MARK));
     if (selection.hasLinks) {
       // Added tags vanish with their events, so repeating an interrupted erasure would no longer find the copies.

@@ -1,6 +1,5 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import type { CounterRange } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { LogRecord } from '../../wire/index.js';
 import type { PurgePacing, StoredPurge } from '../base/ports.js';
@@ -128,7 +127,6 @@ export class Purger {
     const { through } = erased;
     const pacing: PurgePacing = {
       slices: budget.slices,
-      mayMerge: this.options.activeVersion.has(FEATURES.segmentMerging),
       step: (run) => budget.purges.run(() => this.pace(0).then(run)),
       pace: (bytes) => this.pace(bytes),
     };

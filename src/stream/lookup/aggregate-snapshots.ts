@@ -12,7 +12,6 @@ import {
   snapshotBytes,
   snapshotCommand,
 } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import { UNSLICED } from '../base/ports.js';
 import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
 import type { StreamOptions } from '../context/stream-options.js';
@@ -29,7 +28,7 @@ export type SaveOutcome = 'saved' | 'superseded' | SkippedSnapshot['outcome'];
 
 /** The aggregate snapshots of a stream. They are only a cache, so a lookup never scans unindexed records. */
 export class AggregateSnapshots {
-  private readonly options: Pick<StreamOptions, 'group' | 'activeVersion'>;
+  private readonly options: Pick<StreamOptions, 'group'>;
   private readonly index: EventIndex;
 
   constructor(options: AggregateSnapshots['options'], index: EventIndex) {
@@ -39,20 +38,16 @@ export class AggregateSnapshots {
 
   /** Whether a snapshot can be saved now and would then be found. */
   get isAvailable(): boolean {
-    return this.options.activeVersion.has(FEATURES.snapshots) && this.index.actionFor('optional') === 'serve';
+    return this.index.actionFor('optional') === 'serve';
   }
 
-  /** A number that changes whenever the snapshots are discarded. It is 0 until cluster version 5 is active. */
+  /** A number that changes whenever the snapshots are discarded. */
   get generation(): number {
-    const { group, activeVersion } = this.options;
-    // The stream's log can show that version 5 is active before this node's copy of the cluster state does.
-    const ledger = group.state.machine.snapshotLedger;
-    return ledger?.validFrom ?? (activeVersion.has(FEATURES.snapshotDiscarding) ? EMPTY_LEDGER.validFrom : 0);
+    return (this.options.group.state.machine.snapshotLedger ?? EMPTY_LEDGER).validFrom;
   }
 
-  /** The space that the snapshots take, and may take. Undefined before cluster version 5, which starts to track it. */
-  get usage(): { readonly bytes: number; readonly maxBytes: number } | undefined {
-    if (this.generation === 0) return undefined;
+  /** The space that the snapshots take, and may take. */
+  get usage(): { readonly bytes: number; readonly maxBytes: number } {
     const { snapshotLedger, settings } = this.options.group.state.machine;
     const budget = snapshotBudget(settings);
     return { bytes: snapshotBytes(snapshotLedger), maxBytes: Number.isSafeInteger(budget) ? budget : NO_BOUND };
@@ -84,20 +79,19 @@ export class AggregateSnapshots {
         : decodeAggregateSnapshot(record.payload);
     });
     // Release 0.2.0 did not record who saved a snapshot, so that account may have been revoked.
-    return snapshot?.account === undefined && this.generation !== 0 ? undefined : snapshot;
+    return snapshot?.account === undefined ? undefined : snapshot;
   }
 
-  /** Appends a snapshot on the leader. Until cluster version 5 is active, the account that saved it is not stored. */
+  /** Appends a snapshot on the leader. */
   async save(snapshot: AggregateSnapshot, { generation, isTrusted }: SnapshotSaveOptions = {}): Promise<SaveOutcome> {
-    const { group, activeVersion } = this.options;
+    const { group } = this.options;
     const stored = await this.find(snapshot.key, group.commitIndex);
     if (stored !== undefined && isTrusted?.(stored) !== false) {
       const lead = stored.lastId.counter - snapshot.lastId.counter;
       if (lead > 0 || (lead === 0 && Buffer.compare(stored.state, snapshot.state) === 0)) return 'superseded';
     }
-    const content = activeVersion.has(FEATURES.snapshotAccounts) ? snapshot : { ...snapshot, account: undefined };
     try {
-      await group.execute(snapshotCommand(group.self, content, generation));
+      await group.execute(snapshotCommand(group.self, snapshot, generation));
       return 'saved';
     } catch (error) {
       if (error instanceof SkippedSnapshot) return error.outcome;

@@ -10,7 +10,6 @@ import {
   resumableCounter,
   type StoredFilter,
 } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import { compileStoredFilter } from '../../wire/index.js';
 import { firstOf } from '../base/stream-group.js';
 import { type CountedLog, scanToCount } from '../consumers/tally.js';
@@ -64,7 +63,7 @@ interface Observed {
 
 /** Determines on the leader how far each projection has come, and whether it can continue. */
 export class ProjectionMonitor {
-  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'activeVersion'>;
+  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget'>;
   private readonly log: CountedLog;
   private readonly projections: Projections;
   private readonly checkpoints: CheckpointCommitter;
@@ -195,7 +194,6 @@ export class ProjectionMonitor {
    * next matching event.
    */
   async recordIdle(firstKept: number): Promise<void> {
-    if (!this.options.activeVersion.has(FEATURES.projectionTracking)) return;
     const { projections } = this.options.group.state.machine;
     const behind = projections.filter(({ checkpoint }) => checkpointCounter(checkpoint) < firstKept - 1);
     if (behind.length > 0) await Promise.all(behind.map((projection) => this.catchUp(projection)));

@@ -9,7 +9,7 @@ const WEEKDAYS = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'];
 /** A list item such as `5/15`, `MAR/3` or `/15`. */
 const OPEN_STEP = /(?<=^\+?|,)(\d*|[a-z]{3})\/(\d+)(?=,|$)/gi;
 
-/** Rewrites `5/15` as `5-59/15`. A leader of 0.4.0, or a restore with it, could not run the short form. */
+/** Rewrites `5/15` as `5-59/15`, which is the form that is stored and evaluated. */
 export function withClosedSteps(cron: string): string {
   const fields = cron.split(' ');
   if (fields.length !== 5 && fields.length !== 6) return cron;

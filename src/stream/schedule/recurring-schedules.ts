@@ -19,7 +19,6 @@ import {
   type RecurringSchedule,
   recurringCommand,
 } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import { packBody } from '../../wire/index.js';
 import type { EventChecks } from '../append/event-checks.js';
 import type { StreamOptions } from '../context/stream-options.js';
@@ -146,9 +145,7 @@ export class RecurringSchedules {
       const refusal = await this.refusalOf(definition.event);
       if (refusal !== undefined) throw refusal;
       if (await this.isRevoked(owner)) throw new FlotillaError('UNAUTHENTICATED', "the caller's account was revoked");
-      const isAnonymous = staysAnonymous
-        ? before?.isAnonymous
-        : (!isSecured && this.options.activeVersion.has(FEATURES.anonymousSchedules)) || undefined;
+      const isAnonymous = staysAnonymous ? before?.isAnonymous : !isSecured || undefined;
       const keepsOwner = before?.owner === owner && before.isAnonymous === isAnonymous;
       if (keepsTiming && keepsEvent && keepsOwner && before.obstacle === undefined) return { before, after: before };
       requireRoom(this.all, event, reserves, before);

@@ -12,7 +12,6 @@ import {
   NO_EVENTS,
   type ScheduleUpdate,
 } from '../../machine/stream/index.js';
-import { FEATURES } from '../../operations/index.js';
 import { type PackedBody, packBody } from '../../wire/index.js';
 import type { RetentionHold } from '../context/observers.js';
 import type { StreamOptions } from '../context/stream-options.js';
@@ -156,10 +155,9 @@ export class Scheduler {
     const pending = this.pending();
     const { events, next = END_OF_SCHEDULE } = await pending.read({ dueByMs });
     const wasLinked = this.options.group.state.machine.schedule?.linkedFrom !== undefined;
-    const isLinked = wasLinked || this.options.activeVersion.has(FEATURES.linkedDueCopies);
-    const body = events.length === 0 ? NO_EVENTS : packBody(events.map((event) => dueCopy(event, isLinked)));
+    const body = events.length === 0 ? NO_EVENTS : packBody(events.map(dueCopy));
     const update = { through: pending.through, keys: events.map(keyOf), next };
-    await this.commit(isLinked && !wasLinked ? { startsLinks: true, ...update } : update, body);
+    await this.commit(wasLinked ? update : { startsLinks: true, ...update }, body);
   }
 
   /** A full disk must not prevent the updates that let retention free space. */

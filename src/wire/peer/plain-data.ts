@@ -1,34 +1,21 @@
-import { deserialize, serialize } from 'node:v8';
+import { deserialize } from 'node:v8';
 import { invalidArgument } from '../../base/index.js';
-import { FEATURES, versionHas } from '../../operations/index.js';
 import { packTagged, unpackTagged } from './tagged-values.js';
-
-/**
- * How a relayed call encodes the types of src/service. A message's first byte identifies its encoding.
- *
- * - `tagged` is defined in tagged-values.ts.
- * - `v8` is `v8.serialize`, the only encoding that releases before 0.3.0 know.
- */
-export type PlainEncoding = 'tagged' | 'v8';
 
 const V8_HEADER = 0xff;
 
-export function plainEncodingFor(activeVersion: number): PlainEncoding {
-  return versionHas(activeVersion, FEATURES.taggedEncoding) ? 'tagged' : 'v8';
+/** Encodes the types of src/service for a relayed call, as tagged-values.ts defines. */
+export function encodePlainData(value: unknown): Uint8Array {
+  return packTagged(value);
 }
 
-export function plainEncodingOf(bytes: Uint8Array): PlainEncoding {
-  return bytes[0] === V8_HEADER ? 'v8' : 'tagged';
-}
-
-export function encodePlainData(value: unknown, encoding: PlainEncoding): Uint8Array {
-  return encoding === 'tagged' ? packTagged(value) : asV8Format15(serialize(value));
-}
-
-/** The inverse of {@link encodePlainData}. Byte arrays may be views of the input. Throws INVALID_ARGUMENT. */
+/**
+ * The inverse of {@link encodePlainData}. It also reads `v8.serialize`, which a node of 0.7.0 sends until it has learned
+ * the active version. Byte arrays may be views of the input. Throws INVALID_ARGUMENT.
+ */
 export function decodePlainData(bytes: Uint8Array): unknown {
   try {
-    return plainEncodingOf(bytes) === 'tagged' ? unpackTagged(bytes) : deserialize(asV8Format15(bytes));
+    return bytes[0] === V8_HEADER ? deserialize(asV8Format15(bytes)) : unpackTagged(bytes);
   } catch (cause) {
     throw invalidArgument('a forwarded call contains data that this node cannot decode', { cause });
   }

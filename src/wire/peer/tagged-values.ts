@@ -2,7 +2,7 @@ import { types } from 'node:util';
 import { Packr } from 'msgpackr';
 
 /*
- * The encoding of relayed calls since cluster version 5. A message is one MessagePack value. Null, booleans, numbers,
+ * The encoding of relayed calls. A message is one MessagePack value. Null, booleans, numbers,
  * strings and bytes use their MessagePack types. Every other value is an array that starts with one of the tags below.
  *
  * MessagePack maps are not used, because they cannot distinguish an object from a Map, and msgpackr renames the key

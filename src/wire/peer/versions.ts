@@ -6,7 +6,10 @@ export interface VersionRange {
   readonly highest: number;
 }
 
-/** The cluster versions that this build supports. */
+/**
+ * The cluster versions that this build supports. Peers take the lower end of a hello's range for the active version, so
+ * it must stay at 1. Older nodes are refused by their highest version instead.
+ */
 export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: VERSION_8 };
 
 /** Formats a range for the handshake, such as `1` or `1-2`. */
