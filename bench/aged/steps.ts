@@ -8,7 +8,6 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import * as v from 'valibot';
 import type * as Client from '../../src/client/index.js';
-import type * as Wire from '../../src/wire/index.js';
 import { type Cluster, SECOND_PORT_OFFSET } from '../harness/cluster.js';
 import { untilIdle } from '../harness/cpu-time.js';
 import { median } from '../harness/figures.js';
@@ -81,9 +80,7 @@ export const STEPS = {
     for (const page of ['events?backwards=true&limit=50', 'namespaces?limit=50', 'namespaces/children?limit=50'])
       await measure(page, async () => ({ responseBytes: (await node.get(`/v1/streams/default/${page}`)).length }));
     const tree = '/v1/streams/default/namespaces/children?limit=50&countLimit=1000';
-    // Releases before 0.5.0 reject the parameter.
-    if ((await node.get('/v1/openapi.json')).includes('countLimit'))
-      await measure("the console's tree", async () => ({ responseBytes: (await node.get(tree)).length }));
+    await measure("the console's tree", async () => ({ responseBytes: (await node.get(tree)).length }));
     await measure('50 latest events', () => counted(client.read({ glob: '/orders/**', latest: true, limit: 50 })));
   },
 
@@ -197,9 +194,8 @@ async function startWithoutIndex(trial: Trial): Promise<void> {
   await start(trial);
 }
 
-export async function indexed({ cluster, client, node, checkout }: Trial): Promise<undefined> {
-  const wire: typeof Wire = await import(pathToFileURL(join(checkout, 'dist/src/wire/index.js')).href);
-  await untilIndexed(cluster.directory, client, () => node.metrics(), wire.SUPPORTED_VERSIONS.highest);
+export async function indexed({ cluster, client, node }: Trial): Promise<undefined> {
+  await untilIndexed(cluster.directory, client, () => node.metrics());
 }
 
 async function runCli({ checkout, signal }: Trial, ...args: string[]): Promise<undefined> {

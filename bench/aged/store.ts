@@ -33,7 +33,7 @@ export interface AgedStoreOptions {
   /** Can be below a node's minimum of 1 MiB, unless `writtenBy` is set. */
   readonly segmentBytes?: number | undefined;
   /**
-   * A built checkout, of 0.4.0 or later. The store gets its cluster version, checkpoints and index files, so that it
+   * A built checkout. The store gets its cluster version, checkpoints and index files, so that it
    * can open the store. Default: this source tree.
    */
   readonly writtenBy?: string | undefined;
@@ -84,11 +84,11 @@ export async function writeAgedStore(dataDir: string, options: AgedStoreOptions)
   await using store = await release.open({ dataDir, httpPort });
   const client = store.connect({ timeoutMs: CALL_TIMEOUT_MS });
   const metrics = async (): Promise<string> => (await fetch(`http://127.0.0.1:${httpPort}/metrics`)).text();
-  await untilIndexed(dataDir, client, metrics, release.clusterVersion);
+  await untilIndexed(dataDir, client, metrics);
   const limits = { ...release.limits };
   Object.assign(release.limits, UNPACED);
   await addRareRecords(client, shop, release).finally(() => Object.assign(release.limits, limits));
-  await untilIndexed(dataDir, client, metrics, release.clusterVersion);
+  await untilIndexed(dataDir, client, metrics);
 }
 
 async function releaseOf({ writtenBy, segmentBytes = defaultSegmentBytes() }: AgedStoreOptions): Promise<Release> {

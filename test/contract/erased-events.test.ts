@@ -88,7 +88,7 @@ const READ_PATHS: Readonly<Record<string, ReadPath>> = {
 };
 
 /** These members of the view return only positions, which an erasure does not change. */
-const POSITIONS = ['constructor', 'tail', 'unconvertedThrough', 'hasPostingsOf', 'recordWithKey', 'untaggedRecords'];
+const POSITIONS = ['constructor', 'tail', 'hasPostingsOf', 'recordWithKey', 'untaggedRecords'];
 
 async function failsWith(code: string, call: Promise<unknown>): Promise<boolean> {
   return await call.then(

@@ -33,7 +33,7 @@ async function contentsOf(path: string): Promise<Uint8Array[]> {
   try {
     if (statSync(path).isFile()) {
       const bytes = readFileSync(path);
-      if (/\.(run|part)$/.test(path)) return [bytes, ...(await indexLeavesOf(path, bytes))];
+      if (path.endsWith('.part')) return [bytes, ...(await indexLeavesOf(path, bytes))];
       return basename(path) === 'ballast' ? [bytes] : [bytes, ...recordsIn(bytes).flatMap(dataOf)];
     }
     if (basename(path) !== 'db') return [];

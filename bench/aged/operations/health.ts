@@ -49,13 +49,9 @@ export async function untilIndexed(deployment: Deployment): Promise<void> {
 export async function untilMerged(deployment: Deployment): Promise<void> {
   let quiet = 0;
   await deployment.until('no node merges index files', async () => {
-    quiet = (await hasIndexFile(deployment, '.tmp')) ? 0 : quiet + 1;
+    quiet = (await isWritingRun(deployment)) ? 0 : quiet + 1;
     return quiet === 3;
   });
-}
-
-export function untilConverted(deployment: Deployment): Promise<void> {
-  return deployment.until('the indexes are converted', async () => !(await hasIndexFile(deployment, '.run')));
 }
 
 /** A new replica checks its files for the events of all past erasures. */
@@ -78,7 +74,7 @@ export async function untilBackedUp(deployment: Deployment): Promise<void> {
   });
 }
 
-async function hasIndexFile(deployment: Deployment, extension: string): Promise<boolean> {
+async function isWritingRun(deployment: Deployment): Promise<boolean> {
   const lists = deployment.running.map((actor) => readdir(deployment.replicaPath(actor, 'index')).catch(() => []));
-  return (await Promise.all(lists)).flat().some((name) => name.endsWith(extension));
+  return (await Promise.all(lists)).flat().some((name) => name.endsWith('.tmp'));
 }

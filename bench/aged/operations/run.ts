@@ -38,7 +38,7 @@ const OPTIONS = {
 const CHECK_LIMIT_MS = 120_000;
 
 const NOTES = `Three nodes serve 20 keyed commands per second, a projection and a worker during each task:
-  upgrade     a rolling upgrade from --written-by, until all indexes are converted
+  upgrade     a rolling upgrade from --written-by, until every node has its index
   failover    kill the leader, wait for a command (failoverMs), and start the node again
   lose-index  kill the leader, delete its index, and start it, until the index is rebuilt
   replace     replace a follower with an empty node, until it votes and has its index

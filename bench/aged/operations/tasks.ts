@@ -11,7 +11,6 @@ import { ACTORS, clientModuleOf, type Deployment } from './deployment.js';
 import {
   leaderOf,
   untilBackedUp,
-  untilConverted,
   untilIndexed,
   untilMerged,
   untilPurged,
@@ -38,7 +37,6 @@ export const TASKS = {
       deployment.update({ releases: { ...deployment.state.releases, [actor]: undefined } }),
     );
     mark('restartedMs');
-    await untilConverted(deployment);
     await untilIndexed(deployment);
   },
 
@@ -194,7 +192,6 @@ async function beginUnderLoad({ deployment, serve, begin }: Trial): Promise<Appl
   await deployment.start(ACTORS);
   await untilVoting(deployment);
   await untilIndexed(deployment);
-  if (deployment.oldRelease === undefined) await untilConverted(deployment);
   await untilPurged(deployment);
   await untilMerged(deployment);
   const application = await serve();

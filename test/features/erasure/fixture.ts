@@ -126,7 +126,7 @@ export async function plantEverywhere(
 
 /** Waits until each kind of file in a replica holds one of the markers, and then checks that none is missing. */
 export async function assertStoredEverywhere(directory: string, markers: readonly string[]): Promise<void> {
-  let missing = [/\.ldb$/, /\.log$/, /\.(run|part)$/, /checkpoint$/];
+  let missing = [/\.ldb$/, /\.log$/, /\.part$/, /checkpoint$/];
   await until('segments, the index and a checkpoint hold markers', async () => {
     const files = [...(await filesHolding(directory, markers)).values()].flat();
     missing = missing.filter((kind) => !files.some((file) => kind.test(file)));

@@ -5,7 +5,6 @@ import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { AggregateLoad } from '../../../src/client/aggregates/load.js';
 import { defineEvents, type FlotillaClient, type TagValues } from '../../../src/client/index.js';
 import { EventIndex } from '../../../src/stream/event-index/index.js';
-import { IndexView } from '../../../src/stream/event-index/query/index-view.js';
 import { Stream } from '../../../src/stream/index.js';
 import { startTestCluster } from '../../support/in-memory.js';
 import { toArray } from '../../support/to-array.js';
@@ -113,7 +112,7 @@ test('a command retries its check while the node is not ready', async (context) 
 });
 
 for (const isRecorded of [false, true])
-  test(`a node searches only a converted index, recorded: ${isRecorded}`, async (context) => {
+  test(`a node without an index does not search a long log, recorded: ${isRecorded}`, async (context) => {
     await using cluster = await startTestCluster();
     const [{ client }, warnings] = [cluster, captureWarnings(context)];
     if (isRecorded) await client.typed(UNTAGGED).migrate();
@@ -121,13 +120,13 @@ for (const isRecorded of [false, true])
     const id = await importUsers(client, 'ann');
     await appendTagged(client, 20);
     context.mock.method(EventIndex.prototype, 'isShort', ({ from, to }) => to < from);
-    const unconverted = context.mock.getter(IndexView.prototype, 'unconvertedThrough', () => 1000);
+    const unavailable = context.mock.method(EventIndex.prototype, 'query', async () => undefined);
     const searches = context.mock.method(Stream.prototype, 'untagged');
     const { register } = release(client);
     if (isRecorded) return await assert.rejects(register('bob'), NEEDED);
     await register('bob');
     assert.equal(searches.mock.callCount(), 0);
-    unconverted.mock.restore();
+    unavailable.mock.restore();
     await register('cy');
     await until('it has warned', () => warnings.length > 0);
     assert.match(warnings.join(), new RegExp(id));

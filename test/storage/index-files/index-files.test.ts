@@ -34,7 +34,7 @@ async function withRuns(t: TestContext, recordsPerRun = 50) {
     4 * recordsPerRun,
   );
   const inputs: FileEntry[][] = [];
-  let table = new MemoryTable(EMPTY_LOG_TAIL, 0, 3);
+  let table = new MemoryTable(EMPTY_LOG_TAIL, 0);
   const target = { fileBytes: 1024 * 1024, compresses: false };
   while (inputs.length < 4) {
     for (const record of records.splice(0, recordsPerRun)) finish(table.adding(record));
@@ -42,7 +42,7 @@ async function withRuns(t: TestContext, recordsPerRun = 50) {
     inputs.push(
       await writeRun(folder, { ...run, fileBytes: 2 ** 30 }, async (writer) => finish(table.writing(writer))),
     );
-    table = new MemoryTable(table.tail, 0, 3);
+    table = new MemoryTable(table.tail, 0);
   }
   const coverage = coverageOf({ incarnation: '', ...table, after: 20 });
   const job = { ...target, coverage, inputs, output: 'merged-', removedThrough: 20 };
@@ -66,7 +66,7 @@ test('a merge on a thread writes the same run, and reports a corrupt input', asy
 test('a flush on a thread writes the same run, and leaves the table usable', async (t) => {
   const { writeInThread } = await import(BUILT);
   const { directory, folder, job, contentOf } = await withRuns(t);
-  const table = new MemoryTable(EMPTY_LOG_TAIL, 0, 3);
+  const table = new MemoryTable(EMPTY_LOG_TAIL, 0);
   for (const record of recordsOf(['/b/2', '/a/1', '/b/1'], 500)) finish(table.adding(record));
   const target = { coverage: job.coverage, output: 'flushed-', fileBytes: 16 * 1024, compresses: false };
   const files = await writeInThread(directory, { ...target, table: table.content }, new AbortController().signal);

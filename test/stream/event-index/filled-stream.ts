@@ -15,9 +15,8 @@ export const deposit = (at: number): NewEvent => ({ namespace: `/accounts/${at %
 /**
  * Creates one node whose events are stored 100 per record and are not cached. The event at position 0 has counter 1.
  */
-export async function filled(eventAt = deposit, segmentBytes = 64 * 1024, count = 10_000, format = 3) {
+export async function filled(eventAt = deposit, segmentBytes = 64 * 1024, count = 10_000) {
   const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes });
-  allowFormat(cluster, format);
   await cluster.elect(1);
   const stream = cluster.stream(1);
   await append(cluster, eventAt, count);
@@ -25,15 +24,6 @@ export async function filled(eventAt = deposit, segmentBytes = 64 * 1024, count 
   const { storage, streams } = cluster.node(1);
   return { cluster, stream, storage, streams, files: storage.indexFiles(GROUP) };
 }
-
-/** Makes a node's index behave as if the cluster version allowed this format. Call it again after a restart. */
-export function allowFormat(cluster: TestCluster, format: number, actor = 1): void {
-  const { index } = cluster.stream(actor);
-  formats.set(index, format);
-  Object.assign(index['options'], { format: () => formats.get(index) });
-}
-
-const formats = new WeakMap<object, number>();
 
 export function namesIn({ files }: MemoryIndexFiles, extension: string): string[] {
   return [...files.keys()].filter((name) => name.endsWith(extension));

@@ -16,7 +16,7 @@ import { compileErasureSelector, eventsInRows, packBody } from '../../../src/wir
 import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { referenceFilter } from '../../support/selection/reference-filter.js';
-import { allowFormat, deposit, filesWith, filled, finished } from './filled-stream.js';
+import { deposit, filesWith, filled, finished } from './filled-stream.js';
 import { addRandomTags, compareDueCopies, scanAll, searched } from './scan-model.js';
 
 const SECRET = 'classified';
@@ -52,9 +52,9 @@ async function compare(stream: Stream, all: readonly Event[], draws: RandomInput
 }
 
 for (let seed = 1; seed <= scaled(2, 60); seed++)
-  test(`globs equal a scan across an upgrade, added tags, erasures and retention, with seed ${seed}`, async () => {
+  test(`globs equal a scan across merges, added tags, erasures and retention, with seed ${seed}`, async () => {
     const draws = new RandomInputs(seededRandom(seed));
-    const { cluster, stream, files } = await filled(deposit, seed % 2 === 0 ? 16_384 : 65_536, 0, 2);
+    const { cluster, stream, files } = await filled(deposit, seed % 2 === 0 ? 16_384 : 65_536, 0);
     const erased = new Set<number>();
     const visible = async () =>
       (await scanAll(cluster, 1)).filter(
@@ -74,7 +74,6 @@ for (let seed = 1; seed <= scaled(2, 60); seed++)
       await check();
     };
     await grow();
-    allowFormat(cluster, 3);
     const secrets = Array.from({ length: 20 }, (_, at) => ({ ...deposit(at), namespace: `/${SECRET}/${at}` }));
     await finished(cluster, stream.submit(packBody(secrets)));
     await grow();

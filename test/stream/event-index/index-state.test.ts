@@ -72,7 +72,7 @@ function withFacts(facts: string) {
   const index = follower();
   for (const fact of facts.split(' ')) FACTS[fact](index);
   index.status.trackBuild();
-  index.status.trackRebuilds();
+  index.status.trackRepair();
   return index;
 }
 
@@ -135,11 +135,11 @@ test('a refused read starts and then waits, unless its client should try again',
   }
 });
 
-test('a conversion estimates the time of indexing, but not of its last merge', () => {
+test('a repair estimates the time of indexing, but not of its last merge', () => {
   const { status, clock, reports } = follower();
-  for (const unconvertedEvents of [2000, 1000, 1]) {
-    status.rebuilder = { unrepairedEvents: 0, unconvertedEvents };
-    status.trackRebuilds();
+  for (const unrepairedEvents of [2000, 1000, 1]) {
+    status.rebuilder = { unrepairedEvents };
+    status.trackRepair();
     clock.atMs += 10_000;
   }
   assert.deepEqual(reports, [

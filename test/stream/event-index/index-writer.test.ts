@@ -22,7 +22,7 @@ async function withRuns(sizes: readonly number[]) {
     recovered: { incarnation: 'a', tail: tailAfter(records.at(-1)) },
     read: async (from: number, to: number) => records.slice(from - 1, to),
   };
-  const writer = new IndexWriter(log, EMPTY_LOG_TAIL, 3);
+  const writer = new IndexWriter(log, EMPTY_LOG_TAIL);
   const left = [...records];
   for (const size of sizes) {
     await writer.add(left.splice(0, size));
@@ -59,7 +59,7 @@ test('opening an index compares all runs with the log at once, and keeps those b
     running--;
     return index === 15 ? [] : await log.read(index, index);
   };
-  const reopened = new IndexWriter({ ...log, read }, EMPTY_LOG_TAIL, 3);
+  const reopened = new IndexWriter({ ...log, read }, EMPTY_LOG_TAIL);
   await reopened.finish();
   await reopened.close();
   assert.deepEqual([most, runs()], [5, ['0-5', '5-10']]);

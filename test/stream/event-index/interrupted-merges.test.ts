@@ -7,7 +7,7 @@ import { StoredIndexFolder } from '../../../src/storage/index-files/index.js';
 import { IndexFault } from '../../../src/stream/event-index/tree/folder.js';
 import { IndexTree } from '../../../src/stream/event-index/tree/index-tree.js';
 import { readWith } from '../../service/read-fixture.js';
-import { aggregate, allowFormat, append, deposit, filled, finished, namesIn } from './filled-stream.js';
+import { aggregate, append, deposit, filled, finished, namesIn } from './filled-stream.js';
 
 test('smaller merges finish between regular purges, and the largest follows when they end', async (t) => {
   const { indexLargeMergeBytes } = LIMITS;
@@ -43,7 +43,6 @@ test('after a restart, queries do not wait until the files of an unfinished merg
   const [before, content] = [namesIn(files, '.part'), Buffer.alloc(1)];
   for (let at = 0; at < 1000; at++) files.files.set(`999-${at}.part`, { content, synced: content });
   cluster.start(1);
-  allowFormat(cluster, 3);
   let removedFirst = Number.NaN;
   const changes = files.changes.length;
   await cluster.stream(1).index.query(0, () => {
@@ -68,7 +67,6 @@ test('the files of an unfinished merge are deleted although the first attempt fa
     await remove.call(this, name);
   });
   cluster.start(1);
-  allowFormat(cluster, 3);
   await cluster.stream(1).index.query(0, () => undefined);
   await cluster.elect(1);
   const isClean = () => !namesIn(files, '.part').some((name) => name.startsWith('999-'));

@@ -9,7 +9,6 @@ import { FIRST_ACTOR } from '../../support/ids.js';
 import { scaled } from '../../support/scale.js';
 import '../../support/varied-ids.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { allowFormat } from './filled-stream.js';
 import { addRandomTags, compareWithScan, loads } from './scan-model.js';
 
 const ACTORS = [FIRST_ACTOR, FIRST_ACTOR + 1, FIRST_ACTOR + 2];
@@ -31,11 +30,9 @@ async function leaderAmong(cluster: TestCluster, actors: number[]) {
 
 function restart(cluster: TestCluster, actor: number, cutsPower: boolean) {
   const files = filesOf(cluster, actor);
-  const format = cluster.stream(actor).index['options'].format();
   cluster.crash(actor, 'refused');
   if (cutsPower) files.cutPower();
   cluster.start(actor);
-  allowFormat(cluster, format, actor);
 }
 
 async function retain(cluster: TestCluster, leader: number, maxEvents: number) {
@@ -114,14 +111,11 @@ for (let seed = 1; seed <= scaled(3, 150); seed++) {
     });
     const faults = Object.values(FAULTS);
     loads.answered = 0;
-    // Each node starts to convert its index at another time, just before a fault.
-    for (const actor of ACTORS.slice(1)) allowFormat(cluster, 2, actor);
     for (const fault of [...faults.map(() => draws.pick(faults)), ...faults]) {
       const leader = await leaderAmong(cluster, ACTORS);
       for (let count = draws.below(25); count >= 0; count--) await append(cluster, leader, draws);
       if (seed % 2 === 1) await addRandomTags(cluster, leader, draws);
       await compareWithScan(cluster, leader, draws);
-      if (draws.random() < 0.3) allowFormat(cluster, 3, draws.pick(ACTORS));
       await fault(cluster, leader, draws);
       await cluster.propagateCommit();
       for (const actor of ACTORS) await compareWithScan(cluster, actor, draws);
@@ -130,38 +124,36 @@ for (let seed = 1; seed <= scaled(3, 150); seed++) {
   });
 }
 
-for (const format of [2, 3])
-  test(`a crash in a flush or merge of format ${format} loses no durable run and changes no result`, async () => {
-    const fill = async (changesMax: number) => {
-      const cluster = new TestCluster({ founders: [FIRST_ACTOR], cacheBytes: 1, segmentBytes: 512 });
-      allowFormat(cluster, format, FIRST_ACTOR);
-      await cluster.elect(FIRST_ACTOR);
-      filesOf(cluster, FIRST_ACTOR).changesMax = changesMax;
-      const draws = new RandomInputs(seededRandom(7));
-      for (let record = 0; record < 6; record++) {
-        const events = Array.from({ length: 12 }, () => ({
-          namespace: [...draws.namespace()].slice(0, 20).join(''),
-          data: Buffer.alloc(50),
-        }));
-        await Promise.all([cluster.stream(FIRST_ACTOR).submit(packBody(events)), cluster.propagateCommit()]);
-      }
-      return cluster;
-    };
-    const { changes } = filesOf(await fill(Number.POSITIVE_INFINITY), FIRST_ACTOR);
-    const end = changes.findLastIndex((change) => /^remove .*(run|part)$/.test(change)) + 1;
-    const merge = changes.slice(0, end).findLastIndex((change) => /^create .*tmp$/.test(change));
-    assert.ok(merge > 12 && end > merge, changes.join());
-    for (let step = merge - 12; step <= end; step++) {
-      for (const cutsPower of [false, true]) {
-        const cluster = await fill(step);
-        const files = filesOf(cluster, FIRST_ACTOR);
-        restart(cluster, FIRST_ACTOR, cutsPower);
-        await cluster.elect(FIRST_ACTOR);
-        await compareWithScan(cluster, FIRST_ACTOR, new RandomInputs(seededRandom(step)));
-        await cluster.settle();
-        const firstRuns = files.changes.filter((change) => change === changes[0]);
-        assert.equal(firstRuns.length, 1, `the index was rebuilt after ${changes[step - 1]}`);
-        assert.ok(![...files.files.keys()].some((name) => name.endsWith('.tmp')));
-      }
+test('a crash in a flush or merge loses no durable run and changes no result', async () => {
+  const fill = async (changesMax: number) => {
+    const cluster = new TestCluster({ founders: [FIRST_ACTOR], cacheBytes: 1, segmentBytes: 512 });
+    await cluster.elect(FIRST_ACTOR);
+    filesOf(cluster, FIRST_ACTOR).changesMax = changesMax;
+    const draws = new RandomInputs(seededRandom(7));
+    for (let record = 0; record < 6; record++) {
+      const events = Array.from({ length: 12 }, () => ({
+        namespace: [...draws.namespace()].slice(0, 20).join(''),
+        data: Buffer.alloc(50),
+      }));
+      await Promise.all([cluster.stream(FIRST_ACTOR).submit(packBody(events)), cluster.propagateCommit()]);
     }
-  });
+    return cluster;
+  };
+  const { changes } = filesOf(await fill(Number.POSITIVE_INFINITY), FIRST_ACTOR);
+  const end = changes.findLastIndex((change) => /^remove .*part$/.test(change)) + 1;
+  const merge = changes.slice(0, end).findLastIndex((change) => /^create .*tmp$/.test(change));
+  assert.ok(merge > 12 && end > merge, changes.join());
+  for (let step = merge - 12; step <= end; step++) {
+    for (const cutsPower of [false, true]) {
+      const cluster = await fill(step);
+      const files = filesOf(cluster, FIRST_ACTOR);
+      restart(cluster, FIRST_ACTOR, cutsPower);
+      await cluster.elect(FIRST_ACTOR);
+      await compareWithScan(cluster, FIRST_ACTOR, new RandomInputs(seededRandom(step)));
+      await cluster.settle();
+      const firstRuns = files.changes.filter((change) => change === changes[0]);
+      assert.equal(firstRuns.length, 1, `the index was rebuilt after ${changes[step - 1]}`);
+      assert.ok(![...files.files.keys()].some((name) => name.endsWith('.tmp')));
+    }
+  }
+});

@@ -1,6 +1,6 @@
 /** A purge removes every trace of erased events from the index, and nothing else. */
 import assert from 'node:assert/strict';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { actorId, counter, LIMITS, seededRandom } from '../../../src/base/index.js';
 import { compileQuery, ERASED_NAMESPACE, type NewEvent } from '../../../src/event/index.js';
 import { type CounterRange, isIn } from '../../../src/machine/stream/index.js';
@@ -17,7 +17,7 @@ import type { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js
 import { TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { allowFormat, deposit, filesWith, filled, finished } from './filled-stream.js';
+import { deposit, filesWith, filled, finished } from './filled-stream.js';
 import { addRandomTags } from './scan-model.js';
 
 const MARKER = 'SECRET';
@@ -31,8 +31,8 @@ function eventAt(at: number): NewEvent {
 }
 
 /** Creates a stream whose index has several runs. The first run holds the event that contains the marker. */
-async function withMarker(format: number) {
-  const parts = await filled(eventAt, 4096, 600, format);
+async function withMarker() {
+  const parts = await filled(eventAt, 4096, 600);
   await parts.cluster.advance(IDLE_MS);
   const purge = { through: parts.stream.group.commitIndex + 1, counters: [[ERASED, ERASED]] as const };
   return { purge, ...parts };
@@ -40,24 +40,18 @@ async function withMarker(format: number) {
 
 const filesWithMarker = (files: MemoryIndexFiles) => filesWith(MARKER, files);
 
-function testFormats(title: string, run: (format: number, t: TestContext) => Promise<void>): void {
-  for (const format of [2, 3]) test(`${title}, in format ${format}`, (t) => run(format, t));
-}
-
 async function restarted(cluster: TestCluster, files: MemoryIndexFiles, purgedThrough = 0): Promise<Stream> {
-  const format = cluster.stream(1).index['options'].format();
   cluster.crash(1, 'refused');
   files.cutPower();
   cluster.start(1);
-  allowFormat(cluster, format);
   Object.assign(cluster.stream(1).index['options'], { purgedThrough: () => purgedThrough });
   await cluster.elect(1);
   await cluster.stream(1).index.query(0, async () => undefined);
   return cluster.stream(1);
 }
 
-testFormats('a purge rewrites only the affected run, and deletes leftover files', async (format) => {
-  const { cluster, stream, files, purge } = await withMarker(format);
+test('a purge rewrites only the affected run, and deletes leftover files', async () => {
+  const { cluster, stream, files, purge } = await withMarker();
   await stream.index.query(purge.through, async () => undefined);
   const affected = await filesWithMarker(files);
   const runs = stream.index['indexer'].tree?.runs ?? [];
@@ -65,7 +59,8 @@ testFormats('a purge rewrites only the affected run, and deletes leftover files'
   const others = unaffected.flatMap((run) => [run, ...run.files]).map(({ name }) => [name, files.files.get(name)]);
   assert.ok(unaffected.length === runs.length - 1 && others.length > 0, [...files.files.keys()].join());
   const content = Buffer.from(MARKER);
-  for (const name of ['0-0.events', '0-9-0.run.tmp', '0-7.part']) files.files.set(name, { content, synced: content });
+  for (const name of ['0-0.events', '0-9-0.manifest.tmp', '0-7.part'])
+    files.files.set(name, { content, synced: content });
   await finished(cluster, stream.index.purge(purge));
   files.cutPower();
   assert.deepEqual(await filesWithMarker(files), []);
@@ -75,8 +70,8 @@ testFormats('a purge rewrites only the affected run, and deletes leftover files'
   assert.deepEqual(files.changes.slice(written), ['sync index']);
 });
 
-testFormats('a purge encodes only the leaves around an erased event', async (format, t) => {
-  const { cluster, stream } = await filled(eventAt, 256 * 1024, 8000, format);
+test('a purge encodes only the leaves around an erased event', async (t) => {
+  const { cluster, stream } = await filled(eventAt, 256 * 1024, 8000);
   await cluster.advance(IDLE_MS);
   const encoded = t.mock.method(BlockBuilder.prototype, 'finish');
   const copied = t.mock.method(FileWriter.prototype, 'addLeaf');
@@ -85,9 +80,9 @@ testFormats('a purge encodes only the leaves around an erased event', async (for
   assert.ok(counts[0] <= 20 && counts[1] >= 50, `encoded and copied: ${counts}`);
 });
 
-testFormats('a purge that crashes at any step finishes when it is repeated', async (format) => {
+test('a purge that crashes at any step finishes when it is repeated', async () => {
   for (let steps = 0, isDone = false; !isDone; steps++) {
-    const { cluster, stream, files, purge } = await withMarker(format);
+    const { cluster, stream, files, purge } = await withMarker();
     files.changesMax = files.changes.length + steps;
     const first = trackPromise(stream.index.purge(purge).then(() => true));
     await cluster.advance(10);
@@ -103,8 +98,8 @@ testFormats('a purge that crashes at any step finishes when it is repeated', asy
   }
 });
 
-testFormats('a restart keeps purged runs, and deletes pre-purge runs that reappear', async (format) => {
-  const { cluster, stream, files, purge } = await withMarker(format);
+test('a restart keeps purged runs, and deletes pre-purge runs that reappear', async () => {
+  const { cluster, stream, files, purge } = await withMarker();
   const old = new Map(files.files);
   await finished(cluster, stream.index.purge(purge));
   const purged = [...files.files.keys()];
@@ -120,8 +115,8 @@ testFormats('a restart keeps purged runs, and deletes pre-purge runs that reappe
   assert.equal(files.files.has(stale), false);
 });
 
-testFormats('a purge on a full disk is rejected, changes nothing, and succeeds later', async (format) => {
-  const { cluster, stream, files, purge } = await withMarker(format);
+test('a purge on a full disk is rejected, changes nothing, and succeeds later', async () => {
+  const { cluster, stream, files, purge } = await withMarker();
   const before = [...files.files.keys()];
   files.isFull = true;
   await assert.rejects(finished(cluster, stream.index.purge(purge)), { code: 'NOT_READY', message: /no space left/ });
@@ -131,8 +126,8 @@ testFormats('a purge on a full disk is rejected, changes nothing, and succeeds l
   assert.deepEqual(await filesWithMarker(files), []);
 });
 
-testFormats('a purge removes earlier aggregate snapshots, also from memory', async (format) => {
-  const { cluster, stream, files } = await filled(deposit, 64 * 1024, 100, format);
+test('a purge removes earlier aggregate snapshots, also from memory', async () => {
+  const { cluster, stream, files } = await filled(deposit, 64 * 1024, 100);
   const [key, state] = [Uint8Array.of(1), Buffer.from(MARKER)];
   const lastId = { counter: counter(1), actor: actorId(1) };
   const snapshot = {
@@ -180,10 +175,9 @@ async function contentOf(stream: Stream, isKept: (counter: number) => boolean): 
 }
 
 for (let seed = 1; seed <= scaled(2, 60); seed++) {
-  testFormats(`a purge removes exactly the erased events from every key, with seed ${seed}`, async (format) => {
+  test(`a purge removes exactly the erased events from every key, with seed ${seed}`, async () => {
     const draws = new RandomInputs(seededRandom(seed));
     const cluster = new TestCluster({ founders: [1], cacheBytes: 1, segmentBytes: 16_384 });
-    allowFormat(cluster, format);
     await cluster.elect(1);
     const stream = cluster.stream(1);
     for (let record = 0; record < 16; record++) {
@@ -251,8 +245,8 @@ test('no file or manifest keeps a purged name that was at the boundary of a file
   }
 });
 
-testFormats('a purge removes expired events that a run still holds', async (format) => {
-  const { cluster, stream, files } = await filled(eventAt, 4096, 2000, format);
+test('a purge removes expired events that a run still holds', async () => {
+  const { cluster, stream, files } = await filled(eventAt, 4096, 2000);
   trackPromise(stream.changeSettings({ maxEvents: 1800 }));
   await cluster.advanceUntil('the log is cut', 60_000, () => stream.group.begin.nextCounter > ERASED);
   assert.notDeepEqual(await filesWithMarker(files), []);

@@ -1,4 +1,4 @@
-/** Corrupt files and runs of format 2 are replaced from the log, while the rest of the index keeps serving. */
+/** Corrupt files are replaced from the log, while the rest of the index keeps serving. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, seededRandom } from '../../../src/base/index.js';
@@ -13,7 +13,7 @@ import { GROUP, type TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { toArray } from '../../support/to-array.js';
-import { aggregate, allowFormat, append, deposit, filesWith, filled, finished, namesIn } from './filled-stream.js';
+import { aggregate, append, deposit, filesWith, filled, finished, namesIn } from './filled-stream.js';
 import { addRandomTags, compareWithScan, scanAll } from './scan-model.js';
 
 const TICKS_MS = 3 * LIMITS.indexTickMs;
@@ -24,12 +24,11 @@ const entriesOf = (cluster: TestCluster) =>
 const load = async (cluster: TestCluster, account: number) =>
   (await readWith(cluster.stream(1), { filter: aggregate(account) })).counters;
 
-async function restart(cluster: TestCluster, format: number): Promise<void> {
+async function restart(cluster: TestCluster): Promise<void> {
   const files = filesOf(cluster);
   cluster.crash(1, 'refused');
   files.cutPower();
   cluster.start(1);
-  allowFormat(cluster, format);
   await cluster.elect(1);
 }
 
@@ -67,9 +66,9 @@ async function postingsOf(cluster: TestCluster): Promise<string[]> {
   return lines.sort();
 }
 
-async function withRandomEvents(seed: number, format: number) {
+async function withRandomEvents(seed: number) {
   const draws = new RandomInputs(seededRandom(seed));
-  const { cluster, stream } = await filled(deposit, 16_384, 0, format);
+  const { cluster, stream } = await filled(deposit, 16_384, 0);
   for (let record = 1; record <= 12; record++) {
     await finished(cluster, stream.submit(packBody(draws.batch(stream.state.nextCounter))));
     if (record % 5 === 0) await addRandomTags(cluster, 1, draws);
@@ -79,22 +78,35 @@ async function withRandomEvents(seed: number, format: number) {
   return { cluster, draws };
 }
 
-/** Starts a conversion, and lets the disk fill up once some of it is stored. */
-async function halfConverted() {
-  const parts = await filled(deposit, 4096, 1600, 2);
-  const { cluster, files, stream } = parts;
-  await cluster.advance(TICKS_MS);
-  const folder = stream.index['options'].stored.indexFolder;
-  const isStarted = () => (stream.index['indexer'].tree?.staged.length ?? 0) > 1 && namesIn(files, '.run').length === 1;
-  Object.assign(folder, { hasSpaceFor: () => !isStarted() });
-  allowFormat(cluster, 3);
-  await cluster.advanceUntil('the oldest run is partly converted', 10_000, isStarted);
-  return { ...parts, freeSpace: () => Object.assign(folder, { hasSpaceFor: () => true }) };
+/** Reports two files of the oldest run, which can then only be rebuilt whole. Their blocks remain readable. */
+function condemnRun(cluster: TestCluster): string[] {
+  const names = entriesOf(cluster)
+    .slice(0, 2)
+    .map(({ name }) => name);
+  assert.ok(treeOf(cluster).runs[0].files.length > 1);
+  for (const file of names) cluster.stream(1).index['indexer'].status.rebuilder.noteCorrupt(file);
+  cluster.stream(1).index['indexer'].startDueTasks();
+  return names;
 }
 
-async function converted(cluster: TestCluster): Promise<void> {
-  const isDone = () => ['.run', '.staged', '.tmp'].every((end) => namesIn(filesOf(cluster), end).length === 0);
-  await cluster.advanceUntil('all runs are converted', 10_000, isDone);
+/** Starts the rebuild of a run, and lets the disk fill up once some of it is stored. */
+async function halfRebuilt() {
+  const parts = await filled(deposit, 4096, 1600);
+  const { cluster, stream } = parts;
+  await cluster.advance(TICKS_MS);
+  const folder = stream.index['options'].stored.indexFolder;
+  const isStarted = () => treeOf(cluster).staged.length > 1;
+  Object.assign(folder, { hasSpaceFor: () => !isStarted() });
+  const condemned = condemnRun(cluster);
+  await cluster.advanceUntil('the oldest run is partly rebuilt', 10_000, isStarted);
+  return { ...parts, condemned, freeSpace: () => Object.assign(folder, { hasSpaceFor: () => true }) };
+}
+
+async function rebuilt(cluster: TestCluster): Promise<void> {
+  const isDone = () =>
+    cluster.stream(1).index.state === 'current' &&
+    ['.staged', '.tmp'].every((end) => namesIn(filesOf(cluster), end).length === 0);
+  await cluster.advanceUntil('all runs are rebuilt', 10_000, isDone);
   assert.deepEqual(cluster.node(1).fatal, []);
 }
 
@@ -165,7 +177,7 @@ test('the content of a file from before a purge is not accepted in place of its 
 
 for (let seed = 1; seed <= scaled(2, 30); seed++) {
   test(`repairing any file restores exactly its postings, with seed ${seed}`, async () => {
-    const { cluster, draws } = await withRandomEvents(seed, 3);
+    const { cluster, draws } = await withRandomEvents(seed);
     const [expected, entries] = [await postingsOf(cluster), entriesOf(cluster)];
     assert.ok(entries.length > treeOf(cluster).runs.length);
     for (const { name } of entries.filter(() => draws.below(entries.length) < 12)) await repair(cluster, name);
@@ -173,103 +185,89 @@ for (let seed = 1; seed <= scaled(2, 30); seed++) {
     assert.deepEqual(await postingsOf(cluster), expected);
   });
 
-  test(`a converted index equals one that was written in format 3, with seed ${seed}`, async () => {
-    const { cluster, draws } = await withRandomEvents(seed, 2);
-    assert.deepEqual(namesIn(filesOf(cluster), '.run'), [...filesOf(cluster).files.keys()]);
-    allowFormat(cluster, 3);
-    await cluster.advance(TICKS_MS);
-    await converted(cluster);
+  test(`rebuilding a whole run restores exactly its postings, with seed ${seed}`, async () => {
+    const { cluster, draws } = await withRandomEvents(seed);
+    const expected = await postingsOf(cluster);
+    const condemned = condemnRun(cluster);
+    await rebuilt(cluster);
+    assert.ok(!condemned.some((name) => filesOf(cluster).files.has(name)));
     await compareWithScan(cluster, 1, draws);
-    assert.deepEqual(await postingsOf(cluster), await postingsOf((await withRandomEvents(seed, 3)).cluster));
+    assert.deepEqual(await postingsOf(cluster), expected);
   });
 }
 
-test('old runs serve during a conversion, which resumes after a restart', async () => {
-  const { cluster, storage, files } = await halfConverted();
+test('a run serves during its rebuild, which reports the space that it lacks', async () => {
+  const { cluster, stream, storage, files, condemned, freeSpace } = await halfRebuilt();
+  const failure = () => stream.index['indexer'].status.rebuilding.failure;
+  await cluster.advanceUntil('the rebuild stalls', 10_000, () => failure() !== undefined);
+  assert.match(failure(), /needs at least 1 MiB of free disk space/);
   storage.readRequests = 0;
   assert.deepEqual([await load(cluster, 1), storage.readRequests], [[2], 0]);
-  const staged = namesIn(files, '.staged');
-  await restart(cluster, 3);
-  await converted(cluster);
-  for (const name of staged) assert.equal(files.changes.filter((each) => each === `rename ${name}.tmp`).length, 1);
-  assert.deepEqual(await load(cluster, 1), [2]);
-});
-
-test('a purge during a conversion also removes the event from the converted pieces', async () => {
-  const { cluster, files, freeSpace } = await halfConverted();
-  const purge = await erase(cluster, 2);
   freeSpace();
-  await purge();
-  assert.notDeepEqual(namesIn(files, '.staged'), []);
-  assert.deepEqual(await filesWith('/accounts/1/', files), []);
-  await converted(cluster);
-  assert.deepEqual([await filesWith('/accounts/1/', files), await load(cluster, 2)], [[], [3]]);
+  await rebuilt(cluster);
+  assert.deepEqual([await load(cluster, 1), condemned.filter((name) => files.files.has(name))], [[2], []]);
 });
 
-test('a conversion continues after retention has removed some or all of its pieces', async () => {
+test('a purge leaves the event in no piece of an interrupted rebuild', async () => {
+  const { cluster, files } = await halfRebuilt();
+  const staged = treeOf(cluster).staged.flatMap((run) => run.files.map(({ name }) => name));
+  assert.ok((await filesWith('/accounts/1/', files)).some((name) => staged.includes(name)));
+  await restart(cluster);
+  await (await erase(cluster, 2))();
+  assert.deepEqual([await filesWith('/accounts/1/', files), await load(cluster, 2)], [[], [3]]);
+  assert.ok(!staged.some((name) => files.files.has(name)));
+});
+
+test('a rebuild continues after retention has removed some or all of its pieces', async () => {
   for (const maxEvents of [1500, 700]) {
-    const { cluster, stream, freeSpace } = await halfConverted();
+    const { cluster, stream, freeSpace } = await halfRebuilt();
     trackPromise(stream.changeSettings({ maxEvents }));
     await cluster.advanceUntil('the log is cut', 60_000, () => stream.group.begin.nextCounter > 1600 - maxEvents);
     freeSpace();
-    await converted(cluster);
+    await rebuilt(cluster);
     await compareWithScan(cluster, 1, new RandomInputs(seededRandom(1)));
     assert.deepEqual([await load(cluster, 1), await load(cluster, 1601 - maxEvents)], [[], [1602 - maxEvents]]);
   }
 });
 
-test('a crash at any step of a conversion or a repair leaves a complete index', async () => {
-  for (const format of [2, 3]) {
+test('a crash at any step of a repair leaves a complete index', async () => {
+  for (const corrupt of [condemnRun, (cluster: TestCluster) => corruptAccount(cluster, 1)]) {
     for (let steps = 0, isDone = false; !isDone; steps++) {
-      const { cluster, files } = await filled(deposit, 4096, 100, format);
+      const { cluster, files } = await filled(deposit, 4096, 100);
       files.changesMax = files.changes.length + steps;
-      if (format === 3) corruptAccount(cluster, 1);
-      allowFormat(cluster, 3);
+      corrupt(cluster);
       trackPromise(load(cluster, 1));
       await cluster.advance(LIMITS.indexTickMs);
       isDone = files.changes.length < files.changesMax;
-      await restart(cluster, 3);
+      await restart(cluster);
       assert.deepEqual(await finished(cluster, load(cluster, 1)), [2]);
-      await converted(cluster);
+      await rebuilt(cluster);
       assert.deepEqual([...files.files.keys()].sort(), treeOf(cluster).fileNames.sort());
       assert.equal(cluster.stream(1).index['indexer']['discards'], 0);
     }
   }
 });
 
-test('an idle index is converted when the version becomes active', async () => {
-  const { cluster, stream } = await filled(deposit, 4096, 400, 2);
-  await cluster.advance(LIMITS.indexIdleMs + TICKS_MS);
-  assert.equal(stream.index.state, 'closed');
-  allowFormat(cluster, 3);
-  await converted(cluster);
-});
-
-test('a node that does not know the cluster version yet keeps format 3', async () => {
-  const { cluster, files } = await filled(deposit, 4096, 400);
-  const before = namesIn(files, '.part');
-  await restart(cluster, 2);
-  assert.deepEqual(namesIn(files, '.part'), before);
-  await append(cluster, deposit, 200);
-  assert.deepEqual([await load(cluster, 1), namesIn(files, '.run')], [[2, 402], []]);
-});
-
-test('a conversion that runs out of space reports its need, and yields its pieces to a purge', async () => {
-  const { cluster, stream, files } = await filled(deposit, 4096, 1600, 2);
-  await cluster.advance(TICKS_MS);
-  const [{ bytes, plainBytes }] = treeOf(cluster).runs;
-  const stagedBytes = () => treeOf(cluster).staged.reduce((sum, run) => sum + run.bytes, 0);
-  Object.assign(stream.index['options'].stored.indexFolder, {
-    hasSpaceFor: (wanted: number) =>
-      wanted === 0 || namesIn(files, '.run').length > 1 || wanted <= bytes + plainBytes - stagedBytes(),
-  });
-  allowFormat(cluster, 3);
-  const failure = () => stream.index['indexer'].status.rebuilding.failure;
-  await cluster.advanceUntil('the conversion stalls', 10_000, () => failure() !== undefined);
-  const reported = failure();
-  await (await erase(cluster, 2))();
-  assert.deepEqual(await filesWith('/accounts/1/', files), []);
-  assert.match(reported, /needs at least 1 MiB of free disk space/);
+test('an index with a run of format 2 is deleted whole, despite a crash at any step', async () => {
+  const content = Buffer.from('OUTDATED');
+  for (let steps = 0, isDone = false; !isDone; steps++) {
+    const { cluster, stream, files } = await filled(deposit, 4096, 100);
+    for (const name of ['0-1-0.run', '0-1-0.run.1.purged', '1-2-0.run', '0-1-0.staged', '9-0.part'])
+      files.files.set(name, { content, synced: content });
+    await stream.index['options'].stored.indexFolder.sync();
+    cluster.crash(1, 'refused');
+    cluster.start(1);
+    files.changesMax = files.changes.length + steps;
+    trackPromise(cluster.stream(1).index.query(0, () => undefined));
+    await cluster.advance(10);
+    isDone = cluster.stream(1).index['indexer'].tree !== undefined;
+    files.cutPower();
+    const left = [...files.files.values()].filter((file) => file.content === content);
+    assert.ok(left.length === 0 || (!isDone && namesIn(files, '.run').length > 0), `after ${steps} steps`);
+    await restart(cluster);
+    assert.deepEqual(await finished(cluster, load(cluster, 1)), [2]);
+    assert.deepEqual([await filesWith('OUTDATED', files), namesIn(files, '.run')], [[], []]);
+  }
 });
 
 test('a corrupt manifest does not cost the runs before it', async () => {
@@ -279,19 +277,19 @@ test('a corrupt manifest does not cost the runs before it', async () => {
   const [oldest, ...newer] = treeOf(cluster).runs;
   files.files.get(newer[0].name).content.fill(1);
   files.changes.length = 0;
-  await restart(cluster, 3);
+  await restart(cluster);
   assert.deepEqual(await finished(cluster, load(cluster, 1)), [2, 1602]);
   await cluster.advanceUntil('the index is open', 5000, () => cluster.stream(1).index.state === 'current');
   assert.equal(files.changes.includes(`remove ${oldest.name}`), false);
 });
 
-test('a corrupt manifest of a converted piece does not cost the run that is serving', async () => {
-  const { cluster, files } = await halfConverted();
-  const runs = namesIn(files, '.run');
+test('a corrupt manifest of a rebuilt piece does not cost the run that is serving', async () => {
+  const { cluster, files } = await halfRebuilt();
+  const runs = namesIn(files, '.manifest');
   files.files.get(namesIn(files, '.staged')[0]).content.fill(1);
   files.isFull = true;
-  await restart(cluster, 3);
-  assert.deepEqual([await finished(cluster, load(cluster, 1)), namesIn(files, '.run')], [[2], runs]);
+  await restart(cluster);
+  assert.deepEqual([await finished(cluster, load(cluster, 1)), namesIn(files, '.manifest')], [[2], runs]);
 });
 
 test('an open index writes a corrupt manifest again without reading the log', async () => {
@@ -331,9 +329,9 @@ test('a repair does not wait for the merge thread, which a busy machine starves'
 });
 
 for (let seed = 1; seed <= scaled(2, 30); seed++)
-  test(`purges that overlap conversions and repairs remove exactly the erased events, with seed ${seed}`, async () => {
+  test(`purges that overlap repairs remove exactly the erased events, with seed ${seed}`, async () => {
     const draws = new RandomInputs(seededRandom(seed));
-    const { cluster, stream, files } = await filled(deposit, draws.pick([2048, 16_384]), 0, 2);
+    const { cluster, stream, files } = await filled(deposit, draws.pick([2048, 16_384]), 0);
     const counters: [number, number][] = [];
     for (let round = 0; round < 5; round++) {
       for (let record = 0; record < 3; record++) {
@@ -347,12 +345,11 @@ for (let seed = 1; seed <= scaled(2, 30); seed++)
         `${namespace}${tags}${type}`.includes('SECRET'),
       );
       const { counter } = draws.pick(marked).id;
-      if (round === seed % 3) allowFormat(cluster, 3);
       await erase(cluster, counter);
       counters.push([counter, counter]);
       counters.sort(([left], [right]) => left - right);
       const repairAndCompare = async () => {
-        const parts = entriesOf(cluster).filter(({ name }) => name.endsWith('.part'));
+        const parts = entriesOf(cluster);
         if (parts.length > 0) await repair(cluster, draws.pick(parts).name);
         await compareWithScan(cluster, 1, draws);
       };

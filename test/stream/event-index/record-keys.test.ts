@@ -4,7 +4,7 @@ import { actorId, finish, seededRandom } from '../../../src/base/index.js';
 import type { NewEvent } from '../../../src/event/index.js';
 import { appendCommand } from '../../../src/machine/stream/index.js';
 import { UNLISTED_COMPONENTS } from '../../../src/stream/event-index/keys/component-keys.js';
-import { type IndexFormat, postingExtent } from '../../../src/stream/event-index/keys/posting.js';
+import { postingExtent } from '../../../src/stream/event-index/keys/posting.js';
 import { RecordKeys } from '../../../src/stream/event-index/keys/record-keys.js';
 import { addSingleEvent } from '../../../src/stream/event-index/keys/single-event-keys.js';
 import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.js';
@@ -18,8 +18,8 @@ function recordOf(events: readonly NewEvent[]): LogRecord {
   return sealedCommand(appendCommand(actorId(300), { body: packBody(events) }));
 }
 
-function postingsOf(add: (table: MemoryTable) => unknown, format: IndexFormat = 3): Map<string, string> {
-  const table = new MemoryTable(EMPTY_LOG_TAIL, 0, format);
+function postingsOf(add: (table: MemoryTable) => unknown): Map<string, string> {
+  const table = new MemoryTable(EMPTY_LOG_TAIL, 0);
   const postings = new Map<string, string>();
   add(table);
   table.visitAdded(0, (key, bytes, start) =>
@@ -28,20 +28,16 @@ function postingsOf(add: (table: MemoryTable) => unknown, format: IndexFormat = 
   return postings;
 }
 
-const grouped = (record: LogRecord, format?: IndexFormat) =>
-  postingsOf((table) => finish(new RecordKeys(record, table).adding()), format);
+const grouped = (record: LogRecord) => postingsOf((table) => finish(new RecordKeys(record, table).adding()));
 
 test('a single event has the same postings with and without grouping', () => {
   const draws = new RandomInputs(seededRandom(1));
   let compared = 0;
   for (const event of Array.from({ length: 30 }, () => draws.batch(2 ** 40)).flat()) {
-    const [record, format] = [
-      recordOf([{ ...event, occurredAt: draws.maybe(1000, 0.05) }]),
-      draws.pick([2, 3] as const),
-    ];
-    const single = postingsOf((table) => addSingleEvent(record, table), format);
+    const record = recordOf([{ ...event, occurredAt: draws.maybe(1000, 0.05) }]);
+    const single = postingsOf((table) => addSingleEvent(record, table));
     if (single.size === 0) continue;
-    assert.deepEqual(single, grouped(record, format));
+    assert.deepEqual(single, grouped(record));
     compared++;
   }
   assert.ok(compared > 300, `${compared} events were compared`);

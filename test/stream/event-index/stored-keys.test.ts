@@ -31,7 +31,7 @@ const HASH = Uint8Array.of(0, 1, 0x7f, 0x80, 0xff);
 const recordOf = (event: NewEvent) => sealedCommand(appendCommand(actorId(300), { body: packBody([event]) }));
 
 function keysOf(write: (table: MemoryTable) => unknown): string[] {
-  const table = new MemoryTable(EMPTY_LOG_TAIL, 0, 3);
+  const table = new MemoryTable(EMPTY_LOG_TAIL, 0);
   const keys: string[] = [];
   write(table);
   table.visitAdded(0, (key) => keys.push(key));
