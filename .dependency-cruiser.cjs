@@ -267,7 +267,14 @@ module.exports = {
       name: 'no-test-code-in-production',
       severity: 'error',
       from: { path: PRODUCTION },
-      to: { path: '^(test|bench|scripts|cluster-examples)/' },
+      to: { path: '^(test|bench|scripts|installer|cluster-examples)/' },
+    },
+    {
+      name: 'bench-below-scripts',
+      comment: 'scripts may use the benchmarks, and both may use the installer, but not the other way round',
+      severity: 'error',
+      from: { path: '^(bench|installer)/' },
+      to: { path: '^(scripts|bench)/', pathNot: '^$1/' },
     },
     {
       name: 'no-development-dependency-in-production',

@@ -8,6 +8,7 @@ WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --include=dev --ignore-scripts
 COPY tsconfig.json tsconfig.build.json ./
+COPY installer installer
 COPY scripts scripts
 COPY src src
 COPY cli cli

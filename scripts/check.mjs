@@ -29,7 +29,7 @@ const CHECKS = [
   },
   {
     name: 'imports follow the layer rules',
-    command: [tool('depcruise'), '--config', '.dependency-cruiser.cjs', 'src', 'cli', 'test'],
+    command: [tool('depcruise'), '--config', '.dependency-cruiser.cjs', 'src', 'cli', 'test', 'bench', 'scripts'],
   },
   { name: 'protocol lint', command: [tool('buf'), 'lint'] },
   {

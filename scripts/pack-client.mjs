@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
-import { npmCommand } from './setup/install.mjs';
-import { run } from './setup/run.mjs';
+import { npmCommand } from '../installer/install.mjs';
+import { run } from '../installer/run.mjs';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 /** @param {string} path */

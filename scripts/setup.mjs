@@ -8,9 +8,9 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { install, installState } from '../installer/install.mjs';
 import { build, buildState, linkCommand } from './setup/build.mjs';
 import { addDeclarations, hasDeclarations } from './setup/declarations.mjs';
-import { install, installState } from './setup/install.mjs';
 import { withLock } from './setup/lock.mjs';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));

@@ -1,6 +1,6 @@
 /** Installs the site's packages if they differ from its lockfile. */
 import { fileURLToPath } from 'node:url';
-import { install, installState } from '../scripts/setup/install.mjs';
+import { install, installState } from '../installer/install.mjs';
 
 const SITE = fileURLToPath(new URL('.', import.meta.url));
 

@@ -1,6 +1,6 @@
 /** Installs the peers' packages if they differ from their lockfile. */
 import { fileURLToPath } from 'node:url';
-import { install, installState } from '../../scripts/setup/install.mjs';
+import { install, installState } from '../../installer/install.mjs';
 
 const PEERS = fileURLToPath(new URL('.', import.meta.url));
 

@@ -1,35 +1,13 @@
 /** Counts Flotilla's work per request. Unlike timings, counts hardly depend on the machine or its other load. */
-import type { Cluster } from '../harness/cluster.js';
 import { scratchKey } from '../harness/cluster-key.js';
 import { print, rounded } from '../harness/figures.js';
-import type { ServiceSettings } from './compare.js';
+import type { Counter, CountKind, Tally } from './counter.js';
 import { Deployment } from './deployment.js';
 import { MessageCounter } from './message-counter.js';
-import type { Process } from './preload.js';
 import { startFlotilla } from './servers.js';
+import type { ServiceSettings } from './settings.js';
 import type { Load } from './stores.js';
 import { WorkCounter } from './work-counter.js';
-
-export const COUNT_KINDS = ['messages', 'bytes', 'calls'] as const;
-type CountKind = (typeof COUNT_KINDS)[number];
-
-export interface Source {
-  readonly name: string;
-  readonly amount: number;
-}
-
-/** Amounts per request, by title. Each list of sources starts with the largest. */
-export interface Tally {
-  readonly figures: Readonly<Record<string, number>>;
-  readonly sources: Readonly<Record<string, readonly Source[]>>;
-}
-
-/** Counts the work of the nodes and clients that were started with `env`. */
-export interface Counter extends Disposable {
-  readonly env: NodeJS.ProcessEnv;
-  /** `run` resolves with the number of its requests. */
-  count(cluster: Cluster, clients: readonly Process[], run: () => Promise<number>): Promise<Tally>;
-}
 
 /** Each kind gets separate processes, because counting one changes the others. */
 export async function printCounts(settings: ServiceSettings): Promise<void> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import type { Cluster } from '../harness/cluster.js';
 import { sum } from '../harness/figures.js';
-import type { Counter, Tally } from './counts.js';
+import type { Counter, Tally } from './counter.js';
 import { Preload, type Process } from './preload.js';
 
 type Report = Readonly<Record<'messages' | 'calls', number>>;

@@ -1,22 +1,8 @@
 import type { Cluster } from '../harness/cluster.js';
 import { sum } from '../harness/figures.js';
-import type { Counter, Source, Tally } from './counts.js';
+import type { Counter, Report, Source, Tally } from './counter.js';
 import { Preload, type Process } from './preload.js';
 import { SourceFiles } from './source-files.js';
-
-/** A function, and the bytes that it allocated or the number of its calls. V8 gives either its line or its offset. */
-export interface Site {
-  readonly url: string;
-  readonly name: string;
-  readonly line?: number;
-  readonly offset?: number;
-  readonly amount: number;
-}
-
-export interface Report {
-  readonly sites: readonly Site[];
-  readonly promises: number;
-}
 
 const TITLES = { bytes: 'Bytes allocated', calls: 'Function calls' };
 

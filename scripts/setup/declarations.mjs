@@ -4,8 +4,8 @@
  */
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { run } from '../../installer/run.mjs';
 import { packageFile, shareClient } from './build.mjs';
-import { run } from './run.mjs';
 
 /** Written last, so its presence means that the declarations are complete. A rebuild deletes it. */
 const CLIENT_TYPES = 'dist/client.d.cts';
@@ -24,7 +24,7 @@ export function hasDeclarations(root) {
 
 /**
  * @param {string} root
- * @param {import('./run.mjs').Children} children
+ * @param {import('../../installer/run.mjs').Children} children
  */
 export async function addDeclarations(root, children) {
   const dist = join(root, 'dist');

@@ -271,7 +271,7 @@ class Checkout {
 
   constructor(context: TestContext) {
     context.after(() => rmSync(this.#folder, { recursive: true, force: true }));
-    cpSync(join(ROOT, 'scripts'), this.path('scripts'), { recursive: true });
+    for (const folder of ['installer', 'scripts']) cpSync(join(ROOT, folder), this.path(folder), { recursive: true });
     this.write('package.json', '{"type":"module","bin":{"flotilla":"dist/bin/main.js"}}');
     this.write('package-lock.json', JSON.stringify(LOCKFILE));
     this.write('tsconfig.json', '{}');

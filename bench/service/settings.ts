@@ -1,0 +1,24 @@
+/** The options of the service benchmark. */
+import { choices, count, counts, type Settings, seconds } from '../harness/options.js';
+import { SUBSCRIPTIONS } from './backend.js';
+import { COUNT_KINDS } from './counter.js';
+import { LOADS, STORE_NAMES } from './stores.js';
+
+export const OPTIONS = {
+  parts: choices("the speed of the stores, and Flotilla's work per request", ['speed', 'counts']),
+  loads: choices('what to measure', LOADS),
+  counts: choices('what the counts part counts', COUNT_KINDS),
+  sources: count('functions to list for each count of bytes or calls', 5),
+  only: choices('the stores to measure', STORE_NAMES),
+  consumers: counts('consumers in the application load; counts use the lowest', [2 * SUBSCRIPTIONS, 50], 2),
+  phases: choices('when to measure', ['cold', 'warm']),
+  rounds: count('warm measurements of each store', 3),
+  rates: counts('requests per second, before an unpaced measurement; counts use the lowest', [20, 100]),
+  aggregates: count('aggregates of 20 events in the log', 10_000),
+  seconds: seconds('the duration of a measurement; counts take twice as long', 5),
+  warmUp: seconds('seconds of full load before the cold measurements and the counts', 8),
+  warmAfter: seconds("total seconds of full load before Flotilla's warm measurements", 45),
+  peersWarmAfter: seconds('the same for each other store', 45),
+  pause: seconds("seconds for Flotilla's index to merge after the import", 15),
+};
+export type ServiceSettings = Settings<typeof OPTIONS>;
