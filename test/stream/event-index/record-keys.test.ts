@@ -4,6 +4,7 @@ import { actorId, finish, seededRandom } from '../../../src/base/index.js';
 import type { NewEvent } from '../../../src/event/index.js';
 import { appendCommand } from '../../../src/machine/stream/index.js';
 import { UNLISTED_COMPONENTS } from '../../../src/stream/event-index/keys/component-keys.js';
+import { KEY_KINDS } from '../../../src/stream/event-index/keys/keys.js';
 import { postingExtent } from '../../../src/stream/event-index/keys/posting.js';
 import { RecordKeys } from '../../../src/stream/event-index/keys/record-keys.js';
 import { addSingleEvent } from '../../../src/stream/event-index/keys/single-event-keys.js';
@@ -29,6 +30,8 @@ function postingsOf(add: (table: MemoryTable) => unknown): Map<string, string> {
 }
 
 const grouped = (record: LogRecord) => postingsOf((table) => finish(new RecordKeys(record, table).adding()));
+const componentKeysIn = (record: LogRecord) =>
+  [...grouped(record).keys()].filter((key) => key.charCodeAt(0) === KEY_KINDS.component);
 
 test('a single event has the same postings with and without grouping', () => {
   const draws = new RandomInputs(seededRandom(1));
@@ -45,14 +48,10 @@ test('a single event has the same postings with and without grouping', () => {
 
 test('component keys add few postings to a batch with an aggregate per event', () => {
   const record = recordOf(Array.from({ length: 1000 }, (_, at) => ({ namespace: `/orders/${at}/placed`, data })));
-  assert.equal(grouped(record, 3).size - grouped(record, 2).size, 11);
+  assert.equal(componentKeysIn(record).length, 11);
 });
 
 test('a record with too many components is listed under one key instead', () => {
   const record = recordOf(Array.from({ length: 2300 }, (_, at) => ({ namespace: `/${at}`.repeat(60), data })));
-  const older = grouped(record, 2);
-  assert.deepEqual(
-    [...grouped(record).keys()].filter((key) => !older.has(key)),
-    [UNLISTED_COMPONENTS],
-  );
+  assert.deepEqual(componentKeysIn(record), [UNLISTED_COMPONENTS]);
 });
