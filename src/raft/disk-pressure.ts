@@ -20,8 +20,8 @@ import { bestSuccessor, startTransfer } from './transfer.js';
  * A follower reports its pressure in every heartbeat response. The leader does not resend a rejected entry until the
  * follower's disk recovers, and accepts no events that a majority would reject.
  *
- * A server that avoids leading for another reason, such as a missing index, also reports `low`, which the leaders of
- * all releases respect. It transfers leadership in the same way, but keeps accepting events.
+ * A server that avoids leading for another reason, such as a missing index, also reports `low`. It transfers
+ * leadership in the same way, but keeps accepting events.
  */
 
 /** Returns the disk pressure field for this server's heartbeat responses. */

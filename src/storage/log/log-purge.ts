@@ -12,7 +12,7 @@ import type { SegmentedLog } from './segmented-log.js';
 /**
  * A sample record that a purge has rewritten. If that record is later found unpurged, its segment has been replaced
  * with an old copy. `fingerprint` identifies database files that are known to hold the purged record, so that a start
- * need not open them. Releases before 0.5.0 ignore it.
+ * need not open them.
  */
 type Witness = readonly [index: LogIndex, purgedBy: LogIndex, fingerprint?: string];
 

@@ -265,7 +265,7 @@ export class SegmentedLog {
     });
   }
 
-  /** Deletes the per-segment indexes of earlier releases, which rebuild them after a rollback. */
+  /** Deletes the per-segment indexes that earlier releases wrote. */
   async removeObsoleteFiles(): Promise<void> {
     for (const { directory, isSealed } of this.segments.all)
       if (isSealed) await this.settings.disk.remove(join(directory, 'namespaces'));

@@ -31,8 +31,8 @@ export interface ContentsSummary {
   readonly memberships: readonly IndexedMembership[];
   readonly landmarks: readonly Landmark[];
   /**
-   * No record after this index satisfies `mayQuoteEvents`, so a purge need not search there. Releases before 0.5.0
-   * neither write nor use it.
+   * No record after this index satisfies `mayQuoteEvents`, so a purge need not search there. Absent in segments that
+   * were sealed before release 0.5.0.
    */
   readonly quotingIndex?: number | undefined;
   /** All records that satisfy `mayQuoteEvents`, if they are few. It is not stored, so a restart loses it. */
