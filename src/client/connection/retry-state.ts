@@ -18,6 +18,8 @@ export interface AttemptOptions {
   readonly stop?: AbortSignal | undefined;
   /** The call runs on the leader. If the client cannot reach that node, another one relays the call. */
   readonly needsLeader?: boolean;
+  /** When the timeout started to run, on the monotonic clock, if the call has already waited in a queue. */
+  readonly startMs?: number;
 }
 
 /** Overrides the default retry policy for one failure. */
@@ -43,14 +45,14 @@ export class RetryState {
   private readonly options: AttemptOptions;
   private readonly backOff: BackOff;
   private readonly responseTimeout: AdaptiveTimeout;
-  private lastProgressMs = performance.now();
+  private lastProgressMs: number;
   /** When the timeout started to run for the failures since the last progress. */
   private timeoutStartMs: number | undefined;
   /** Whether the last failure is retried without a time limit. */
   private isEndless = false;
   /** When the current attempt started. Undefined once the node has responded. */
-  private attemptStartMs: number | undefined = this.lastProgressMs;
-  /** The longest timeout of that attempt. */
+  private attemptStartMs: number | undefined = performance.now();
+  /** The longest timeout of that attempt, or 0 if it has asked for none. */
   private grantedMs = 0;
   private hasResponded = false;
   /** The most informative error so far, which is reported if the call times out. */
@@ -65,6 +67,7 @@ export class RetryState {
   constructor(context: ClientContext, options: AttemptOptions) {
     this.context = context;
     this.options = options;
+    this.lastProgressMs = options.startMs ?? performance.now();
     this.backOff = new BackOff(context.cluster);
     this.responseTimeout = new AdaptiveTimeout(context.hosts, context.pool.firstContact);
     this.address = context.hosts.preferred;
@@ -175,7 +178,7 @@ export class RetryState {
     pool.nodes.report(this.address, failure);
     if (this.attemptStartMs !== undefined) {
       // A node can respond with an error later than the timeout for connecting.
-      const limitMs = isNoResponse(failure) ? this.grantedMs : Number.POSITIVE_INFINITY;
+      const limitMs = isNoResponse(failure) && this.grantedMs > 0 ? this.grantedMs : Number.POSITIVE_INFINITY;
       const waitedMs = this.countWait(this.attemptStartMs, limitMs);
       this.responseTimeout.recordTimeout(waitedMs);
       pool.firstContact.failedAfter(waitedMs, Math.min(this.leftMs, connectTimeoutMs));

@@ -4,7 +4,7 @@ import type { NewEvent } from '../../event/index.js';
 import { packBody, proto } from '../../wire/index.js';
 import { probeNode, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
+import { abortable, type CallOptions, signalOf } from '../connection/signals.js';
 import type { Metadata } from '../options/metadata.js';
 import { withDefaults } from './default-metadata.js';
 import { checkCallSize, type EventInput, toNewEvents } from './event-input.js';
@@ -19,6 +19,8 @@ export class Publisher {
   private readonly context: ClientContext;
   private readonly queue = new SerialQueue();
   private waitingBytes = 0;
+  /** Set while no node takes the calls. That time counts against the queued calls too. */
+  private outage: { readonly sinceMs: number; readonly cause: FlotillaError } | undefined;
 
   constructor(context: ClientContext) {
     this.context = context;
@@ -41,12 +43,19 @@ export class Publisher {
       );
     this.waitingBytes += bytes;
     const request = { stream: this.context.stream, events: [], packed: packBody(events) };
-    const published = this.queue.run(() => this.send(request, signal));
-    try {
-      return await published;
-    } finally {
-      this.waitingBytes -= bytes;
-    }
+    const queuedMs = performance.now();
+    const turn = this.queue.settled;
+    const published = this.queue.run(async () => {
+      try {
+        return await this.sendInTime(request, queuedMs, signal);
+      } finally {
+        this.waitingBytes -= bytes;
+      }
+    });
+    // A call that is aborted in the queue rejects at once, and again in its turn.
+    published.catch(() => undefined);
+    if (signal !== undefined) await abortable(turn, signal, 'CANCELLED');
+    return await published;
   }
 
   /** Waits for the call in flight. Calls still queued are cancelled. */
@@ -54,15 +63,41 @@ export class Publisher {
     await this.queue.settled;
   }
 
+  private async sendInTime(
+    request: proto.PublishRequest,
+    queuedMs: number,
+    signal: AbortSignal | undefined,
+  ): Promise<number> {
+    const { outage } = this;
+    const { timeoutMs, closing } = this.context;
+    const nowMs = performance.now();
+    const startMs = outage === undefined ? nowMs : Math.max(queuedMs, outage.sinceMs);
+    if (outage !== undefined && nowMs - startMs >= timeoutMs && !closing.aborted) {
+      const { cause } = outage;
+      const message = `not published: no node accepted the earlier calls within ${timeoutMs} ms; ${cause.message}`;
+      throw new FlotillaError(cause.retryable ? cause.code : 'UNREACHABLE', message, { cause });
+    }
+    try {
+      const nodes = await this.send(request, startMs, signal);
+      this.outage = undefined;
+      return nodes;
+    } catch (error) {
+      const cause = toFlotillaError(error);
+      if (signal?.aborted !== true)
+        this.outage = cause.retryable || cause.uncertain ? { sinceMs: outage?.sinceMs ?? nowMs, cause } : undefined;
+      throw error;
+    }
+  }
+
   /** Retries only if the attempt definitely had no effect, so that no listener receives an event twice. */
-  private send(request: proto.PublishRequest, signal: AbortSignal | undefined): Promise<number> {
+  private send(request: proto.PublishRequest, startMs: number, signal: AbortSignal | undefined): Promise<number> {
     const { context } = this;
-    return withRetry(context, { signal }, async (retry) => {
+    return withRetry(context, { signal, startMs }, async (retry) => {
       // A publish to an unresponsive host would have an unknown outcome and could not be retried, so probe the host
       // first.
       if (!context.cluster.isPinned) await probeNode(context, retry, { signal });
       // A short timeout helps only if the next call can go to another node.
-      const timeoutMs = context.hosts.all.length > 1 ? retry.writeTimeoutMs(TIMEOUT_FACTOR) : context.timeoutMs;
+      const timeoutMs = retry.writeTimeoutMs(context.hosts.all.length > 1 ? TIMEOUT_FACTOR : undefined);
       // Unlike `callNode`, this lets the call finish while the client closes.
       const connection = context.pool.connection(retry.address, 'publishes');
       try {
