@@ -46,14 +46,8 @@ export const CLIENT_LIMITS = {
   sessionBatchBytes: MiB / 16,
   /** A client ends a session that has had no calls for this long, which frees one of the node's connections. */
   sessionIdleMs: 15_000,
-  /** A client uses plain calls for this long after a node turned out not to support sessions. */
-  sessionProbeMs: 60_000,
   /** New calls get a new session once the node has failed to serve calls for this long, which outlasts an election. */
   sessionUnservedMs: 3000,
-  /** Reads of one event stream that await their first response from a node without sessions. */
-  plainUnansweredReads: 64,
-  /** Connections to such a node for the producers of a shared pool. Each has its own budget for requests and calls. */
-  plainProduceConnections: 4,
 
   // Calls in a session
   /** A node ends a session whose client keeps sending requests while this many responses are queued for it. */

@@ -1,9 +1,8 @@
 import { FlotillaError, isErrorCode, isErrorReason } from './errors.js';
-import { legacyReason } from './released-wording.js';
 
 /**
  * An error as plain data, which every transport carries in full. Nodes relay it unchanged, so its property names are
- * part of the peer protocol. On some paths, earlier releases omit and ignore the optional properties.
+ * part of the peer protocol.
  */
 export interface ErrorRecord {
   readonly code: string;
@@ -27,7 +26,7 @@ export function errorFromRecord(record: ErrorRecord, cause?: unknown): FlotillaE
   const { reason = '' } = record;
   return new FlotillaError(isErrorCode(record.code) ? record.code : 'OUTCOME_UNKNOWN', record.message, {
     cause,
-    reason: isErrorReason(reason) ? reason : legacyReason(record.code, record.message),
+    reason: isErrorReason(reason) ? reason : undefined,
     leader: record.leader || undefined,
     retryAfterMs: record.retryAfterMs || undefined,
     hadNoEffect: record.hadNoEffect === true,

@@ -174,8 +174,6 @@ export const TIME_LIMITS = {
   clientAnswerMs: 200,
   /** The timeout of one attempt to open a producer. */
   clientOpenAttemptMs: 3000,
-  /** How long a client waits for the cluster version to be raised if it is too old. */
-  clientUpgradeMs: 3000,
   /** A client's ping interval and ping timeout on a silent connection, which detect a paused node. */
   clientKeepaliveTimeMs: 3000,
   clientKeepaliveTimeoutMs: 3000,

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { UNKNOWN_VERSION } from '../../src/base/index.js';
-import { LearnedVersion } from '../../src/client/connection/learned-version.js';
 import { ActiveVersion, FEATURES, newestFeatureOf, OPERATIONS, requirementOf } from '../../src/operations/index.js';
 import { AppendAdmission } from '../../src/service/produce/append-admission.js';
 import { missingFeature } from '../../src/stream/append/version-wait.js';
@@ -53,13 +52,4 @@ test('every feature has a distinct name and a version that this build supports',
   const features = Object.values(FEATURES);
   assert.equal(new Set(features.map(({ name }) => name)).size, features.length);
   for (const feature of features) assert.ok(new ActiveVersion(SUPPORTED_VERSIONS.highest).has(feature), feature.name);
-});
-
-test('the version that a client has learned never decreases', () => {
-  const version = new LearnedVersion();
-  version.learnFromRead(undefined);
-  assert.equal(version.has(FEATURES.compression), false);
-  version.learnFromRead(0);
-  version.learn({ activeVersion: 4, highestVersion: 6 });
-  assert.deepEqual([version.has(FEATURES.queries), version.has(FEATURES.erasureLimit)], [true, false]);
 });

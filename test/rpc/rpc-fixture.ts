@@ -1,4 +1,5 @@
 import type { TestContext } from 'node:test';
+import { VERSION_8 } from '../../src/base/index.js';
 import { type Handlers, RpcClient } from '../../src/rpc/index.js';
 import { RpcServer, type RpcServerOptions } from '../../src/rpc/server.js';
 import { proto } from '../../src/wire/index.js';
@@ -42,7 +43,7 @@ export async function startFixture(
   );
   // Clients call listMembers before they request a change.
   server.add(proto.ClusterServiceDefinition, {
-    listMembers: () => Promise.resolve({ members: [], highestVersion: 0, activeVersion: 0 }),
+    listMembers: () => Promise.resolve({ members: [], highestVersion: VERSION_8, activeVersion: VERSION_8 }),
     getStatus: missing,
     formCluster: missing,
     removeMember: missing,

@@ -9,13 +9,13 @@ import {
   namesGroups,
 } from '../../base/index.js';
 import { checkTokenLimits } from '../../event/index.js';
-import { type ConnectionString, OPERATIONS, requirementOf } from '../../operations/index.js';
+import type { ConnectionString } from '../../operations/index.js';
 import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
-import { unsupported } from '../connection/learned-version.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
+import { nodeTooOld } from '../connection/version-check.js';
 import { checkOptions, checkText, checkTexts, wordOf } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import { markReturned } from '../options/returned-lists.js';
@@ -175,7 +175,6 @@ export class Access {
     const request = { name, permissions: permissionsOf(permissions, 'account', this.checkGlob), rateLimits };
     const callOptions = { signal: options.signal };
     const answer = await callWithRetry(this.context, ACCESS, 'createApiKey', request, callOptions);
-    await requireGroupsKept(request, answer.apiKey, () => this.revokeKey(name));
     return { ...infoOf(answer.apiKey), secret: answer.secret };
   }
 
@@ -233,7 +232,6 @@ export class Access {
     const request = { name, password, permissions: permissionsOf(permissions, 'account', this.checkGlob), rateLimits };
     const callOptions = { signal: options.signal };
     const { user } = await callWithRetry(this.context, ACCESS, 'createUser', request, callOptions);
-    await requireGroupsKept(request, user, () => this.deleteUser(name));
     return infoOf(user);
   }
 
@@ -303,38 +301,11 @@ export class Access {
     // verify a password.
     const answer = await callWithRetry(this.context, ACCESS, 'createToken', request, {
       signal: signalOf({ signal: options.signal }),
-      skipsVersionCheck: true,
     });
-    await requireGroupsKept(request, answer);
+    // A login has no credential for the version check, so it can reach a node that ignores this restriction.
+    if (request.permissions.some(namesGroups) && !answer.permissions.some(namesGroups)) throw nodeTooOld('the node');
     return { token: answer.token, expiresMs: answer.expiresMs };
   }
-}
-
-type WithPermissions = Pick<proto.ApiKey, 'permissions'>;
-
-/**
- * Throws instead of returning a credential if an old node ignored its consumer group restrictions. Checking the node's
- * version first is not enough: a login has no credentials for that check, and a load balancer can send the two requests
- * to different nodes.
- */
-async function requireGroupsKept(
-  request: WithPermissions,
-  created: WithPermissions | undefined,
-  undo?: () => Promise<void>,
-): Promise<void> {
-  // Leave the actions out of this check, because an old node rejects an unknown action instead of ignoring it.
-  const permissions = request.permissions.map((permission) => ({ ...permission, actions: [] }));
-  const needed = requirementOf(OPERATIONS.createToken, { permissions });
-  if (needed === undefined || created?.permissions.some(namesGroups) === true) return;
-  const problem = `the node ${unsupported(needed)}`;
-  try {
-    await undo?.();
-  } catch (cause) {
-    throw new FlotillaError('OUTCOME_UNKNOWN', `${problem}, and delete the unlimited account that it created`, {
-      cause,
-    });
-  }
-  throw new FlotillaError('UPGRADE_NEEDED', problem);
 }
 
 function rateLimitsOf(options: AccountOptions): string[] {

@@ -131,8 +131,7 @@ export abstract class Administration {
   }
 
   /**
-   * Returns the events that a change of retention limits would delete, and changes nothing. Rejects with UPGRADE_NEEDED
-   * until cluster version 6 is active.
+   * Returns the events that a change of retention limits would delete, and changes nothing.
    * @example
    * const { deletedEvents } = await client.setStream({ maxEvents: 1000 }, { dryRun: true });
    */

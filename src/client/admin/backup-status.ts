@@ -1,5 +1,3 @@
-import { FlotillaError, toFlotillaError } from '../../base/index.js';
-import { isUnknownMethod } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
@@ -34,10 +32,7 @@ export interface BackupStatus {
 export async function backupStatus(context: ClientContext, options: CallOptions): Promise<BackupStatus> {
   // An attempt of a read would time out while the node is still waiting for an unresponsive peer.
   const call = { signal: signalOf(options), isRead: false };
-  const status = await callWithRetry(context, BACKUP, 'getBackupStatus', {}, call).catch((cause: unknown) => {
-    if (!isUnknownMethod(toFlotillaError(cause))) throw cause;
-    throw new FlotillaError('UPGRADE_NEEDED', 'this node does not track backups; use one that runs 0.4.0 or later');
-  });
+  const status = await callWithRetry(context, BACKUP, 'getBackupStatus', {}, call);
   const timesOf = ({ timeMs, lagMs }: { timeMs: number; lagMs: number }): Pick<BackupStatus, 'time' | 'lagMs'> => ({
     time: timeMs === 0 ? undefined : new Date(timeMs),
     lagMs: status.url === '' && status.timeMs === 0 ? undefined : lagMs,

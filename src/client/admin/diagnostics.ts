@@ -1,5 +1,4 @@
-import { type Finding, FlotillaError, invalidArgument, shellCommand, toFlotillaError } from '../../base/index.js';
-import { isUnknownMethod } from '../../rpc/index.js';
+import { type Finding, invalidArgument, shellCommand, toFlotillaError } from '../../base/index.js';
 import { findingFromProto, proto } from '../../wire/index.js';
 import { callNode, callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
@@ -29,10 +28,7 @@ export async function diagnose(context: ClientContext, options: DiagnoseOptions)
     'getDiagnostics',
     request,
     { signal, isRead: false },
-  ).catch((cause: unknown) => {
-    if (!isUnknownMethod(toFlotillaError(cause))) throw cause;
-    throw new FlotillaError('UPGRADE_NEEDED', 'this node has no health checks; use one that runs 0.2.0 or later');
-  });
+  );
   const usedNodes = checkedNodes.filter(({ address }) => context.hosts.allows(address));
   const probed = await Promise.all(usedNodes.map((node) => probe(context, node, signal)));
   return [...findings.map(findingFromProto), ...probed.flat()];

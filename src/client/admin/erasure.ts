@@ -7,7 +7,6 @@ import {
   orSingle,
   type TermChecks,
 } from '../../event/index.js';
-import { FEATURES } from '../../operations/index.js';
 import {
   ancestorsIn,
   checkExclusions,
@@ -19,10 +18,9 @@ import {
   sha256Hex,
   skippedEventsWarning,
 } from '../../wire/index.js';
-import { isActive, whenActive } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
-import { abortable, type CallOptions, pause, signalOf, throwIfAborted } from '../connection/signals.js';
+import { type CallOptions, pause, signalOf, throwIfAborted } from '../connection/signals.js';
 import { warnIfRejected } from '../options/callbacks.js';
 import { optionsCheck } from '../options/option-check.js';
 import { warnOnce } from '../options/warnings.js';
@@ -45,7 +43,7 @@ export interface EraseOptions extends CallOptions {
   readonly dryRun?: boolean | undefined;
   /**
    * If more events match, not counting their copies, the call erases nothing and rejects with CONDITION_FAILED. This
-   * also applies to a dry run. Every node must run 0.4.0 or later.
+   * also applies to a dry run.
    */
   readonly maxEvents?: number | undefined;
   /** Stored with the erasure and logged, so it must not hold personal data. At most 1,024 bytes. */
@@ -214,9 +212,6 @@ export async function erase(
   const { dryRun = false, reason = '', maxEvents } = options;
   ERASURE_CHECKS.maxEvents(maxEvents, 'maxEvents');
   const limit = maxEvents === undefined ? undefined : ({ $case: 'maxEvents', value: maxEvents } as const);
-  // Asking one node for its own version is not enough: a load balancer could send the erasure to an older one.
-  const activation = limit && whenActive(context, FEATURES.erasureLimit);
-  if (activation !== undefined) await abortable(activation, signal, 'CANCELLED');
   const missed = await findMissed?.(signal);
   const request = {
     stream: context.stream,
@@ -226,8 +221,7 @@ export async function erase(
     limit,
     ...selection,
   };
-  const call = { signal, checkedAs: { maxEvents } };
-  const send = (each: proto.EraseRequest) => callWithRetry(context, ERASURE, 'erase', each, call);
+  const send = (each: proto.EraseRequest) => callWithRetry(context, ERASURE, 'erase', each, { signal });
   const { erasure, incarnation, backup, skippedEvents } = await (missed
     ? sendWithIds(send, request, missed)
     : send(request));
@@ -309,8 +303,6 @@ export async function* exportErasures(
   options: CallOptions,
 ): AsyncGenerator<ErasedRanges, void, undefined> {
   const signal = signalOf(options);
-  // An older node reports 0 even if events had expired.
-  const isExact = await isActive(context, FEATURES.erasureExpiry, signal);
   let request = { stream: context.stream, incarnation: '', from: 0 };
   do {
     const { incarnation, deltas, next, removed, ancestry, expiredThrough } = await callWithRetry(
@@ -327,7 +319,7 @@ export async function* exportErasures(
       yield {
         incarnation,
         ranges: [...CounterSet.decode(deltas).ranges()],
-        ...((isExact || expiredThrough > 0) && { expiredThrough }),
+        expiredThrough,
         ...ancestorsIn(ancestry),
       };
     request = { stream: context.stream, incarnation, from: next };

@@ -1,4 +1,4 @@
-import { invalidArgument, pageOf } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.js';
 import type { RetryCallOptions } from '../connection/call-with-retry.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck } from '../options/option-check.js';
@@ -22,7 +22,7 @@ const UINT32_MAX = 2 ** 32 - 1;
 
 const checkPage = optionsCheck<PageOptions>({ limit: 'any', after: 'string', signal: 'signal' });
 
-export async function listPage<Item extends { readonly name: string }>(
+export async function listPage<Item>(
   options: PageOptions,
   ask: (page: { readonly limit: number; readonly after: string }, callOptions: RetryCallOptions) => Promise<Item[]>,
 ): Promise<Item[]> {
@@ -30,6 +30,5 @@ export async function listPage<Item extends { readonly name: string }>(
   const { limit = 0, after = '' } = options;
   if (!Number.isSafeInteger(limit) || limit < 0) throw invalidArgument('limit: must be a whole number, 0 or more');
   const page = { limit: Math.min(limit, UINT32_MAX), after };
-  // Apply the paging here too, because nodes older than 0.2.0 return the whole list.
-  return [...pageOf(await ask(page, { signal }), page).items];
+  return await ask(page, { signal });
 }

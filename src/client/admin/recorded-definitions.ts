@@ -1,6 +1,4 @@
-import { toFlotillaError } from '../../base/index.js';
 import { globOfTemplate } from '../../event/index.js';
-import { isUnknownMethod } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
@@ -41,18 +39,12 @@ export async function definitionsOf(context: ClientContext, options: CallOptions
   }));
 }
 
-/** @internal A cluster that is too old to record definitions has none. */
+/** @internal */
 export async function definitionsByGlob(
   context: ClientContext,
   signal?: AbortSignal,
 ): Promise<ReadonlyMap<string, proto.Definition>> {
-  try {
-    return new Map((await list(context, signal)).map((each) => [globOfTemplate(each.template), each]));
-  } catch (error) {
-    const failure = toFlotillaError(error);
-    if (failure.code === 'UPGRADE_NEEDED' || isUnknownMethod(failure)) return new Map();
-    throw error;
-  }
+  return new Map((await list(context, signal)).map((each) => [globOfTemplate(each.template), each]));
 }
 
 async function list(context: ClientContext, signal: AbortSignal | undefined): Promise<proto.Definition[]> {

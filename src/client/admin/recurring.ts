@@ -8,7 +8,6 @@ import {
   type UntimedEventJson,
   untimedEventToJson,
 } from '../../wire/index.js';
-import { isTooOld } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import { type ClientContext, reportLabels } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
@@ -34,7 +33,7 @@ export interface RecurringOptions<Input = EventInput> {
   readonly event: Input;
   /**
    * Changes an existing schedule without taking it over, so that its application can still set it. The caller also
-   * needs `manage`, and the owner must be allowed to append the event. Nodes before 0.6.0 cause UPGRADE_NEEDED.
+   * needs `manage`, and the owner must be allowed to append the event.
    */
   readonly keepOwner?: boolean | undefined;
 }
@@ -97,7 +96,7 @@ export class RecurringSchedule<Input = EventInput> {
     const request = { ...this.named(), ...timingOf(schedule), event: this.encode(schedule.event) };
     const signal = signalOf(options, checkSetOptions);
     const response = schedule.keepOwner
-      ? await callWithRetry(this.context, RECURRING, 'changeRecurring', request, { signal }).catch(explainOldNode)
+      ? await callWithRetry(this.context, RECURRING, 'changeRecurring', request, { signal })
       : await callWithRetry(this.context, RECURRING, 'setRecurring', request, { signal });
     emitWarnings(request, response);
     reportLabels(this.context, response.labelWarnings);
@@ -176,11 +175,6 @@ export function recurringSchedulesOf(context: ClientContext, options: PageOption
     const { schedules } = await callWithRetry(context, RECURRING, 'listRecurring', request, callOptions);
     return schedules.map((schedule) => infoOf({ schedule }));
   });
-}
-
-function explainOldNode(cause: unknown): never {
-  if (!(cause instanceof FlotillaError && isTooOld(cause))) throw cause;
-  throw new FlotillaError('UPGRADE_NEEDED', 'keeping the owner needs nodes of 0.6.0 or later; upgrade them', { cause });
 }
 
 function emitWarnings(request: proto.SetRecurringRequest, response: Partial<proto.SetRecurringResponse>): void {

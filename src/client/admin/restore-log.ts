@@ -52,15 +52,18 @@ export async function restoreLog(
         ...KEEPALIVE,
         cluster: context.cluster,
       });
-      const call: Call = client.duplex('restoreLog', { signal });
+      let call: Call | undefined;
       try {
+        const { versionCheck } = context.pool;
+        if (versionCheck.isNeeded) await versionCheck.probe(client, { timeoutMs: retry.attemptTimeoutMs(), signal });
+        call = client.duplex('restoreLog', { signal });
         await connected(client, call, retry.attemptTimeoutMs());
         retry.recordResponse();
         const start = { stream: name, replicas, checkpointBytes: copy.checkpoint.byteLength };
-        const progress = refreshMembersDuring(context, client, call, (failure) => call.cancel(failure));
+        const progress = refreshMembersDuring(context, client, call, (failure) => call?.cancel(failure));
         return await awaitResponse(call, send(call, start, copy, progress));
       } finally {
-        call.cancel();
+        call?.cancel();
         client.close();
       }
     });

@@ -70,7 +70,7 @@ export interface StreamChanges {
 
 /** The options of `setStream`. */
 export interface SetStreamOptions extends CallOptions {
-  /** Changes nothing, and returns a {@link RetentionPreview}. Needs cluster version 6. */
+  /** Changes nothing, and returns a {@link RetentionPreview}. */
   readonly dryRun?: boolean | undefined;
 }
 
@@ -109,8 +109,7 @@ export interface StreamInfo {
   /** The replicas, in ascending order of actor id. */
   readonly replicas: readonly Replica[];
   /**
-   * The size of the aggregate snapshots in the log, including superseded and discarded ones, and its limit. Absent
-   * until cluster version 5 is active.
+   * The size of the aggregate snapshots in the log, including superseded and discarded ones, and its limit.
    */
   readonly snapshots?: { readonly bytes: number; readonly maxBytes: number | null };
   /** Set if `keepUnfinished` keeps events beyond `maxEvents` or `maxAgeMs`, or more than half of `maxBytes`. */

@@ -166,7 +166,7 @@ export class Webhook {
     const { secret = '', start } = options;
     checkText(secret, 'secret');
     const request = { ...this.named(), settings, start: startOf(start, this.context.incarnation.first), secret };
-    const callOptions = { signal: signalOf(call), checkedAs: featuresOf(settings) };
+    const callOptions = { signal: signalOf(call) };
     const answer = await callWithRetry(this.context, WEBHOOK, 'createWebhook', request, callOptions);
     warnOfUnusedKeys(answer.webhook?.group, options);
     return { ...infoOf(answer), secret: answer.secret };
@@ -182,7 +182,7 @@ export class Webhook {
   async set(changes: WebhookChanges, options: CallOptions = {}): Promise<WebhookInfo> {
     checkChanges(changes, 'changes', this.context.stream);
     const request = { ...this.named(), settings: settingsOf(this.context, this.form.plainTerms?.(changes) ?? changes) };
-    const callOptions = { signal: signalOf(options), checkedAs: featuresOf(request.settings) };
+    const callOptions = { signal: signalOf(options) };
     const response = await callWithRetry(this.context, WEBHOOK, 'setWebhook', request, callOptions);
     warnOfUnusedKeys(response.webhook?.group, changes);
     return infoOf(response);
@@ -280,12 +280,6 @@ function headersOf(headers: Readonly<Record<string, string>>): proto.WebhookHead
   const values = new Map(Object.entries(headers));
   if ([...values.values()].every((value) => typeof value === 'string')) return { values };
   throw invalidArgument('headers: every value must be a string');
-}
-
-function featuresOf({ headers, ids, ...settings }: proto.WebhookSettings): object {
-  return {
-    settings: { ...settings, headers: Object.fromEntries(headers?.values ?? []), uniqueIds: ids === IDS.UNIQUE },
-  };
 }
 
 function numberOf<Word extends string>(name: string, word: Word | undefined, words: readonly Word[]): number {

@@ -216,11 +216,6 @@ export class Command<In> {
     } catch (error) {
       return { kind: 'failed', error };
     }
-    const narrow = this.loads.filter((load) => !load.covers(events));
-    if (narrow.length > 0) {
-      await refresh(narrow, 'confirmed');
-      return { kind: 'outdated' };
-    }
     let receipt: Receipt;
     try {
       receipt = await this.append(inputs, own, events);

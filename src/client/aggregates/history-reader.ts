@@ -1,8 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
-import { FEATURES } from '../../operations/index.js';
-import { askOnce, isTooOld } from '../connection/active-version.js';
 import { readEach } from '../connection/resumable-read.js';
-import { abortable, linkSignals } from '../connection/signals.js';
+import { abortable } from '../connection/signals.js';
 import { warnOnce } from '../options/warnings.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
@@ -10,7 +8,7 @@ import { type ReadOptions, requestForAll } from '../read/read-options.js';
 import { afterIdOf, detached, extended, type History, oldestOf, ReplayedEvent } from './history.js';
 import type { Fold } from './model.js';
 import { Replay } from './replay.js';
-import { checkRetention } from './retention.js';
+import { reportRetention } from './retention.js';
 import { Scope, type Selector } from './scope.js';
 import type { AggregateContext } from './shared-state.js';
 import { SnapshotRead } from './snapshot-read.js';
@@ -54,22 +52,8 @@ export class HistoryReader<State> {
     this.scope = new Scope(of, checkedFilter, isFromTemplate, context.emptySelections);
   }
 
-  /** The selector for the next read. */
   get selector(): Selector {
-    const hasSubtrees = this.context.pool.activeVersion.has(FEATURES.queries);
-    return (hasSubtrees ? this.scope.subtree : undefined) ?? this.scope.fallback;
-  }
-
-  /** Extends the scope to these events, and returns whether the selector still covers it. */
-  covers(selector: Selector, events: readonly { readonly namespace: string }[]): boolean {
-    if (selector.isExact) return true;
-    for (const { namespace } of events) this.scope.include(namespace);
-    return this.isCurrent(selector);
-  }
-
-  /** Returns false if the selector is known to miss some of the aggregate's events. */
-  private isCurrent(selector: Selector): boolean {
-    return selector.isExact || selector.key === this.scope.fallback.key;
+    return this.scope.selector;
   }
 
   /** Builds a new state from the history. No other code has a reference to the result. */
@@ -89,39 +73,15 @@ export class HistoryReader<State> {
   }
 
   /** Reads from the snapshot or the beginning, and applies the events as they arrive. */
-  readAll(reading: Reading, keepBytes: number): Promise<Replayed<State>> {
-    // All loads must select events in the same way, by subtree or by glob, to find the same snapshots.
-    const asking = this.scope.subtree && askOnce(this.context, FEATURES.queries, reading.signal);
-    return asking === undefined
-      ? this.readBy(undefined, reading, keepBytes)
-      : this.readDuring(asking, reading, keepBytes);
-  }
-
-  /** Reads by subtree while the cluster's version is being fetched, and starts again if that is too old. */
-  private async readDuring(asking: Promise<void>, reading: Reading, keepBytes: number): Promise<Replayed<State>> {
-    const stop = new AbortController();
-    const { signal, release } = linkSignals([stop.signal, reading.signal]);
-    const early = this.readBy(this.scope.subtree, { ...reading, signal }, keepBytes).finally(release);
-    early.catch(() => undefined);
-    await asking.finally(() => this.selector === this.scope.subtree || stop.abort());
-    const readAgain = () => this.readBy(undefined, reading, keepBytes);
-    if (stop.signal.aborted) return await readAgain();
-    // The cluster may have raised its version between the two requests.
-    return await early.catch((error: unknown) =>
-      error instanceof FlotillaError && isTooOld(error) ? readAgain() : Promise.reject(error),
-    );
-  }
-
-  private async readBy(chosen: Selector | undefined, wanted: Reading, keepBytes: number): Promise<Replayed<State>> {
-    const { context, fold } = this;
+  async readAll(wanted: Reading, keepBytes: number): Promise<Replayed<State>> {
+    const { context, fold, selector } = this;
     let reading = wanted;
     for (let restartsLeft = fold.history === 'complete' ? 0 : RESTARTS_MAX, waitsLeft = WAITS_MAX; ; ) {
-      const selector = chosen ?? this.selector;
       const replay = new Replay(fold, keepBytes, Boolean(context.aggregateCacheBytes));
       const read = this.fullRead(selector, reading, replay, waitsLeft > 0);
       const snapshotRead = read instanceof SnapshotRead ? read : undefined;
       try {
-        await this.follow(read, selector, occurredBefore(reading.occurredBeforeMs, replay));
+        await this.follow(read, occurredBefore(reading.occurredBeforeMs, replay));
         if (snapshotRead?.rival !== undefined) {
           waitsLeft--;
           await abortable(snapshotRead.rival, reading.signal, 'CANCELLED');
@@ -129,12 +89,9 @@ export class HistoryReader<State> {
           if (reading.consistency === 'local') reading = { ...reading, consistency: 'confirmed' };
           continue;
         }
-        if (!this.isCurrent(selector)) continue;
         const isSound = fold.check(replay.state);
-        const checking = this.checkCompleteness(read, reading);
-        if (checking !== undefined) await checking;
+        this.checkCompleteness(read, reading);
         if (isSound && snapshotRead !== undefined) await snapshotRead.saveIfDue();
-        context.pool.activeVersion.learnFromRead(read.erasureGeneration);
         return replayedBy(replay, read, selector, reading.endAt ?? read.endId);
       } catch (error) {
         // The state covers the retained events, so a read that retention has overtaken starts again.
@@ -149,7 +106,6 @@ export class HistoryReader<State> {
   async readNew(earlier: History, reading: Omit<Reading, 'endAt'>): Promise<History | undefined> {
     const { context } = this;
     const { selector } = earlier;
-    if (!this.isCurrent(selector)) return undefined;
     const request = requestForAll(context.stream, selector.filter, reading.consistency);
     request.startAfter = afterIdOf(earlier) ?? '';
     const read = new EventRead(context, reading, request);
@@ -158,7 +114,7 @@ export class HistoryReader<State> {
       for (const event of events) added.push(context.aggregateCacheBytes ? detached(event) : event);
     };
     try {
-      await this.follow(read, selector, { apply });
+      await this.follow(read, { apply });
     } catch (error) {
       const isGone = error instanceof FlotillaError && /^POSITION_(REMOVED|MISMATCH)$/.test(error.code);
       if (isGone) return undefined;
@@ -166,8 +122,8 @@ export class HistoryReader<State> {
     }
     const isSame = read.incarnation === earlier.incarnation && read.erasureGeneration === earlier.erasureGeneration;
     const isRetained = read.firstCounter <= (oldestOf(earlier) ?? Number.POSITIVE_INFINITY);
-    if (!isSame || !isRetained || !this.isCurrent(selector)) return undefined;
-    await this.checkCompleteness(read, reading);
+    if (!isSame || !isRetained) return undefined;
+    this.checkCompleteness(read, reading);
     return extended(earlier, added, read.endId);
   }
 
@@ -180,18 +136,16 @@ export class HistoryReader<State> {
     return new EventRead(context, reading, request);
   }
 
-  /** Applies each batch to `target`, and stops early if the selector turns out to miss events. */
-  private follow(read: EventRead, selector: Selector, target: Target): Promise<void> {
+  private follow(read: EventRead, target: Target): Promise<void> {
     read.isOfAggregate = true;
-    return readEach(this.context, read, (events) => this.covers(selector, events) && target.apply(events));
+    return readEach(this.context, read, (events) => target.apply(events));
   }
 
   /** Warns or rejects if the newest or the oldest events may be missing. */
-  private checkCompleteness({ isConfirmed, firstCounter }: EventRead, reading: Reading): Promise<void> | undefined {
+  private checkCompleteness({ isConfirmed, firstCounter }: EventRead, reading: Reading): void {
     if (!isConfirmed && reading.consistency !== 'local') warnOnce('FLOTILLA_UNCONFIRMED_READ', UNCONFIRMED);
     const { history } = this.fold;
-    if (firstCounter === 1 || history === 'partial') return undefined;
-    return checkRetention(this.context, firstCounter, history === 'complete', reading.signal);
+    if (firstCounter > 1 && history !== 'partial') reportRetention(this.context, history === 'complete');
   }
 }
 
@@ -206,7 +160,5 @@ function replayedBy<State>(replay: Replay<State>, read: EventRead, selector: Sel
   const { state, snapshot, kept: events, count, lastCounter } = replay;
   const { incarnation, erasureGeneration } = read;
   const history = { selector, snapshot, events, count, lastCounter, endId, incarnation, erasureGeneration };
-  // Keep the events only if the node reported its first retained counter. Without it, a later read could not tell
-  // whether retention has removed some of them.
-  return { history, state, isKept: replay.hasKeptAll && read.firstCounter > 0 };
+  return { history, state, isKept: replay.hasKeptAll };
 }

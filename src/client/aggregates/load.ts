@@ -25,9 +25,9 @@ export interface Loaded<State> {
 /** A command never makes a default read, which falls back to the node's own events if it reaches no majority. */
 export type CommandConsistency = NonNullable<Reading['consistency']>;
 
-/** Whether a condition detects every change. Before cluster version 5, it misses those of retention. */
-function isVerifiable({ selector, erasureGeneration }: History): boolean {
-  return selector.isExact && erasureGeneration !== undefined;
+/** Whether a condition detects every change. Until erasure is active, it misses those of retention. */
+function isVerifiable({ erasureGeneration }: History): boolean {
+  return erasureGeneration !== undefined;
 }
 
 function needsRead({ readsFirst, history }: CachedHistory): boolean {
@@ -161,11 +161,6 @@ export class AggregateLoad<State> {
     this.unseen = undefined;
   }
 
-  /** Returns whether the history was read with a selector that also covers these new events. */
-  covers(events: readonly NewEvent[]): boolean {
-    return this.reader.covers(this.history.selector, events);
-  }
-
   selectsAny(events: readonly NewEvent[]): boolean {
     const { selector } = this.history;
     return events.some((event) => selector.matches(event));
@@ -173,10 +168,10 @@ export class AggregateLoad<State> {
 
   /** Adds the events that were appended under {@link condition}. */
   appended(appended: Appended): void {
-    const { isExact } = this.history.selector;
+    this.current = this.history;
     this.unapplied = appended;
     this.unseen = undefined;
-    if (isExact) this.store();
+    this.store();
   }
 
   /** Moves the history to the end of a receipt's events by reading them. */

@@ -31,8 +31,6 @@ export class SharedAggregateState {
   readonly replays = new LongReplays();
   /** The snapshot saves in flight. */
   readonly saves = { running: new Set<string>(), pausedUntilMs: 0 };
-  /** When the client last asked an older node for its first retained event. */
-  retentionCheckedMs = Number.NEGATIVE_INFINITY;
 
   constructor(cacheBytes = 0) {
     this.cache = cacheBytes > 0 ? new HistoryCache(cacheBytes) : undefined;

@@ -5,14 +5,14 @@ import { proto } from '../../wire/index.js';
 import { type DuplexCall, type DuplexEvents, plainCall } from './duplex-call.js';
 import { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
-import { LearnedVersion } from './learned-version.js';
 import { MEMBER_REFRESH_MS, tryRefreshMembers } from './member-discovery.js';
 import { NodeRecords } from './node-records.js';
 import { type Connection, KEEPALIVE, type Lane } from './plain-calls.js';
-import { orPlain, PlainTransport } from './plain-transport.js';
 import { ProduceCall, type ProduceCallEvents } from './produce-call.js';
 import { ClientSession } from './session/client-session.js';
 import { SessionDuplex } from './session/session-duplex.js';
+import { clientClosed } from './signals.js';
+import { VersionCheck } from './version-check.js';
 
 /**
  * Each kind of session has one connection per node, so that bulk data does not queue in front of small messages.
@@ -37,14 +37,13 @@ interface NodeLinks {
   readonly sessions: Partial<Record<SessionKind, ClientSession>>;
   readonly lanes: Map<Lane, Connection>;
   readonly crowd: { busy: number };
-  readonly plain: PlainTransport;
 }
 
 /** The connections of one or more clients. They open on first use, and let the process exit when idle. */
 export class ConnectionPool {
   readonly firstContact: FirstContact;
   readonly nodes = new NodeRecords();
-  readonly activeVersion = new LearnedVersion();
+  readonly versionCheck = new VersionCheck();
   private readonly context: PoolContext;
   private readonly links = new Map<string, NodeLinks>();
   /** Includes sessions that accept no new calls but still serve earlier ones. */
@@ -83,34 +82,26 @@ export class ConnectionPool {
     return connection;
   }
 
-  get isShared(): boolean {
+  private get isShared(): boolean {
     return this.clients.size > 1;
   }
 
-  /** The transport for a node without sessions. */
-  plain(address: string): PlainTransport {
-    return this.nodeAt(address).plain;
-  }
-
-  /**
-   * Returns a session, on which the caller must start a call at once, or undefined if the node is known to have none.
-   * Pass the call to `orPlain`.
-   */
-  session(address: string, kind: SessionKind = 'main'): ClientSession | undefined {
+  /** Returns a session, on which the caller must start a call at once. Throws if the pool is closed. */
+  session(address: string, kind: SessionKind = 'main'): ClientSession {
     const node = this.nodeAt(address);
     const known = node.sessions[kind];
     if (known?.acceptsCalls === true) return known;
-    if (node.plain.isNeeded || this.closing.signal.aborted) return undefined;
+    if (this.closing.signal.aborted) throw clientClosed();
     const refresh = (): void => void (session.isReading && tryRefreshMembers(this.context, session));
     const timer = setInterval(refresh, MEMBER_REFRESH_MS).unref();
     const session: ClientSession = new ClientSession(address, {
       cluster: this.context.cluster,
       isBulk: kind !== 'main',
       minTimeoutMs: () => Math.min(this.firstContact.minTimeoutMs, LIMITS.clientOverdueMsMax),
-      onClosed: (failure) => {
+      versionCheck: this.versionCheck,
+      onClosed: () => {
         clearInterval(timer);
         this.sessions.delete(session);
-        if (failure !== undefined) node.plain.sessionFailed(failure);
       },
     });
     node.sessions[kind] = session;
@@ -131,32 +122,25 @@ export class ConnectionPool {
     events: ProduceCallEvents,
     isOrdered: boolean,
   ): Promise<ProduceCall> {
-    const open = async (session?: ClientSession): Promise<ProduceCall> => {
-      const openMain = (to: ProduceCallEvents): DuplexCall<proto.ProduceRequest> =>
-        session ? duplexIn(session, CARRIED.produce, timeoutMs, to) : this.plain(address).produce(timeoutMs, to);
-      const call = new ProduceCall(openMain, {
-        events,
-        isOrdered,
-        onUnserved: () => session?.recordUnserved(),
-        crowd: this.isShared ? this.nodeAt(address).crowd : { busy: 0 },
-        openBulk: session && ((to) => this.produceBulk(address, timeoutMs, to)),
-      });
-      await call.opened;
-      return call;
-    };
-    const main = this.session(address);
-    return await orPlain(main && open(main), open);
+    const session = this.session(address);
+    const call = new ProduceCall((to) => duplexIn(session, CARRIED.produce, timeoutMs, to), {
+      events,
+      isOrdered,
+      onUnserved: () => session.recordUnserved(),
+      crowd: this.isShared ? this.nodeAt(address).crowd : { busy: 0 },
+      openBulk: (to) => this.produceBulk(address, timeoutMs, to),
+    });
+    await call.opened;
+    return call;
   }
 
-  /** Starts a Consume call. If it fails to open because the node has no sessions, the next one is a plain call. */
+  /** Starts a Consume call. */
   consume(
     address: string,
     timeoutMs: number,
     events: DuplexEvents<proto.ConsumeResponse>,
   ): DuplexCall<proto.ConsumeRequest> {
-    const session = this.session(address);
-    if (session !== undefined) return duplexIn(session, CARRIED.consume, timeoutMs, events);
-    return this.plain(address).consume(timeoutMs, events);
+    return duplexIn(this.session(address), CARRIED.consume, timeoutMs, events);
   }
 
   /**
@@ -172,8 +156,7 @@ export class ConnectionPool {
 
   private produceBulk(address: string, timeoutMs: number, events: ProduceCallEvents): DuplexCall<proto.ProduceRequest> {
     // A plain call needs one copy less, but the clients of many streams must not need a connection each.
-    const session = this.isShared ? this.session(address, 'batches') : undefined;
-    if (session !== undefined) return duplexIn(session, CARRIED.produce, timeoutMs, events);
+    if (this.isShared) return duplexIn(this.session(address, 'batches'), CARRIED.produce, timeoutMs, events);
     // A ping would wait behind the upload. `ProduceCall` detects a silent node instead.
     const options = { cluster: this.context.cluster, keepaliveTimeMs: -1 };
     const own = new RpcClient(proto.EventServiceDefinition, address, options);
@@ -189,7 +172,6 @@ export class ConnectionPool {
       sessions: {},
       lanes: new Map(),
       crowd: { busy: 0 },
-      plain: new PlainTransport(address, this, this.context.cluster),
     };
     this.links.set(address, node);
     return node;
@@ -203,7 +185,7 @@ export class ConnectionPool {
 
   private connect(address: string, lane: Lane): Connection {
     const { cluster } = this.context;
-    const { keepaliveTimeMs, keepaliveTimeoutMs } = lane === 'reads' || lane === 'bulk' ? READ_KEEPALIVE : KEEPALIVE;
+    const { keepaliveTimeMs, keepaliveTimeoutMs } = lane === 'bulk' ? READ_KEEPALIVE : KEEPALIVE;
     const options = {
       keepaliveTimeMs,
       // A ping that times out within one round trip would end every read.

@@ -31,19 +31,18 @@ export function closedBeforeOpen(): FlotillaError {
   return new FlotillaError('CANCELLED', 'the call was cancelled locally');
 }
 
-/** Adapts a plain call. `release` runs when it no longer needs its connection, which is closed by default. */
+/** Adapts a plain call, and closes its connection at the end. */
 export function plainCall<Request, Response>(
   connection: Pick<RpcClient<RpcService>, 'address' | 'unaryOf' | 'waitForReady' | 'close'>,
   call: ClientDuplex<Request, Response>,
   timeoutMs: number,
   events: DuplexEvents<Response>,
-  release = (): void => connection.close(),
 ): DuplexCall<Request> {
   let isOver = false;
   const close = (): void => {
     isOver = true;
     call.cancel();
-    release();
+    connection.close();
   };
   const ended = (failure?: FlotillaError): void => {
     if (isOver) return;

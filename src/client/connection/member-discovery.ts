@@ -2,7 +2,6 @@ import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import type { RpcClient, RpcService } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import type { Hosts } from './hosts.js';
-import type { LearnedVersion } from './learned-version.js';
 
 /** How often the member list is refreshed, on new and long-lived connections alike. */
 export const MEMBER_REFRESH_MS = 10_000;
@@ -12,13 +11,11 @@ type Connection = Pick<RpcClient<RpcService>, 'unaryOf'>;
 interface DiscoveryContext {
   readonly hosts: Hosts;
   readonly closing: AbortSignal;
-  readonly pool?: { readonly activeVersion: LearnedVersion };
 }
 
 /** Declares the part of the connection pool that is needed here. Importing its type would create an import cycle. */
 interface PooledContext extends DiscoveryContext {
   readonly pool: {
-    readonly activeVersion: LearnedVersion;
     connection(address: string, lane: 'calls'): Connection;
     existingSession(address: string): Connection | undefined;
     dropIfBroken(connection: Connection): void;
@@ -58,7 +55,7 @@ export class MemberDiscovery {
  * no response within the client's timeout, unless the call has reported progress through the returned function.
  */
 export function refreshMembersDuring(
-  context: Omit<DiscoveryContext, 'pool'> & { readonly timeoutMs: number },
+  context: DiscoveryContext & { readonly timeoutMs: number },
   connection: Connection & { readonly address: string },
   call: { readonly ended: Promise<unknown> },
   onSilent?: (failure: FlotillaError) => void,
@@ -89,14 +86,13 @@ export async function tryRefreshMembers(context: DiscoveryContext, connection: C
 }
 
 async function refreshMembers(
-  { hosts, pool, closing: signal }: DiscoveryContext,
+  { hosts, closing: signal }: DiscoveryContext,
   connection: Connection,
   timeoutMs: number,
 ): Promise<FlotillaError | undefined> {
   try {
     const listed = await connection.unaryOf(proto.ClusterServiceDefinition, 'listMembers', {}, { timeoutMs, signal });
     for (const { address } of listed.members) hosts.learn(address);
-    pool?.activeVersion.learn(listed);
     return undefined;
   } catch (error) {
     return toFlotillaError(error);

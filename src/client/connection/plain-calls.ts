@@ -13,13 +13,13 @@ import { connected } from './connected.js';
 import type { Hosts } from './hosts.js';
 import { refreshMembersDuring } from './member-discovery.js';
 import { linkSignals } from './signals.js';
+import type { VersionCheck } from './version-check.js';
 
 /**
- * The connections for plain calls. `calls`: calls with one response. `bulk`: listings, backups, and scans of a node
- * without sessions. `reads`: small reads of such a node. `appends`: a shared pool's producers on such a node.
- * `publishes`: non-durable events.
+ * The connections for plain calls. `calls`: calls with one response. `bulk`: listings and backups. `publishes`:
+ * non-durable events.
  */
-export type Lane = 'calls' | 'reads' | 'bulk' | `appends ${number}` | 'publishes';
+export type Lane = 'calls' | 'bulk' | 'publishes';
 
 export type Connection = RpcClient<typeof proto.EventServiceDefinition>;
 
@@ -30,12 +30,13 @@ export const KEEPALIVE = {
 } as const;
 
 /** The part of the connection pool that plain calls use. */
-export interface Lanes {
+interface Lanes {
+  readonly versionCheck: VersionCheck;
   connection(address: string, lane: Lane): Connection;
   dropIfBroken(connection: Connection): void;
 }
 
-export interface PlainContext {
+interface PlainContext {
   readonly pool: Lanes;
   readonly hosts: Hosts;
   readonly closing: AbortSignal;
@@ -43,7 +44,7 @@ export interface PlainContext {
 }
 
 /** One attempt at a call with one response. */
-export interface UnaryAttempt {
+interface UnaryAttempt {
   readonly address: string;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
@@ -77,6 +78,24 @@ export interface Responses<Response> {
  */
 export class StalledRead extends FlotillaError {}
 
+/** Checks that the node responds on a pooled connection, and that it is not too old. */
+export async function probeConnection(
+  { pool, closing }: PlainContext,
+  connection: Connection,
+  timeoutMs: number,
+  signals: PlainAttempt['signals'],
+): Promise<void> {
+  const { signal, release } = linkSignals([closing, ...signals]);
+  try {
+    await pool.versionCheck.probe(connection, { timeoutMs, signal });
+  } catch (error) {
+    pool.dropIfBroken(connection);
+    throw error;
+  } finally {
+    release();
+  }
+}
+
 export async function plainUnary<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
   { pool, closing }: PlainContext,
   service: Service,
@@ -96,25 +115,35 @@ export async function plainUnary<Service extends RpcService, Name extends Method
   }
 }
 
-interface PlainReadOptions {
-  readonly lane?: Lane;
-  /** The read has begun with its first response, and not already with its headers. */
-  readonly beginsAtOnce?: boolean;
-  /** Silence is normal, and reopening the read would lose non-durable events. */
-  readonly isTail?: boolean;
+/** Makes one attempt at a call with many responses. */
+export function plainResponses<Service extends RpcService, Name extends MethodNames<Service, false, true>>(
+  attempt: PlainAttempt,
+  service: Service,
+  method: Name,
+  request: RequestOf<Service, Name>,
+): Responses<ResponseOf<Service, Name>> {
+  const { context, address, beginTimeoutMs, signals } = attempt;
+  const connection = context.pool.connection(address, 'bulk');
+  let responses: Responses<ResponseOf<Service, Name>> | undefined;
+  const begin = async (): Promise<ResponseOf<Service, Name> | undefined> => {
+    if (!context.pool.versionCheck.hasPassed(connection))
+      await probeConnection(context, connection, beginTimeoutMs, signals);
+    responses = responsesOn(connection, attempt, service, method, request);
+    return await responses.next();
+  };
+  return { next: () => responses?.next() ?? begin(), close: () => responses?.close() };
 }
 
-export function plainResponses<Service extends RpcService, Name extends MethodNames<Service, false, true>>(
+function responsesOn<Service extends RpcService, Name extends MethodNames<Service, false, true>>(
+  connection: Connection,
   { context, address, connectTimeoutMs, beginTimeoutMs, stallTimeoutMs, signals }: PlainAttempt,
   service: Service,
   method: Name,
   request: RequestOf<Service, Name>,
-  { lane = 'bulk', beginsAtOnce = false, isTail = false }: PlainReadOptions = {},
 ): Responses<ResponseOf<Service, Name>> {
-  const connection = context.pool.connection(address, lane);
   const { signal, release } = linkSignals([context.closing, ...signals]);
   const call = connection.serverStreamOf(service, method, request, { signal });
-  const progress = refreshMembersDuring(context, connection, call, isTail ? (why) => call.cancel(why) : undefined);
+  refreshMembersDuring(context, connection, call);
   const responses = call[Symbol.asyncIterator]();
   let overdue: NodeJS.Timeout | undefined;
   let hasBegun = false;
@@ -122,21 +151,18 @@ export function plainResponses<Service extends RpcService, Name extends MethodNa
   const stall = (): void => call.cancel(new StalledRead('DEADLINE_EXCEEDED', `${address} has stopped responding`));
   const startTimer = (): void => {
     clearTimeout(overdue);
-    if (!hasBegun) overdue = setTimeout(timeOut, beginTimeoutMs);
-    else if (!isTail) overdue = setTimeout(stall, stallTimeoutMs);
+    overdue = hasBegun ? setTimeout(stall, stallTimeoutMs) : setTimeout(timeOut, beginTimeoutMs);
   };
-  if (!beginsAtOnce)
-    call.onHeaders(() => {
-      hasBegun = true;
-      if (overdue !== undefined) startTimer();
-    });
+  call.onHeaders(() => {
+    hasBegun = true;
+    if (overdue !== undefined) startTimer();
+  });
   return {
     async next() {
       try {
         if (!hasBegun) await connected(connection, call, connectTimeoutMs);
         startTimer();
         const next = await responses.next();
-        progress();
         return next.done === true ? undefined : next.value;
       } catch (error) {
         context.pool.dropIfBroken(connection);

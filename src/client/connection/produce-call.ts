@@ -14,8 +14,8 @@ export interface ProduceCallOptions {
   readonly crowd: { busy: number };
   /** Called if the node is not in a state to take a batch, or the producer stops waiting for it. */
   readonly onUnserved: () => void;
-  /** Opens a separate call for large batches. Undefined if the first call is a plain call. */
-  readonly openBulk: ((events: ProduceCallEvents) => DuplexCall<proto.ProduceRequest>) | undefined;
+  /** Opens a separate call for large batches. */
+  readonly openBulk: (events: ProduceCallEvents) => DuplexCall<proto.ProduceRequest>;
 }
 
 interface Route {
@@ -60,7 +60,7 @@ export class ProduceCall {
 
   constructor(open: (events: ProduceCallEvents) => DuplexCall<proto.ProduceRequest>, options: ProduceCallOptions) {
     this.options = options;
-    this.main = this.routeOver(open, options.openBulk === undefined);
+    this.main = this.routeOver(open, false);
     this.main.isOpen = true;
   }
 
@@ -102,7 +102,7 @@ export class ProduceCall {
     if (this.ending !== undefined || this.isClosed) return undefined;
     if (this.refusing !== undefined) return this.refusing;
     const isLarge = (packed?.body.byteLength ?? 0) > LIMITS.sessionBatchBytes;
-    if (isLarge && openBulk !== undefined) this.bulk ??= this.openBulk(openBulk);
+    if (isLarge) this.bulk ??= this.openBulk(openBulk);
     const { main, bulk } = this;
     if (bulk === undefined) return main;
     if (isLarge) this.bulkUntilMs = performance.now() + BULK_LINGER_MS;
@@ -137,7 +137,7 @@ export class ProduceCall {
     }
   }
 
-  private openBulk(open: NonNullable<ProduceCallOptions['openBulk']>): Route {
+  private openBulk(open: ProduceCallOptions['openBulk']): Route {
     const route = this.routeOver(open, true);
     route.call.opened.then(
       () => {
@@ -149,7 +149,7 @@ export class ProduceCall {
     return route;
   }
 
-  private routeOver(open: NonNullable<ProduceCallOptions['openBulk']>, isTimed: boolean): Route {
+  private routeOver(open: ProduceCallOptions['openBulk'], isTimed: boolean): Route {
     const call = open({
       onResponse: (response) => this.answered(route, response),
       onEnd: (failure) => this.ended(route, failure),

@@ -1,6 +1,6 @@
 import { LIMITS, toFlotillaError } from '../../base/index.js';
 import { proto } from '../../wire/index.js';
-import { callInSession } from './call-with-retry.js';
+import { callNode } from './call-with-retry.js';
 import type { ClientContext } from './client-context.js';
 import type { Responses } from './plain-calls.js';
 import type { ReadTarget } from './read-spreader.js';
@@ -141,7 +141,7 @@ async function probe(context: ClientContext, replica: ReadTarget): Promise<void>
   replica.state = 'probing';
   try {
     const call = { timeoutMs: LIMITS.clientSpreadMs, signal: undefined };
-    await callInSession(context, replica.address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
+    await callNode(context, replica.address, proto.ClusterServiceDefinition, 'listMembers', {}, call);
     replica.state = 'usable';
   } catch {
     avoid(context, replica);

@@ -3,16 +3,13 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
-import { FEATURES } from '../../operations/index.js';
 import { responseTimeoutError } from '../../rpc/index.js';
 import { conditionsToProto, eventFromProto, failureFromProto, packBody, type proto } from '../../wire/index.js';
-import { whenActive } from '../connection/active-version.js';
 import type { ClientContext } from '../connection/client-context.js';
-import type { DuplexCall, DuplexEvents } from '../connection/duplex-call.js';
+import type { DuplexCall } from '../connection/duplex-call.js';
 import { refreshMembersDuring } from '../connection/member-discovery.js';
-import { orPlain } from '../connection/plain-transport.js';
 import type { Metadata } from '../options/metadata.js';
-import { type AppendOptions, type AppendTerms, keyFeatureOf, termsOf } from '../produce/append-options.js';
+import { type AppendOptions, type AppendTerms, termsOf } from '../produce/append-options.js';
 import { ignoringDefaults, withDefaults } from '../produce/default-metadata.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
 import { type Receipt, receiptFromProto } from '../produce/receipt.js';
@@ -46,7 +43,7 @@ type Verb = (typeof VERBS)[number];
 interface Batch {
   readonly ids: number[];
   readonly result: Promise<Failures>;
-  readonly resolve: (failures: Failures | Promise<Failures>) => void;
+  readonly resolve: (failures: Failures) => void;
 }
 
 interface Outcome {
@@ -68,12 +65,6 @@ const NO_FAILURES: Failures = new Map();
 
 /** One session of a consumer with the leader of its stream. */
 export class ConsumerSession {
-  /** False if the session involves a node of release 0.1.0b, which has no `hold`, `release` or `cancelCredit`. */
-  tracksLeases = false;
-  /** False if the session involves a node older than 0.3.0, which has no `decline`. */
-  followsChanges = false;
-  /** False if the session involves a node older than 0.4.0, which has no `handled` or `declineFor`. */
-  private defersCommits = false;
   ackTimeoutMs = 0;
   private workerLeaseMs: number | undefined;
   private readonly context: ClientContext;
@@ -136,11 +127,13 @@ export class ConsumerSession {
       onLost: (why) => this.cancel(why),
     };
     try {
-      const call = await this.open(timeoutMs, {
+      const call = context.pool.consume(address, timeoutMs, {
         onResponse: (message) => scope.runInAsyncScope(this.receive, this, message, events, join.group),
         onEnd: (failure) =>
           this.endWith(failure ?? new FlotillaError('UNREACHABLE', `${address} ended the consumer session`)),
       });
+      this.call = call;
+      await call.opened;
       refreshMembersDuring(context, call.connection, { ended });
       this.failureDetector = FailureDetector.watching(call.connection, watched);
       this.openedMs = this.failureDetector.runningMs;
@@ -166,7 +159,7 @@ export class ConsumerSession {
   cancelCredit(): void {
     if (this.state !== 'joined') return;
     this.state = 'stopping';
-    if (this.tracksLeases) this.creditCancelled = this.request({ answers: [], cancelCredit: true });
+    this.creditCancelled = this.request({ answers: [], cancelCredit: true });
   }
 
   /** Ends the session, so that the worker joins again. */
@@ -220,15 +213,12 @@ export class ConsumerSession {
   async refuse(id: number, refusal: Nack): Promise<void> {
     if ('parkedFor' in refusal)
       await this.requestOrThrow(answersFor([id], { $case: 'park', value: refusal.parkedFor }));
-    else if ('postponeMs' in refusal) {
-      await whenActive(this.context, FEATURES.postponing);
+    else if ('postponeMs' in refusal)
       await this.requestOrThrow(answersFor([id], { $case: 'postponeMs', value: refusal.postponeMs }));
-    } else {
+    else {
       // In the protocol, 0 selects the group's backoff.
       const { afterMs = 0, error = '' } = refusal;
-      await this.requestOrThrow(
-        answersFor([id], { $case: 'retry', value: { afterMs, error: this.tracksLeases ? error : '' } }),
-      );
+      await this.requestOrThrow(answersFor([id], { $case: 'retry', value: { afterMs, error } }));
     }
   }
 
@@ -249,19 +239,6 @@ export class ConsumerSession {
     return await traceSend(sending, withDefaults(events, defaults), (traced) => this.sendResponse(id, traced, terms));
   }
 
-  private open(
-    timeoutMs: number,
-    events: DuplexEvents<proto.ConsumeResponse>,
-  ): Promise<DuplexCall<proto.ConsumeRequest>> {
-    const open = async (): Promise<DuplexCall<proto.ConsumeRequest>> => {
-      const call = this.context.pool.consume(this.address, timeoutMs, events);
-      this.call = call;
-      await call.opened;
-      return call;
-    };
-    return orPlain(open(), open);
-  }
-
   private cancel(reason: FlotillaError): void {
     this.endWith(reason);
     this.call?.close();
@@ -270,7 +247,6 @@ export class ConsumerSession {
   private async sendResponse(id: number, events: readonly NewEvent[], terms: AppendTerms): Promise<Receipt> {
     checkCallSize(events);
     const { conditions, idempotencyKey, contentDigest } = terms;
-    if (idempotencyKey !== '') await whenActive(this.context, keyFeatureOf(terms));
     const { body, count, checksum } = packBody(events);
     const receipt = await this.requestWithRetry(answersFor([id], { $case: 'done', value: true }), {
       stream: this.context.stream,
@@ -316,18 +292,15 @@ export class ConsumerSession {
   private receive(message: proto.ConsumeResponse, events: ConsumerSessionEvents, group: string): void {
     // A call that this side has closed can still deliver the messages that it had received.
     if (this.state === 'closed') return;
-    const { response, incarnation, tracksLeases, followsChanges } = message;
+    const { response, incarnation } = message;
     this.failureDetector?.recordResponse();
     emitGroupWarnings(message, this.stream, group);
     if (response?.$case === 'joined') {
       const { ackTimeoutMs } = infoOf({ group: response.value });
       this.context.incarnation.observe(incarnation);
       this.state = 'joined';
-      this.tracksLeases = tracksLeases;
       this.ackTimeoutMs = ackTimeoutMs;
       this.workerLeaseMs = message.worker?.leaseMs;
-      this.followsChanges = followsChanges;
-      this.defersCommits = message.defersCommits;
       if (response.value.settings !== undefined) events.ordered(response.value.settings);
       events.joined(incarnation, message.worker);
     } else if (response?.$case === 'settings') events.ordered(response.value);
@@ -386,21 +359,14 @@ export class ConsumerSession {
   }
 
   private sendBatch(verb: Verb, { ids, resolve }: Omit<Batch, 'result'>): void {
-    // An old node would redeliver a released event to this consumer, and count another attempt when the session ends.
-    if (verb === 'release' && !this.tracksLeases && this.state !== 'joined') resolve(NO_FAILURES);
-    else this.submit({ answers: this.answersOf(verb, ids) }, (outcome) => resolve(this.failuresOf(verb, ids, outcome)));
+    this.submit({ answers: this.answersOf(verb, ids) }, (outcome) => resolve(this.failuresOf(ids, outcome)));
   }
 
-  private failuresOf(verb: Verb, ids: readonly number[], outcome: Outcome): Failures | Promise<Failures> {
-    const { failure, expiredIds = [] } = outcome;
+  private failuresOf(ids: readonly number[], { failure, expiredIds = [] }: Outcome): Failures {
     if (failure === undefined) return NO_FAILURES;
-    if (this.tracksLeases || ids.length === 1 || failure.code !== 'DELIVERY_EXPIRED')
-      return new Map(
-        expiredIds.length > 0 ? expiredIds.map((id) => [id, this.expiryOf(id)]) : ids.map((id) => [id, failure]),
-      );
-    // An old node rejects the whole request if one lease has expired.
-    const each = ids.map((id) => new Promise<Failures>((resolve) => this.sendBatch(verb, { ids: [id], resolve })));
-    return Promise.all(each).then((failures) => new Map(failures.flatMap((some) => [...some])));
+    return new Map(
+      expiredIds.length > 0 ? expiredIds.map((id) => [id, this.expiryOf(id)]) : ids.map((id) => [id, failure]),
+    );
   }
 
   private expiryOf(id: number): FlotillaError {
@@ -408,16 +374,13 @@ export class ConsumerSession {
   }
 
   private answersOf(verb: Verb, ids: readonly number[]): proto.Answer[] {
-    if (verb !== 'decline' || !this.defersCommits) return answersFor(ids, this.outcomeOf(verb));
+    if (verb !== 'decline') return answersFor(ids, this.outcomeOf(verb));
     return [...this.declineReasons].flatMap(([id, value]) => answersFor([id], { $case: 'declineFor', value }));
   }
 
-  private outcomeOf(verb: Verb): proto.Answer['outcome'] {
+  private outcomeOf(verb: Exclude<Verb, 'decline'>): proto.Answer['outcome'] {
     // A stopping worker waits for its confirmations.
-    if (verb === 'handled')
-      return { $case: this.defersCommits && this.state === 'joined' ? verb : 'done', value: true };
-    if (this.tracksLeases || verb === 'done') return { $case: verb, value: true };
-    return verb === 'release' ? { $case: 'retry', value: { afterMs: 1, error: '' } } : { $case: 'extend', value: true };
+    return { $case: verb === 'handled' && this.state !== 'joined' ? 'done' : verb, value: true };
   }
 
   private takeCredit(): number {

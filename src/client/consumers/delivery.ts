@@ -24,7 +24,7 @@ export interface Delivered {
   readonly id: number;
   readonly attempt: number;
   readonly event: Event;
-  /** With it, a worker keeps the job after a reconnect. Absent without `maxRunMs`, and from older nodes. */
+  /** With it, a worker keeps the job after a reconnect. Absent without `maxRunMs`. */
   readonly claim?: string;
 }
 

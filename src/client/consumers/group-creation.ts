@@ -1,8 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
 import { excerpt, orderAdviceFor, patternsOf, rulesOrdering } from '../../event/index.js';
-import { FEATURES } from '../../operations/index.js';
 import { orderRulesFromProto, orderRulesToProto, proto } from '../../wire/index.js';
-import { isActive } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { warnOnce } from '../options/warnings.js';
@@ -31,17 +29,19 @@ export async function createGroup(
   const settings = settingsOf(options, context.emptySelections, entityKeys);
   const start = startOf(options.start, context.incarnation.first);
   const derivedOrderBy = settings.order === 0 || settings.derivedOrder ? orderRulesOf(entityKeys ?? []) : [];
-  const request = { ...named, settings, start, growFilter, derivedOrderBy, definitions: undefined };
+  const request = { ...named, settings, start, growFilter, derivedOrderBy, definitions: kinds?.definitions };
+  const create = (): Promise<proto.CreateGroupResponse> =>
+    callWithRetry(context, GROUP, 'createGroup', request, { signal });
   const store = (changes: proto.GroupSettings): Promise<proto.SetGroupResponse> =>
     callWithRetry(context, GROUP, 'setGroup', { ...named, settings: changes }, { signal });
-  const response = await send(target, request, signal).catch(async (error: unknown) => {
+  const response = await create().catch(async (error: unknown) => {
     if (!applySettings || !(error instanceof FlotillaError) || error.code !== 'ALREADY_EXISTS') throw error;
     const { group } = await callWithRetry(context, GROUP, 'getGroup', named, { signal });
     // An older instance must not remove what a newer one has added to a growing filter or a derived order.
     const hasDerivedOrder = settings.derivedOrder && group?.settings?.derivedOrder === true;
     const filter = growFilter ? undefined : settings.filter;
     await store({ ...settings, filter, ...(hasDerivedOrder && { order: 0, orderBy: [] }) });
-    return await send(target, request, signal);
+    return await create();
   });
   const reordered = applySettings ? orderChangeFor(target, response.group?.settings, derivedOrderBy) : undefined;
   const { group } = reordered === undefined ? response : await store(reordered);
@@ -55,36 +55,18 @@ export async function createGroup(
     warnOnce(
       'FLOTILLA_ORDER_BY_NAMESPACE',
       `consumer group ${name} keeps order per namespace, so the events of one entity can overtake each other; ` +
-        "call set({ order: 'entity' }) on it once every node runs 0.3.0, or pass order: 'namespace'",
+        "call set({ order: 'entity' }) on it, or pass order: 'namespace'",
     );
   return info;
 }
 
-async function send(
-  { context, kinds }: Target,
-  request: proto.CreateGroupRequest,
-  signal: AbortSignal | undefined,
-): Promise<proto.CreateGroupResponse> {
-  const { definitions } = kinds ?? {};
-  const mayDefine = async (): Promise<boolean> =>
-    definitions !== undefined && (await isActive(context, FEATURES.workerDefinitions, signal));
-  if (!(await mayDefine())) {
-    const response = await callWithRetry(context, GROUP, 'createGroup', request, { signal });
-    // A new cluster activates its version during that call.
-    if (!(await mayDefine())) return response;
-  }
-  return await callWithRetry(context, GROUP, 'createGroup', { ...request, definitions }, { signal });
-}
-
 /** The settings that give the caller's kinds their defined order, if another release has replaced it. */
 function orderChangeFor(
-  { context, kinds }: Target,
+  { kinds }: Target,
   stored: proto.GroupSettings | undefined,
   wanted: proto.OrderRule[],
 ): proto.GroupSettings | undefined {
-  // In an older cluster, a backlog can block the change, and the worker would not start.
-  if (!stored?.derivedOrder || wanted.length === 0 || !context.pool.activeVersion.has(FEATURES.workerDefinitions))
-    return undefined;
+  if (!stored?.derivedOrder || wanted.length === 0) return undefined;
   const before = orderRulesFromProto(stored.orderBy);
   const rules = rulesOrdering(kinds?.definitions?.selected ?? [], before, orderRulesFromProto(wanted));
   if (rules === before) return undefined;

@@ -28,7 +28,7 @@ export interface GroupInfo extends FilterInfo {
   readonly backlog: number;
   /** The age of the oldest event in the backlog, or 0. */
   readonly backlogAgeMs: number;
-  /** False if `backlog` is only a lower bound, because the leader is still counting or runs an earlier release. */
+  /** False if `backlog` is only a lower bound, because the leader is still counting. */
   readonly backlogComplete: boolean;
   /** The counter of the last event that `backlog` covers. */
   readonly backlogCountedThrough: number;

@@ -36,7 +36,7 @@ export interface GroupJob {
   readonly key: string;
   /** The number of unsettled events that wait for this job. */
   readonly behind: number;
-  /** False if `behind` is only a lower bound, because the leader has not read that far or runs an earlier release. */
+  /** False if `behind` is only a lower bound, because the leader has not read that far. */
   readonly behindComplete: boolean;
 }
 

@@ -153,19 +153,17 @@ export class JobQueue {
       const job = this.waiting.peek();
       if (job === undefined) break;
       const nowMs = performance.now();
-      const { tracksLeases, ackTimeoutMs } = job.session;
-      const slackMs = tracksLeases ? SLACK_MS : Math.min(SLACK_MS, 1 + ackTimeoutMs / 10);
-      if (nowMs - job.confirmedMs > slackMs) void this.renew(job.session);
+      if (nowMs - job.confirmedMs > SLACK_MS) void this.renew(job.session);
       else this.startNext(job, nowMs);
     }
     if (!this.isStopping) this.requestJobs();
-    else if (this.session?.tracksLeases === true) for (const job of this.takeUnstarted(() => true)) job.release();
+    else for (const job of this.takeUnstarted(() => true)) job.release();
   }
 
   private startNext(job: Job, nowMs: number): void {
     this.waiting.shift();
     if (this.busy.size > 0 && this.busy.has(this.keyOf(job))) {
-      if (job.session.tracksLeases) job.dueMs = Math.min(job.dueMs, nowMs + BLOCKED_MS);
+      job.dueMs = Math.min(job.dueMs, nowMs + BLOCKED_MS);
       this.blocked.push(job);
       this.checkAt(job.dueMs);
       return;
@@ -236,13 +234,7 @@ export class JobQueue {
   }
 
   private keepsWaiting(job: Job, nowMs: number): boolean {
-    const { session, delivered } = job;
-    if (nowMs >= job.dueMs) {
-      // A node of release 0.1.0b counts a released event as an attempt, so keep the event unless a handler hangs.
-      if (session.tracksLeases || [...this.running].some(({ lost }) => lost !== undefined)) return false;
-      void session.answer('hold', delivered.id);
-      job.dueMs = nowMs + session.ackTimeoutMs / 2;
-    }
+    if (nowMs >= job.dueMs) return false;
     this.checkAt(job.dueMs);
     return true;
   }

@@ -85,7 +85,7 @@ export class Job implements DeliveryActions {
    * undefined if that is not possible.
    */
   decline(reason: string): Promise<unknown> | undefined {
-    if (!this.isOpen || !this.session.followsChanges) return undefined;
+    if (!this.isOpen) return undefined;
     this.answer = 'sent';
     return this.session.decline(this.delivered.id, reason);
   }

@@ -1,5 +1,4 @@
 import { FlotillaError, toFlotillaError } from '../../base/index.js';
-import { isUnknownMethod } from '../../rpc/index.js';
 import { proto } from '../../wire/index.js';
 import { callNode, callWithRetry, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
@@ -30,7 +29,7 @@ export function listImports(
   return callWithRetry(context, IMPORT, 'listImports', { stream: context.stream, name, withOutlook }, { signal });
 }
 
-/** For an import without a name. Returns undefined if the node is too old, or the caller may not append. */
+/** For an import without a name. Returns undefined if the caller may not append. */
 export async function fetchOutlook(
   context: ClientContext,
   signal: AbortSignal | undefined,
@@ -38,9 +37,7 @@ export async function fetchOutlook(
   try {
     return await listImports(context, '', signal, true);
   } catch (error) {
-    const failure = toFlotillaError(error);
-    if (failure.code === 'PERMISSION_DENIED' || failure.code === 'UPGRADE_NEEDED' || isUnknownMethod(failure))
-      return undefined;
+    if (toFlotillaError(error).code === 'PERMISSION_DENIED') return undefined;
     throw error;
   }
 }

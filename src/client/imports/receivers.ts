@@ -42,7 +42,7 @@ export class Receivers {
   }
 }
 
-/** For nodes before 0.7.0, and for a dry run whose caller may not append. */
+/** For a dry run whose caller may not append. */
 async function listEach(context: ClientContext, call: CallOptions): Promise<proto.ImportReceiver[]> {
   const request = { stream: context.stream, limit: 0, after: '' };
   const [listedGroups, listedWebhooks] = await Promise.all([

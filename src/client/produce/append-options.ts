@@ -9,7 +9,6 @@ import {
   queryItemFrom,
   textsFrom,
 } from '../../event/index.js';
-import { FEATURES, type Feature } from '../../operations/index.js';
 import type { CallOptions } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
@@ -64,11 +63,6 @@ export interface AppendTerms {
   readonly contentDigest?: { readonly checksum: number };
 }
 
-/** What the cluster must support before terms with an idempotency key are sent. */
-export function keyFeatureOf({ contentDigest }: AppendTerms): Feature {
-  return contentDigest === undefined ? FEATURES.idempotencyKeys : FEATURES.contentDigests;
-}
-
 export const NO_TERMS: AppendTerms = { conditions: [], idempotencyKey: '' };
 
 /**
@@ -117,10 +111,7 @@ export function conditionsOf(options: AppendConditions, stream?: string): Condit
   return conditions;
 }
 
-/**
- * Converts `expectNone` to as many conditions as its length needs. A query is sent without top-level globs, so that an
- * older node rejects it instead of ignoring its items.
- */
+/** Converts `expectNone` to as many conditions as its length needs. */
 function queriesOf(expectNone: unknown): ConditionTerms[] {
   const isOne = typeof expectNone === 'string' || (typeof expectNone === 'object' && !Array.isArray(expectNone));
   const entries: unknown = isOne ? [expectNone] : expectNone;

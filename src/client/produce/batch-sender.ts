@@ -4,7 +4,6 @@ import type { NewEvent } from '../../event/index.js';
 import type { proto } from '../../wire/index.js';
 import { Alarm } from '../connection/alarm.js';
 import type { ClientContext } from '../connection/client-context.js';
-import { CompressionGate } from '../connection/compression-gate.js';
 import { uploadMsOf } from '../connection/produce-call.js';
 import { ResponseTimer } from '../connection/response-timer.js';
 import { clientClosed } from '../connection/retry-state.js';
@@ -47,7 +46,6 @@ export class BatchSender implements ProduceLinkEvents {
   private readonly responseTimer: ResponseTimer;
   private readonly leaderHints = new LeaderHints();
   private readonly congestionWindow: CongestionWindow;
-  private readonly compression: CompressionGate | undefined;
   /** Set when batches lose their sequence numbers. To preserve order, sending pauses until none are in flight. */
   private awaitsAnswers = false;
   private readonly pumpTask = new CoalescedTask(() => this.pump(performance.now()));
@@ -64,7 +62,6 @@ export class BatchSender implements ProduceLinkEvents {
     this.sequencer = sequencerOf(this.pending);
     const widest = this.sequencer.isOrdered ? LIMITS.clientBatchesInFlight : LIMITS.clientIndependentInFlight;
     this.congestionWindow = new CongestionWindow(widest, context.timeoutMs);
-    this.compression = context.compression ? new CompressionGate(context, () => this.schedule()) : undefined;
     this.connection = new ProducerConnection({
       openLink: (address, timeoutMs) =>
         RpcProduceLink.open(address, timeoutMs, context, this, !this.sequencer.isOrdered),
@@ -263,11 +260,10 @@ export class BatchSender implements ProduceLinkEvents {
       if (this.pending.hasWork) this.connection.ensureConnected();
       return;
     }
-    if (this.pending.hasWork && this.compression?.mustWait(link.address, nowMs)) return;
     while (this.pending.hasWork && this.hasRoom(nowMs) && link.endedWith === undefined) {
       const batch = this.pending.sendNext(nowMs, this.congestionWindow.answerMs, link.isCrowded);
       if (batch === undefined) return;
-      if (this.compression?.isOpen) batch.compress();
+      if (this.context.compression) batch.compress();
       link.send(batch, this.sequencer.stamp(batch), this.responseTimer.begin);
     }
   }

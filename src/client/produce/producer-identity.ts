@@ -46,8 +46,6 @@ export class ProducerIdentity {
     const opened = await callWithRetry(context, proto.EventServiceDefinition, 'openProducer', request, {
       signal,
       attemptMs: LIMITS.clientOpenAttemptMs,
-      // Retry briefly, because a newly formed or upgraded cluster raises its version within moments.
-      shouldRetry: ({ code }, waitedMs) => code === 'UPGRADE_NEEDED' && waitedMs < LIMITS.clientUpgradeMs,
     });
     const identity = new ProducerIdentity(name, opened);
     identity.isOpened = true;

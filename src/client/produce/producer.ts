@@ -1,8 +1,5 @@
-import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LIMITS } from '../../base/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
-import type { Feature } from '../../operations/index.js';
-import { whenActive } from '../connection/active-version.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { abortable, type CallOptions, signalOf } from '../connection/signals.js';
 import { checkOptions, checkText } from '../options/arguments.js';
@@ -10,7 +7,7 @@ import { checkMaxEventBytes } from '../options/deprecated-options.js';
 import type { Metadata } from '../options/metadata.js';
 import type { Event } from '../read/event.js';
 import { registeredTelemetry } from '../tracing/telemetry.js';
-import { type AppendOptions, type AppendTerms, keyFeatureOf, NO_TERMS, termsOf } from './append-options.js';
+import { type AppendOptions, type AppendTerms, NO_TERMS, termsOf } from './append-options.js';
 import { BatchSender } from './batch-sender.js';
 import { ignoringDefaults, withDefaults } from './default-metadata.js';
 import { checkCallSize, type EventInput, toNewEvent, toNewEvents } from './event-input.js';
@@ -35,8 +32,6 @@ export class Producer implements AsyncDisposable {
   private conditional: BatchSender | undefined;
   /** `unused`: `conditional` has connected for a command, but has had no append yet. */
   private earlyLink: 'none' | 'unused' | 'settled' = 'none';
-  /** Pending while calls wait to learn whether the cluster supports idempotency keys. */
-  private readonly keyChecks = new Map<Feature, Promise<void>>();
   private readonly defaults: Metadata | undefined;
   private readonly context: ClientContext;
   private readonly onClosed: () => void;
@@ -116,9 +111,6 @@ export class Producer implements AsyncDisposable {
 
   /** Stops accepting calls, waits for pending ones and disconnects. The stream keeps the producer's state. */
   async close(): Promise<void> {
-    // Calls that are waiting for the idempotency key check reach their sender in the event loop turn in which the check
-    // ends, so wait one more turn.
-    if (this.keyChecks.size > 0) await Promise.allSettled(this.keyChecks.values()).then(() => nextTurn());
     await Promise.all(this.senders.map((sender) => sender.close()));
     this.onClosed();
   }
@@ -173,20 +165,7 @@ export class Producer implements AsyncDisposable {
     const { isNamed } = this.sender.sequencer;
     const bytes = checkCallSize(events);
     const sender = terms === NO_TERMS || isNamed ? this.sender : this.conditionalSender();
-    const hasKey = terms.idempotencyKey !== '';
-    let held = hasKey ? this.checkKeySupport(keyFeatureOf(terms)) : undefined;
-    // A named producer's later calls wait too, to keep their order. All of its keys need the same feature.
-    if (isNamed && this.keyChecks.size > 0) [held] = this.keyChecks.values();
-    if (held === undefined) return sender.submit(events, bytes, terms, signal);
-    const submit = (): Promise<Receipt> => sender.submit(events, bytes, terms, signal);
-    return abortable(held, signal, 'CANCELLED').then(submit, hasKey ? undefined : submit);
-  }
-
-  private checkKeySupport(feature: Feature): Promise<void> | undefined {
-    const { keyChecks } = this;
-    const check = keyChecks.get(feature) ?? whenActive(this.context, feature)?.finally(() => keyChecks.delete(feature));
-    if (check !== undefined) keyChecks.set(feature, check);
-    return check;
+    return sender.submit(events, bytes, terms, signal);
   }
 
   private get senders(): BatchSender[] {

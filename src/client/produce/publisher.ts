@@ -1,9 +1,10 @@
 import { SerialQueue } from '../../async/index.js';
-import { FlotillaError, LIMITS, toFlotillaError, upgradeErrorFor } from '../../base/index.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
 import { packBody, proto } from '../../wire/index.js';
 import { probeNode, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
+import { probeConnection } from '../connection/plain-calls.js';
 import { abortable, type CallOptions, signalOf } from '../connection/signals.js';
 import type { Metadata } from '../options/metadata.js';
 import { withDefaults } from './default-metadata.js';
@@ -96,15 +97,17 @@ export class Publisher {
       // A publish to an unresponsive host would have an unknown outcome and could not be retried, so probe the host
       // first.
       if (!context.cluster.isPinned) await probeNode(context, retry, { signal });
+      const connection = context.pool.connection(retry.address, 'publishes');
+      if (!context.pool.versionCheck.hasPassed(connection))
+        await probeConnection(context, connection, retry.attemptTimeoutMs(), [signal]);
       // A short timeout helps only if the next call can go to another node.
       const timeoutMs = retry.writeTimeoutMs(context.hosts.all.length > 1 ? TIMEOUT_FACTOR : undefined);
-      // Unlike `callNode`, this lets the call finish while the client closes.
-      const connection = context.pool.connection(retry.address, 'publishes');
       try {
+        // Unlike `callNode`, this lets the call finish while the client closes.
         return (await connection.unaryOf(EVENT, 'publish', request, { timeoutMs, signal })).nodes;
       } catch (error) {
         context.pool.dropIfBroken(connection);
-        throw upgradeErrorFor(toFlotillaError(error)) ?? error;
+        throw error;
       }
     });
   }

@@ -115,7 +115,7 @@ function isShared({ lastCounter, lastIndex }: proto.StreamAncestor, generation: 
 }
 
 function ancestorOf({ incarnation }: StoredCheckpoint, { details }: Status): proto.StreamAncestor | undefined {
-  return details?.ancestry?.ancestors.find((each) => each.incarnation === incarnation);
+  return details.ancestry?.ancestors.find((each) => each.incarnation === incarnation);
 }
 
 /** The application's database has a checkpoint that does not belong to the projection's history. */
@@ -189,7 +189,7 @@ export class StoreCheckpoints<Transaction> implements Checkpoints<Transaction> {
     const { generation, epoch, details } = lease.status;
     // Under its oldest incarnation, the checkpoint also stays valid if the same backup is restored again.
     const { incarnation } =
-      details?.ancestry?.ancestors.find((each) => isShared(each, generation, position)) ?? lease.status;
+      details.ancestry?.ancestors.find((each) => isShared(each, generation, position)) ?? lease.status;
     const next = `${incarnation}:${generation}:${epoch}:${position}`;
     if (next === stored && work === undefined) return;
     let isSet: unknown = true;
@@ -223,7 +223,7 @@ export class StoreCheckpoints<Transaction> implements Checkpoints<Transaction> {
     const stored = parseStored(this.stored);
     const own =
       stored !== undefined && isOfHistory(stored, status) && stored.generation <= generation ? stored : undefined;
-    const isPartial = own?.generation === generation && counterOf(own.position) < (details?.replay?.through ?? 0);
+    const isPartial = own?.generation === generation && counterOf(own.position) < (details.replay?.through ?? 0);
     // Refuse a database backup from the middle of a finished replay, because it has events after its checkpoint.
     if (isPartial && own.position !== '' && !isReplaying(status)) throw new ForeignCheckpoint(status, own);
     // Refuse an emptied database during a replay, because it lacks the events that the replay leaves out.
@@ -233,7 +233,7 @@ export class StoreCheckpoints<Transaction> implements Checkpoints<Transaction> {
     if (pending === 'rebuild' || stored === undefined) return { position: '', isFresh: true };
     // A database backup taken before a seek is still valid, because it contains exactly the events up to its
     // checkpoint.
-    if (own !== undefined && own.generation >= (details?.baseGeneration ?? generation))
+    if (own !== undefined && own.generation >= details.baseGeneration)
       return { position: positionOf(own, status), isFresh: false };
     throw new ForeignCheckpoint(status, stored);
   }

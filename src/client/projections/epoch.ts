@@ -124,7 +124,7 @@ export class Epoch<Out, Transaction> {
    * from overtaking such a checkpoint.
    */
   private get mayGrow(): boolean {
-    return this.run.definition.growFilter && this.lease.status.details !== undefined;
+    return this.run.definition.growFilter;
   }
 
   private async follow(): Promise<void> {
@@ -155,7 +155,7 @@ export class Epoch<Out, Transaction> {
   private resumePosition(): string {
     const { position } = this;
     const { details } = this.lease.latest;
-    if (details === undefined || counterOf(position) >= details.firstCounter - 1) return position;
+    if (counterOf(position) >= details.firstCounter - 1) return position;
     if (counterOf(position) >= details.resumableCounter) return positionBefore(details.firstCounter);
     const what = position === '' ? 'the first event' : `the event after ${position}`;
     throw new FlotillaError('POSITION_REMOVED', `${what} is no longer retained`);
@@ -169,13 +169,12 @@ export class Epoch<Out, Transaction> {
     if (stop.aborted || this.calls.signal.aborted) return 'ended';
     // A failure is cleared only when the checkpoint passes the failed event, which may no longer be delivered. So let
     // the checkpoint advance to the end of the stream. The same goes for the end of a replay.
-    const reportsEnd = !this.mayGrow || status.details?.failure !== undefined || isReplaying(status);
+    const reportsEnd = !this.mayGrow || status.details.failure !== undefined || isReplaying(status);
     const feed = new ProjectionFeed(definition.context, {
       status,
       position,
       batchSize,
       reportsEnd,
-      isFenced: this.lease.status.fencesReads,
     });
     this.feed = feed;
     const start = await feed.started();
@@ -216,11 +215,6 @@ export class Epoch<Out, Transaction> {
   private async handle(batch: Batch): Promise<void> {
     const { lease } = this;
     const { handler, options, retries } = this.run;
-    // Events past the stream end in the leader's last response may follow a change that ended this epoch. A grown
-    // filter would then miss some of them, and a seek would apply them to the application's database a second time.
-    const mustBeCurrent = this.mayGrow || (options.checkpoint !== undefined && batch.events.length > 0);
-    if (mustBeCurrent && !lease.status.fencesReads && counterOf(batch.position) > lease.latest.endCounter)
-      await lease.confirm();
     const { sources, events, rejected } = this.decoder.decode(this.toHandle(batch.events));
     const position = rejected === undefined ? batch.position : sources.at(-1)?.id;
     this.warnOfUnselected(sources);

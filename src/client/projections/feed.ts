@@ -18,8 +18,6 @@ export interface FeedOptions {
   readonly batchSize: number;
   /** Whether to report the end of the stream as a position when the read has caught up. */
   readonly reportsEnd: boolean;
-  /** Whether the read fails instead of returning events that follow the end of the epoch. */
-  readonly isFenced: boolean;
 }
 
 export interface Batch {
@@ -48,7 +46,7 @@ class PositionedTail extends EventRead {
 
   override request(): proto.ReadRequest {
     const { incarnation, epoch } = this.feed.status;
-    const fence = this.feed.isFenced ? { epoch } : undefined;
+    const fence = { epoch };
     return { ...super.request(), startAfter: this.position, incarnation, fence };
   }
 

@@ -1,9 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { FlotillaError, LIMITS, messageOf, oneLine } from '../../base/index.js';
-import { FEATURES } from '../../operations/index.js';
 import type { proto } from '../../wire/index.js';
-import { isActive } from '../connection/active-version.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
 import { clientClosed } from '../connection/retry-state.js';
@@ -158,45 +156,35 @@ export class Instance<Out, Transaction> {
 
   /** Tries to acquire the lease. Stopping does not cancel the call, because that could leak a lease. */
   private async acquire(): Promise<Lease | undefined> {
-    const { context, growFilter } = this.definition;
-    const mayGrow = growFilter && (this.status === undefined || this.status.details !== undefined);
-    const status = await this.request(mayGrow).catch(async (error: unknown) => {
-      // Retry with the opposite setting. Before cluster version 5, a filter cannot grow, but an unchanged filter is
-      // accepted. Conversely, version 5 may have become active since the last response.
-      if (!growFilter || !hasCode(error, mayGrow ? 'UPGRADE_NEEDED' : 'ALREADY_EXISTS')) throw error;
-      return await this.request(!mayGrow).catch((next: unknown) => {
-        throw hasCode(next, 'ALREADY_EXISTS') && mayGrow ? error : next;
-      });
-    });
+    const { context } = this.definition;
+    const status = await this.request();
     this.status = status;
     warnOfMissedEvents(status);
     return status.instance === this.id ? new Lease(context, status, this.leaseMs) : undefined;
   }
 
-  private async request(growFilter: boolean): Promise<Status> {
+  private async request(): Promise<Status> {
     const { id: instance, leaseMs, status: last } = this;
-    const { context, name, filter } = this.definition;
-    const isCurrent = last?.details !== undefined;
-    const joinedGeneration = isCurrent ? last.generation : 0;
+    const { context, name, filter, growFilter } = this.definition;
+    const joinedGeneration = last?.generation ?? 0;
     const create = last === undefined;
     const request = { stream: context.stream, name, filter, create, instance, leaseMs, growFilter, joinedGeneration };
-    const skipsVersionCheck = growFilter ? isCurrent : !create;
-    // Repeating the call only starts another epoch, so it is retried like a read.
-    const callOptions = { isRead: true, skipsVersionCheck, signal: this.abandon.signal };
-    const send = async (replays: proto.ReplaySupport | undefined): Promise<Status> =>
-      statusOf(await callWithRetry(context, PROJECTION, 'acquireProjection', { replays, ...request }, callOptions));
-    if (!(last?.supportsReplays ?? (await isActive(context, FEATURES.workerDefinitions, callOptions.signal)))) {
-      const status = await send(undefined);
-      // A new cluster activates its version during that call.
-      if (!status.supportsReplays) return status;
-    }
     const kinds = this.hasSentDefinitions ? undefined : this.definition.kinds;
-    const status = await send({
+    const replays = {
       definitions: kinds?.definitions,
       orderBy: orderRulesOf((kinds?.definitions && kinds.orderKeys) ?? []),
-    });
+    };
+    // Repeating the call only starts another epoch, so it is retried like a read.
+    const callOptions = { isRead: true, signal: this.abandon.signal };
+    const response = await callWithRetry(
+      context,
+      PROJECTION,
+      'acquireProjection',
+      { replays, ...request },
+      callOptions,
+    );
     this.hasSentDefinitions = true;
-    return status;
+    return statusOf(response);
   }
 
   private async lead(lease: Lease): Promise<void> {

@@ -67,7 +67,7 @@ export class Lease {
     this.latest = status;
     this.committed = status.checkpoint;
     this.isCommitDue =
-      status.pending !== '' || status.details?.failure !== undefined || status.details?.replay?.needsStart === true;
+      status.pending !== '' || status.details.failure !== undefined || status.details.replay?.needsStart === true;
     this.leaseMs = leaseMs;
     void this.keepRenewing();
   }
@@ -91,9 +91,9 @@ export class Lease {
     return performance.now() < this.validUntilMs ? undefined : this.confirm();
   }
 
-  /** Whether the leader can defer a commit, and the client's timeout leaves room for that. */
+  /** Whether the leader may defer a commit. The client's timeout must leave room for that. */
   get defersCommits(): boolean {
-    return this.hasStarted && this.latest.defersCommits && this.context.timeoutMs >= LIMITS.clientOverdueMs;
+    return this.hasStarted && this.context.timeoutMs >= LIMITS.clientOverdueMs;
   }
 
   /**
@@ -142,13 +142,13 @@ export class Lease {
 
   private async keepCommitting(): Promise<void> {
     while (this.isBehind) {
-      const isStart = this.status.details !== undefined && !this.hasStarted;
+      const isStart = !this.hasStarted;
       const { committed: expected, wanted: checkpoint = '', uncommittedEvents } = this;
       const deferrable = this.defersCommits && !this.isUrgent;
       this.isUrgent = false;
       this.deferred = deferrable ? checkpoint : undefined;
       // A checkpoint that moves back is committed before the previous instance is fenced.
-      const startsReplay = isStart && checkpoint >= expected && this.latest.details?.replay?.isWanted === true;
+      const startsReplay = isStart && checkpoint >= expected && this.latest.details.replay?.isWanted === true;
       await this.update({ commit: { expected, checkpoint, isStart, deferrable, startsReplay } });
       this.uncommittedEvents -= uncommittedEvents;
     }
@@ -193,7 +193,7 @@ export class Lease {
     failure,
   }: Partial<proto.UpdateProjectionRequest> = {}): Promise<void> {
     const { context, batch } = this;
-    const { name, instance, epoch, details } = this.status;
+    const { name, instance, epoch } = this.status;
     const sentMs = performance.now();
     this.sentMs = sentMs;
     const running = batch && {
@@ -201,9 +201,7 @@ export class Lease {
       events: batch.events,
       runningMs: Math.round(sentMs - batch.startedMs),
     };
-    // A status without `details` comes from a cluster that does not accept these reports.
-    const reports = { failure: details && failure, batch: details && running };
-    const request = { stream: context.stream, name, instance, epoch, commit, release, ...reports };
+    const request = { stream: context.stream, name, instance, epoch, commit, release, failure, batch: running };
     try {
       const status = statusOf(await this.send(request));
       const isRefused = commit !== undefined && status.checkpoint !== commit.checkpoint;

@@ -23,7 +23,7 @@ export interface ProjectionFailure {
   readonly since: Date;
   readonly last: Date;
   readonly attempts: number;
-  /** Set if the last failure ended its instance, which does not retry. Nodes before 0.6.0 do not report it. */
+  /** Set if the last failure ended its instance, which does not retry. */
   readonly endsRun?: true;
 }
 
@@ -63,19 +63,23 @@ export interface ProjectionInfo extends FilterInfo {
   readonly missedEvent: string | undefined;
 }
 
-export interface Status extends Omit<proto.Projection, 'filter'> {
+export interface Status extends Omit<proto.Projection, 'filter' | 'details'> {
   readonly filter: FilterInfo;
-  /** Whether the node accepts the definitions that replays need. */
-  readonly supportsReplays: boolean;
-  /** Whether the node ends a read with its epoch, so that batches need no confirmation. */
-  readonly fencesReads: boolean;
+  readonly details: proto.ProjectionDetails;
 }
 
 export function statusOf({ projection }: proto.GetProjectionResponse): Status {
   if (projection?.filter === undefined) throw new FlotillaError('INTERNAL', 'the node responded without a projection');
-  // Cluster version 6 introduced all three, and the protocol reports only one.
-  const { defersCommits: supportsReplays, defersCommits: fencesReads } = projection;
-  return { supportsReplays, fencesReads, ...projection, filter: filterInfoFrom(projection.filter) };
+  const { details, filter } = projection;
+  if (details === undefined) throw notUpgraded();
+  return Object.assign({}, projection, { details, filter: filterInfoFrom(filter) });
+}
+
+function notUpgraded(): FlotillaError {
+  return new FlotillaError(
+    'UPGRADE_NEEDED',
+    'a cluster member is too old for projections; upgrade and start every member',
+  );
 }
 
 export function counterOf(id: string): number {
@@ -89,9 +93,8 @@ export async function getStatus(
   signal?: AbortSignal,
   waitFor = '',
 ): Promise<Status> {
-  const callOptions = { skipsVersionCheck: waitFor !== '', signal };
   return statusOf(
-    await callWithRetry(context, PROJECTION, 'getProjection', { stream: context.stream, name, waitFor }, callOptions),
+    await callWithRetry(context, PROJECTION, 'getProjection', { stream: context.stream, name, waitFor }, { signal }),
   );
 }
 
@@ -101,8 +104,8 @@ export function positionBefore(firstCounter: number): string {
 }
 
 /** Whether the read model is about to be cleared, and may then start at the first retained event. */
-export function acceptsGap({ details, pending }: Status): boolean {
-  return details?.acceptsGap ?? (pending === 'create' || pending === 'rebuild');
+export function acceptsGap({ details }: Status): boolean {
+  return details.acceptsGap;
 }
 
 /**
@@ -110,7 +113,7 @@ export function acceptsGap({ details, pending }: Status): boolean {
  * next.
  */
 export function selectionOf({ generation, filter, details }: Status): string {
-  return JSON.stringify([generation, filter, details?.skipped]);
+  return JSON.stringify([generation, filter, details.skipped]);
 }
 
 export interface Found {
@@ -145,17 +148,18 @@ export async function findEvent(
   return { event: undefined, firstCounter: read.firstCounter, endId };
 }
 
-export async function infoOf(context: ClientContext, status: Status, signal?: AbortSignal): Promise<ProjectionInfo> {
+export function infoOf(status: Status): ProjectionInfo {
   const { name, checkpoint, instance, details, health } = status;
-  const { state, lag } = health ?? (await estimateHealth(context, status, signal));
-  const failure = details?.failure;
+  if (health === undefined) throw notUpgraded();
+  const { state, lag } = health;
+  const { failure } = details;
   return {
     name,
     state: state as ProjectionState,
     checkpoint: checkpoint || undefined,
     instance: instance || undefined,
     lag,
-    stalledMs: health?.stalledMs ?? 0,
+    stalledMs: health.stalledMs,
     failure: failure && {
       message: failure.message || undefined,
       eventId: failure.eventId || undefined,
@@ -164,34 +168,12 @@ export async function infoOf(context: ClientContext, status: Status, signal?: Ab
       attempts: failure.attempts,
       ...(failure.endsRun && { endsRun: true }),
     },
-    rebuild: health?.rebuild,
-    batch: health?.batch,
-    skipped: details?.skipped ?? [],
-    missedEvent: details?.missedEvent || undefined,
+    rebuild: health.rebuild,
+    batch: health.batch,
+    skipped: details.skipped,
+    missedEvent: details.missedEvent || undefined,
     ...status.filter,
   };
-}
-
-/** Estimates the state and the lag, which the leader does not report before cluster version 5. */
-async function estimateHealth(
-  context: ClientContext,
-  status: Status,
-  signal: AbortSignal | undefined,
-): Promise<Pick<ProjectionInfo, 'state' | 'lag'>> {
-  const { checkpoint, instance, endCounter } = status;
-  const behind = endCounter - counterOf(checkpoint);
-  const idle = acceptsGap(status) ? 'not-started' : 'stopped';
-  const state = instance === '' ? idle : 'running';
-  if (behind <= 0) return { state, lag: 0 };
-  try {
-    const { event, firstCounter } = await findEvent(context, status, checkpoint, { signal });
-    if (checkpoint === '' && firstCounter > 1 && !acceptsGap(status)) return { state: 'events-missing', lag: behind };
-    return { state, lag: event === undefined ? 0 : Math.max(1, endCounter - event.counter + 1) };
-  } catch (error) {
-    // A projection that cannot continue must still be listed.
-    if (!(error instanceof FlotillaError && error.code.startsWith('POSITION_'))) throw error;
-    return { state: error.code === 'POSITION_REMOVED' ? 'events-missing' : 'mismatched', lag: behind };
-  }
 }
 
 export async function projectionsOf(context: ClientContext, options: CallOptions): Promise<ProjectionInfo[]> {
@@ -204,7 +186,5 @@ export async function projectionsOf(context: ClientContext, options: CallOptions
     { stream: context.stream },
     callOptions,
   );
-  const infos: ProjectionInfo[] = [];
-  for (const projection of projections) infos.push(await infoOf(context, statusOf({ projection }), signal));
-  return infos;
+  return projections.map((projection) => infoOf(statusOf({ projection })));
 }

@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
@@ -163,7 +163,7 @@ export class Projection<Out = Event> {
   async info(options: CallOptions = {}): Promise<ProjectionInfo> {
     const { context, name } = this.definition;
     const signal = signalOf(options);
-    return await infoOf(context, await getStatus(context, name, signal), signal);
+    return infoOf(await getStatus(context, name, signal));
   }
 
   /** Deletes the projection from Flotilla and ends its instances. The read model is not changed. */
@@ -180,18 +180,9 @@ export class Projection<Out = Event> {
   }
 
   private async reset(startAfter: string, allowPartial: boolean, signal: AbortSignal | undefined): Promise<void> {
-    const { context, name, filter } = this.definition;
-    const request = { stream: context.stream, name, filter, startAfter, allowPartial };
-    const send = (growFilter: boolean): Promise<unknown> =>
-      callWithRetry(context, PROJECTION, 'resetProjection', { ...request, growFilter }, { signal });
-    try {
-      await send(this.definition.growFilter);
-    } catch (error) {
-      // Before cluster version 5, filters cannot grow, so replacing the filter cannot undo any growth.
-      if (!this.definition.growFilter || !(error instanceof FlotillaError) || error.code !== 'UPGRADE_NEEDED')
-        throw error;
-      await send(false);
-    }
+    const { context, name, filter, growFilter } = this.definition;
+    const request = { stream: context.stream, name, filter, startAfter, allowPartial, growFilter };
+    await callWithRetry(context, PROJECTION, 'resetProjection', request, { signal });
   }
 }
 

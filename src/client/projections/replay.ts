@@ -4,12 +4,12 @@ import type { Event } from '../read/event.js';
 import type { Status } from './projection-info.js';
 
 export function isReplaying({ details }: Status): boolean {
-  return (details?.replay?.spans.length ?? 0) > 0;
+  return (details.replay?.spans.length ?? 0) > 0;
 }
 
 /** Selects the events that an epoch handles: not the skipped ones, nor those that a replay passes again. */
 export function eventsToHandle({ details }: Status): (events: readonly Event[]) => readonly Event[] {
-  const { skipped = [], replay } = details ?? {};
+  const { skipped, replay } = details;
   const spans = (replay?.spans ?? []).map(({ outcome, through, namespaces, except }) => {
     const [included, excluded] = [namespaces, except].map((each) => each && compileNamespaces(patternsOf(each)));
     const has = ({ counter, namespace }: Event): boolean =>
@@ -30,13 +30,13 @@ export function eventsToHandle({ details }: Status): (events: readonly Event[]) 
 
 export function warnOfMissedEvents(status: Status): void {
   const { name, details } = status;
-  if (isReplaying(status) && details?.replay?.isAutomatic)
+  if (isReplaying(status) && details.replay?.isAutomatic)
     warnOnce(
       'FLOTILLA_LATE_EVENTS',
       `projection "${name}" gets events of a new kind after later events of other entities; rebuild it if its ` +
         'handler depends on the order across entities',
     );
-  if (details?.missedEvent && details.replay?.isWanted !== true)
+  if (details.missedEvent && details.replay?.isWanted !== true)
     warnOnce(
       'FLOTILLA_MISSED_EVENTS',
       `the filter of projection "${name}" grew after its checkpoint had passed event ${details.missedEvent}, ` +
@@ -46,7 +46,7 @@ export function warnOfMissedEvents(status: Status): void {
 
 /** A rebuild needs consent to leave out removed events, but a first run does not. */
 export function warnOfPartialHistory({ name, pending, details }: Status): void {
-  if (pending !== 'create' || (details?.firstCounter ?? 1) <= 1) return;
+  if (pending !== 'create' || details.firstCounter <= 1) return;
   warnOnce(
     'FLOTILLA_PARTIAL_HISTORY',
     `the new projection "${name}" lacks any matching events that retention has removed; if it needs them, restore ` +

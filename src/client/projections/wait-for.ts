@@ -29,7 +29,6 @@ interface Target {
   readonly id: string;
   readonly after: number;
   readonly selection: string;
-  readonly firstCounter: number;
 }
 
 /** Waits until a projection has handled all matching events up to a 25-digit id, or up to the current end. */
@@ -87,11 +86,11 @@ class Wait {
     for (const backOff = new BackOff(); ; ) {
       requireIncarnation(context, this.status);
       this.requireNotLost();
-      const awaitsReplay = this.status.details?.replay?.isWanted === true && this.status.details.missedEvent !== '';
-      if (!awaitsReplay) this.requireNotPassed(this.status.details?.missedEvent);
+      const awaitsReplay = this.status.details.replay?.isWanted === true && this.status.details.missedEvent !== '';
+      if (!awaitsReplay) this.requireNotPassed(this.status.details.missedEvent);
       if (this.target?.selection !== selectionOf(this.status)) this.target = undefined;
       const { checkpoint, pending, details } = this.status;
-      const isUsable = pending === '' && details?.isMismatched !== true && !awaitsReplay;
+      const isUsable = pending === '' && !details.isMismatched && !awaitsReplay;
       const committed = isUsable && this.isEnough(checkpoint) ? await this.confirmedByStores(checkpoint) : checkpoint;
       const isDone = isUsable && committed !== undefined && this.isEnough(committed);
       const position = committed ?? checkpoint;
@@ -119,7 +118,7 @@ class Wait {
   private async findUnselected(): Promise<string | undefined> {
     const { context, status, id, last } = this;
     const { wanted, signal } = this.options;
-    if (wanted === undefined || status.details === undefined || last < status.details.firstCounter) return undefined;
+    if (wanted === undefined || last < status.details.firstCounter) return undefined;
     const found = await findUnselected(context, status, wanted, { endAt: id, signal });
     return counterOf(found ?? '') <= last ? found : undefined;
   }
@@ -127,7 +126,7 @@ class Wait {
   /** The checkpoint passes a lost event's id without handling it. */
   private requireNotLost(): void {
     const { id, last, status } = this;
-    if (status.details?.ancestry?.ancestors.some((each) => each.lastCounter < last && last < each.nextCounter))
+    if (status.details.ancestry?.ancestors.some((each) => each.lastCounter < last && last < each.nextCounter))
       throw new FlotillaError('POSITION_MISMATCH', `id: the stream was restored or recovered without event ${id}`);
   }
 
@@ -144,8 +143,8 @@ class Wait {
 
   /** The lowest counter from which the projection can resume without missing an event that retention has removed. */
   private get resumable(): number {
-    const { status, target } = this;
-    return acceptsGap(status) ? 0 : (status.details?.resumableCounter ?? (target?.firstCounter ?? 1) - 1);
+    const { status } = this;
+    return acceptsGap(status) ? 0 : status.details.resumableCounter;
   }
 
   private get needed(): number {
@@ -160,20 +159,19 @@ class Wait {
   /** Searches for the last matching event. Returns false if retention removed events during the search. */
   private async search(position: string): Promise<boolean> {
     const { context, status, id, last } = this;
-    const { firstCounter = 0 } = status.details ?? {};
+    const { firstCounter } = status.details;
     const found = { after: counterOf(position), selection: selectionOf(status) };
     if (last < firstCounter) {
-      this.target = { id: '', firstCounter, ...found };
+      this.target = { id: '', ...found };
       return true;
     }
     const from = found.after < firstCounter - 1 ? '' : position;
     try {
       const read = await findEvent(context, status, from, { backwards: true, endAt: id, signal: this.options.signal });
-      this.target = { id: read.event?.id ?? '', firstCounter: read.firstCounter, ...found };
+      this.target = { id: read.event?.id ?? '', ...found };
       return true;
     } catch (error) {
-      if (status.details === undefined || !(error instanceof FlotillaError) || error.code !== 'POSITION_REMOVED')
-        throw error;
+      if (!(error instanceof FlotillaError) || error.code !== 'POSITION_REMOVED') throw error;
       return false;
     }
   }
@@ -237,7 +235,7 @@ class Wait {
   private requireProspect(position: string, unselected: string | undefined): void {
     const { name, instance, details } = this.status;
     if (instance === '' && this.instances.length === 0) {
-      if (details?.isMismatched === true)
+      if (details.isMismatched)
         throw new FlotillaError(
           'POSITION_MISMATCH',
           `the checkpoint of projection "${name}" belongs to another history; rebuild it, or seek to keep its data`,
@@ -257,7 +255,7 @@ class Wait {
 }
 
 function hintOf({ instance, details }: Status): string {
-  const failure = details?.failure;
+  const failure = details.failure;
   if (failure === undefined) return instance === '' ? 'no instance is active' : `the active instance is ${instance}`;
   const where = failure.eventId === '' ? '' : ` at event ${failure.eventId}`;
   return `it is failing${where}${failure.message === '' ? '' : `: ${oneLine(failure.message)}`}`;

@@ -43,7 +43,7 @@ export interface ReadOptions extends FilterOptions {
   readonly last?: number | undefined;
   /**
    * Return only the newest event of each namespace, as of the end of the read. `type` and `where` then filter those
-   * events. With `tail`, every later event follows. Fails with UPGRADE_NEEDED if a node is older than 0.2.0.
+   * events. With `tail`, every later event follows.
    *
    * @example
    * for await (const event of client.read({ glob: '/prices/*', latest: true })) show(event.namespace, event.value());

@@ -26,7 +26,7 @@ export class LocalFold<State> {
     this.fold = new Fold(model as Model<State, unknown>);
     this.handled = handled;
     this.defined = defined;
-    this.selector = scope.subtree ?? scope.fallback;
+    this.selector = scope.selector;
     this.state = this.fold.begin();
   }
 

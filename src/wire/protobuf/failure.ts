@@ -1,4 +1,4 @@
-import { errorFromRecord, errorToRecord, type FlotillaError, upgradeErrorFor } from '../../base/index.js';
+import { errorFromRecord, errorToRecord, type FlotillaError } from '../../base/index.js';
 import type * as proto from './proto.js';
 
 /** Encodes the failure of one request within a streaming call. */
@@ -9,5 +9,5 @@ export function failureToProto(error: FlotillaError): proto.Failure {
 
 /** The inverse of {@link failureToProto}, for clients. */
 export function failureFromProto(failure: proto.Failure): FlotillaError {
-  return upgradeErrorFor(failure) ?? errorFromRecord(failure);
+  return errorFromRecord(failure);
 }

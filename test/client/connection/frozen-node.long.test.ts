@@ -108,15 +108,6 @@ const SCENARIOS: Record<string, (scene: Scene) => Promise<unknown>> = {
     assert.equal((await tail.next()).value?.id, (await producing).id);
     assert.deepEqual(causes, []);
   },
-  async 'without sessions, a tail resumes'(scene) {
-    const { proxy } = scene;
-    const freeze = (): void => {
-      proxy.freeze();
-      proxy.stalls = (path) => path.endsWith('/ListMembers');
-    };
-    await tailContinues({ ...scene, proxy: { ...proxy, freeze } });
-  },
-  'without sessions, a producer resends': (scene) => appendsOnce(scene, 10),
 };
 
 test('behind a proxy that answers the pings of a frozen node', { concurrency: true }, (context) =>
@@ -125,9 +116,7 @@ test('behind a proxy that answers the pings of a frozen node', { concurrency: tr
     setMaxListeners(0, context.signal);
     const tests = Object.entries(SCENARIOS).map(([title, run], at) =>
       context.test(title, async () => {
-        using proxy = await startGrpcProxy(cluster.node(1).port, {
-          hasSessions: !title.startsWith('without sessions'),
-        });
+        using proxy = await startGrpcProxy(cluster.node(1).port);
         await using client = new FlotillaClient({
           url: `flotilla://${proxy.address}?discover=false`,
           timeoutMs: TIMEOUT_MS,

@@ -4,12 +4,9 @@ import type { Event } from '../../../src/client/index.js';
 import { packBody } from '../../../src/wire/index.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
 
-async function start({ events = 3, bytes = 1, hasSessions = true } = {}) {
+async function start({ events = 3, bytes = 1 } = {}) {
   const { log, nodes } = await cluster(1);
   const node = only(nodes);
-  await node.kill();
-  node.hasSessions = hasSessions;
-  await node.start();
   for (let n = 0; n < events; n++) log.append(packBody([{ namespace: `/a/${n}`, data: Buffer.alloc(bytes) }]), 1);
   return { node, client: clientOf(nodes) };
 }
@@ -20,29 +17,17 @@ async function countersOf(events: AsyncIterable<Event>): Promise<number[]> {
   return counters;
 }
 
-for (const hasSessions of [true, false])
-  test(`gets, reads and tails share connections to ${hasSessions ? 'a current' : 'an old'} node`, async () => {
-    const { node, client } = await start({ hasSessions });
-    const round = async (n: number): Promise<void> => {
-      assert.equal((await client.get(`${n + 1}.1`)).namespace, `/a/${n}`);
-      await assert.rejects(client.get('9.1'), code('NOT_FOUND'));
-      assert.deepEqual(await countersOf(client.read({ glob: `/a/${n}` })), [n + 1]);
-      assert.deepEqual(await countersOf(client.tail({ limit: 2 })), [1, 2]);
-    };
-    await Promise.all(Array.from({ length: 12 }, (_, n) => round(n % 3)));
-    await round(0);
-    assert.equal(node.connections, hasSessions ? 2 : 3);
-  });
-
-test('never sends a `latest` read to an old node', async () => {
-  const { node, client } = await start({ hasSessions: false });
-  await assert.rejects(client.read({ latest: true }).next(), code('UPGRADE_NEEDED'));
-  await countersOf(client.read());
-  await assert.rejects(client.read({ latest: true }).next(), code('UPGRADE_NEEDED'));
-  assert.deepEqual(
-    node.reads.map(({ latest }) => latest),
-    [false],
-  );
+test('gets, reads and tails share connections', async () => {
+  const { node, client } = await start();
+  const round = async (n: number): Promise<void> => {
+    assert.equal((await client.get(`${n + 1}.1`)).namespace, `/a/${n}`);
+    await assert.rejects(client.get('9.1'), code('NOT_FOUND'));
+    assert.deepEqual(await countersOf(client.read({ glob: `/a/${n}` })), [n + 1]);
+    assert.deepEqual(await countersOf(client.tail({ limit: 2 })), [1, 2]);
+  };
+  await Promise.all(Array.from({ length: 12 }, (_, n) => round(n % 3)));
+  await round(0);
+  assert.equal(node.connections, 2);
 });
 
 test("every get returns its own result when concurrency exceeds the node's limit", async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, LIMITS, present } from '../../../src/base/index.js';
+import { FlotillaError, LIMITS, present, VERSION_8 } from '../../../src/base/index.js';
 import { ConnectionPool } from '../../../src/client/connection/connection-pool.js';
 import { Hosts } from '../../../src/client/connection/hosts.js';
 import { type CarriedHandlers, sessionHandlers } from '../../../src/grpc/session/server-session.js';
@@ -24,7 +24,7 @@ function skipping(context: TestContext): (ms: number) => void {
 
 async function serve(context: TestContext, handlers: Partial<CarriedHandlers>): Promise<string> {
   const server = new RpcServer({ clusterId: () => 'c'.repeat(32), onInternalError: () => undefined });
-  const listMembers = async () => ({ members: [], highestVersion: 0, activeVersion: 0 });
+  const listMembers = async () => ({ members: [], highestVersion: VERSION_8, activeVersion: VERSION_8 });
   server.add(proto.SessionServiceDefinition, sessionHandlers({ listMembers, ...handlers }));
   // A session uses the decoders of the plain calls.
   const unused = new Proxy({}, { get: () => () => Promise.reject(new FlotillaError('NOT_FOUND', 'not in this test')) });
@@ -56,7 +56,7 @@ test('a session is replaced after lasting refusals or silence, but not after occ
   });
   const pool = new ConnectionPool({ hosts: new Hosts(address), cluster: new ClusterPin() });
   const skip = skipping(context);
-  const session = () => present(pool.session(address), 'session');
+  const session = () => pool.session(address);
   for (const fail of [
     () => new Promise((onEnd) => pool.consume(address, 60_000, { onResponse: () => undefined, onEnd })),
     () => assert.rejects(session().unaryOf(proto.EventServiceDefinition, 'get', GET, { timeoutMs: 1 })),
@@ -92,7 +92,7 @@ test('new calls use a renewed token at once if it has other permissions', async 
   const pool = new ConnectionPool({ hosts: new Hosts(address), cluster: new ClusterPin(undefined, source) });
   for (const _ of tokens) {
     await source.get();
-    const session = present(pool.session(address), 'session');
+    const session = pool.session(address);
     await assert.rejects(session.unaryOf(proto.EventServiceDefinition, 'get', GET), { code: 'NOT_FOUND' });
     context.mock.timers.tick(3_601_000);
   }

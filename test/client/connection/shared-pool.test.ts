@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { LIMITS, present } from '../../../src/base/index.js';
+import { LIMITS, present, VERSION_8 } from '../../../src/base/index.js';
 import { FlotillaClient } from '../../../src/client/index.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
@@ -21,38 +21,16 @@ function clientsOf(context: TestContext, root: FlotillaClient, count: number): F
   return clients;
 }
 
-for (const hasSessions of [true, false])
-  test(`clients of 20 streams work with ${hasSessions ? 'a current' : 'an old'} node`, async (context) => {
-    const node = only((await cluster(1)).nodes);
-    await node.kill();
-    node.hasSessions = hasSessions;
-    await node.start();
-    const clients = clientsOf(context, clientOf([node]), 20);
-    await Promise.all(
-      clients.map(async (client, n) => {
-        const { id } = await client.produce({ namespace: `/${n}` });
-        assert.equal((await client.get(id)).namespace, `/${n}`);
-      }),
-    );
-    assert.equal(node.connections, hasSessions ? 1 : 5);
-  });
-
-test('producers that share connections to an old node outlive each other and a restart', async (context) => {
-  const { log, nodes } = await cluster(1);
-  const node = only(nodes);
-  await node.kill();
-  node.hasSessions = false;
-  await node.start();
-  const clients = clientsOf(context, clientOf(nodes), 12);
-  const produce = () => Promise.all(clients.map((client) => client.produce(EVENT)));
-  await produce();
-  await Promise.all(clients.splice(0, 4).map((client) => client.close()));
-  await until('their calls have ended', () => node.openStreams === 8);
-  await produce();
-  assert.equal(node.connections, 4);
-  await node.kill();
-  await Promise.all([produce(), node.start()]);
-  assert.equal(log.batches.length, 28);
+test('clients of 20 streams share one connection', async (context) => {
+  const node = only((await cluster(1)).nodes);
+  const clients = clientsOf(context, clientOf([node]), 20);
+  await Promise.all(
+    clients.map(async (client, n) => {
+      const { id } = await client.produce({ namespace: `/${n}` });
+      assert.equal((await client.get(id)).namespace, `/${n}`);
+    }),
+  );
+  assert.equal(node.connections, 1);
 });
 
 test('batches that lose their shared connection are appended once', async (context) => {
@@ -113,7 +91,7 @@ async function startWithSlowStream(context: TestContext) {
   };
   const handlers = sessionHandlers({
     get,
-    listMembers: async () => ({ members: [], highestVersion: 0, activeVersion: 0 }),
+    listMembers: async () => ({ members: [], highestVersion: VERSION_8, activeVersion: VERSION_8 }),
     produce: (call) =>
       call.receive(async ({ stream, requestId, producer }) => {
         if (stream === 'slow' && seen.slowSequences.push(producer?.sequence ?? 0) > 0) await resumed;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError } from '../../../src/base/index.js';
+import { FlotillaError, VERSION_8 } from '../../../src/base/index.js';
 import { FlotillaClient } from '../../../src/client/index.js';
 import { RpcServer } from '../../../src/rpc/server.js';
 import { proto } from '../../../src/wire/index.js';
@@ -14,7 +14,7 @@ async function failingGroup(context: TestContext, code: 'OUTCOME_UNKNOWN' | 'NO_
   const fail = () => Promise.reject(new FlotillaError(++calls === 1 ? code : 'NOT_FOUND', 'the change failed'));
   server.add(
     { ...cluster, methods: { listMembers: cluster.methods.listMembers } },
-    { listMembers: async () => proto.ListMembersResponse.decode(new Uint8Array()) },
+    { listMembers: async () => ({ members: [], highestVersion: VERSION_8, activeVersion: VERSION_8 }) },
   );
   server.add({ ...groups, methods: { resetGroup, setGroup } }, { resetGroup: fail, setGroup: fail });
   const client = new FlotillaClient({ hosts: `127.0.0.1:${await server.listen('127.0.0.1', 0)}` });

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError } from '../../../src/base/index.js';
+import { FlotillaError, VERSION_8 } from '../../../src/base/index.js';
 import { FlotillaClient } from '../../../src/client/index.js';
+import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
 import type { Handlers } from '../../../src/rpc/index.js';
 import { RpcServer } from '../../../src/rpc/server.js';
 import { proto } from '../../../src/wire/index.js';
@@ -83,6 +84,12 @@ type Consume = Handlers<typeof proto.GroupServiceDefinition>['consume'];
 async function serve(context: TestContext, consume: Consume, members = (): string[] => []): Promise<string> {
   const unused = (): Promise<never> => Promise.reject(new FlotillaError('INTERNAL', 'not in this test'));
   const server = new RpcServer({ onInternalError: (error) => process.emitWarning(String(error)) });
+  const listMembers = async () => ({
+    members: members().map((address) => ({ actorId: 1, address })),
+    highestVersion: VERSION_8,
+    activeVersion: VERSION_8,
+  });
+  server.add(proto.SessionServiceDefinition, sessionHandlers({ listMembers, consume }));
   server.add(proto.ClusterServiceDefinition, {
     formCluster: unused,
     removeMember: unused,
@@ -90,11 +97,7 @@ async function serve(context: TestContext, consume: Consume, members = (): strin
     drainMember: unused,
     balanceStreams: unused,
     getStatus: unused,
-    listMembers: async () => ({
-      members: members().map((address) => ({ actorId: 1, address })),
-      highestVersion: 0,
-      activeVersion: 0,
-    }),
+    listMembers,
   });
   server.add(proto.GroupServiceDefinition, {
     createGroup: async () => ({ group: GROUP }),
@@ -246,25 +249,4 @@ test('an acknowledgement that a responsive node never confirms has an unknown ou
     return;
   }
   assert.fail('the event was not delivered');
-});
-
-test('a stopping worker releases no job to an old node, which would count another attempt', async (context) => {
-  const outcomes: unknown[] = [];
-  const address = await serve(context, async (stream, call) => {
-    call.sendHeaders();
-    await stream.receive(({ request }) => {
-      if (request?.$case === 'join') {
-        void stream.send(response('joined', GROUP));
-        return stream.send(response('deliveries', { deliveries: [{ deliveryId: 7, attempt: 1, event: EVENT }] }));
-      }
-      if (request?.$case !== 'settlement') return undefined;
-      const { requestId, answers } = request.value;
-      outcomes.push(...answers.map(({ outcome }) => outcome?.$case));
-      return stream.send(response('settled', { requestId, outcome: undefined, expiredIds: [] }));
-    });
-  });
-  const stopping = new AbortController();
-  const hang = (): Promise<never> => new Promise(() => stopping.abort());
-  await clientOf(context, address).group('billing').run(hang, { signal: stopping.signal, stopTimeoutMs: 10 });
-  assert.ok(!outcomes.includes('retry'), String(outcomes));
 });

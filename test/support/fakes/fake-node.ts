@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError } from '../../../src/base/index.js';
+import { FlotillaError, VERSION_8 } from '../../../src/base/index.js';
 import { parseEventId, type StoredBatch } from '../../../src/event/index.js';
 import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
 import type { CallContext, DuplexStream, Handlers, ServerStream } from '../../../src/rpc/index.js';
@@ -53,14 +53,12 @@ export class FakeNode {
   targets: proto.ReadTargets | undefined;
   /** If set, reads with local consistency use this log, as on a lagging node. */
   staleLog: FakeLog | undefined;
-  /** Set this to false before `start` to simulate a node older than 0.4.0. */
-  hasSessions = true;
   /** The number of connections that have made a call, including closed ones. */
   connections = 0;
   leader: Omit<proto.LeaderNotice, 'isThisNode'> | undefined;
   nodes: Partial<proto.NodeStatus>[] = [];
-  activeVersion = 0;
-  highestVersion = 0;
+  activeVersion = VERSION_8;
+  highestVersion = VERSION_8;
   onListMembers: () => void = () => undefined;
   onRemove: (actor: number) => Promise<proto.RemoveMemberResponse> = () =>
     Promise.reject(new FlotillaError('INTERNAL', 'not in this test'));
@@ -101,11 +99,10 @@ export class FakeNode {
         activeVersion: this.activeVersion,
       };
     };
-    if (this.hasSessions)
-      server.add(
-        proto.SessionServiceDefinition,
-        sessionHandlers({ ...reads, listMembers, produce: (stream) => this.produce(stream) }),
-      );
+    server.add(
+      proto.SessionServiceDefinition,
+      sessionHandlers({ ...reads, listMembers, produce: (stream) => this.produce(stream) }),
+    );
     server.add(proto.EventServiceDefinition, {
       append: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no append')),
       publish: () => Promise.reject(new FlotillaError('INTERNAL', 'the fake does not support listeners')),

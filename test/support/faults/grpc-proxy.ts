@@ -11,7 +11,7 @@ export interface GrpcProxy extends Disposable {
 }
 
 /** Starts an HTTP/2 proxy to a loopback port. Like nginx, it answers pings itself. */
-export async function startGrpcProxy(port: number, { hasSessions = true } = {}): Promise<GrpcProxy> {
+export async function startGrpcProxy(port: number): Promise<GrpcProxy> {
   const sessions: Http2Session[] = [];
   const calls: { readonly path: string; isFrozen: boolean }[] = [];
   const ignore = (): void => undefined;
@@ -20,8 +20,7 @@ export async function startGrpcProxy(port: number, { hasSessions = true } = {}):
     const path = headers[':path'] ?? '';
     const call = { path, isFrozen: proxy.stalls(path) };
     const node = connect(`http://127.0.0.1:${port}`).on('error', ignore);
-    const target = hasSessions ? path : path.replace('SessionService', 'UnknownService');
-    const upstream = node.request({ ...headers, ':path': target }).on('error', ignore);
+    const upstream = node.request(headers).on('error', ignore);
     let trailers: IncomingHttpHeaders = {};
     const forwards = (): boolean => !call.isFrozen && !client.destroyed;
     calls.push(call);

@@ -9,6 +9,7 @@ import {
   connectTimeoutError,
   FrameQueue,
   frameOf,
+  isUnknownMethod,
   type MethodNames,
   Outbox,
   type RequestOf,
@@ -21,6 +22,7 @@ import {
 import { decodeMessage, failureFromProto, proto } from '../../../wire/index.js';
 import { isUnserved } from '../duplex-call.js';
 import { clientClosed } from '../signals.js';
+import type { VersionCheck } from '../version-check.js';
 import { CallBacklog, tooManyReads } from './call-backlog.js';
 import { Deadlines } from './deadlines.js';
 import { Liveness } from './liveness.js';
@@ -29,9 +31,10 @@ import { type Carrier, RequestCall, type SessionCall } from './session-call.js';
 export interface SessionOptions {
   readonly cluster: ClusterPin;
   readonly isBulk: boolean;
+  readonly versionCheck: VersionCheck;
   minTimeoutMs(): number;
   /** Called once, before the remaining calls fail. */
-  onClosed(failure: FlotillaError | undefined): void;
+  onClosed(): void;
 }
 
 const { FrameKind } = proto;
@@ -61,10 +64,12 @@ export class ClientSession implements Carrier {
   private readonly probes = new FrameQueue();
   private readonly backlog = new CallBacklog();
   private readonly deadlines = new Deadlines<SessionCall>((call) => this.timeOut(call));
-  /** `handshaking`: the connection is established, but the node has not accepted the session yet. */
+  /** `handshaking`: the connection is established, but the node has not accepted the session or passed its check. */
   private state: 'connecting' | 'handshaking' | 'open' | 'closed' = 'connecting';
   /** A retired session gets no new calls, and closes after its last one. */
   private isRetired = false;
+  /** Set until the node has reported its version. The frames that open Produce calls wait for that in `held`. */
+  private check: { readonly callId: number; readonly held: proto.SessionFrame[] } | undefined;
   private socket: Http2Session | undefined;
   private liveness: Liveness | undefined;
   private readonly ignoreTokens: (() => void) | undefined;
@@ -92,6 +97,7 @@ export class ClientSession implements Carrier {
     });
     // A session keeps the permissions that it started with.
     this.ignoreTokens = cluster.tokens?.listen(({ changesGrant }) => changesGrant && this.retire());
+    if (options.versionCheck.isNeeded) this.check = { callId: this.listMembers(), held: [] };
     void this.run();
     // The calls have their own timeouts, and `run` reports a failure to connect.
     this.connection.waitForReady(Number.POSITIVE_INFINITY).then(
@@ -184,12 +190,23 @@ export class ClientSession implements Carrier {
         (stream, clusterId) => this.accepted(stream, clusterId),
         ({ frames }) => {
           if (frames.length > 0) this.lastIdAtResponse = this.lastId;
-          for (const frame of frames) this.dispatch(frame);
+          for (const frame of frames) this.receive(frame);
         },
       );
       this.close(new FlotillaError('OUTCOME_UNKNOWN', `${this.address} ended the session`));
     } catch (error) {
-      this.close(toFlotillaError(error));
+      const failure = toFlotillaError(error);
+      this.close(isUnknownMethod(failure) ? await this.explainMissingSessions(failure) : failure);
+    }
+  }
+
+  /** A server without sessions is either a node that is too old, or no Flotilla node at all. */
+  private async explainMissingSessions(failure: FlotillaError): Promise<FlotillaError> {
+    try {
+      await this.options.versionCheck.probe(this.connection, { timeoutMs: LIMITS.clientOverdueMs });
+      return failure;
+    } catch (error) {
+      return error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED' ? error : failure;
     }
   }
 
@@ -203,7 +220,7 @@ export class ClientSession implements Carrier {
 
   private accepted(stream: ClientHttp2Stream | undefined, clusterId: string | undefined): void {
     if (this.state === 'closed') return;
-    this.enter('open');
+    if (this.check === undefined) this.enter('open');
     // A node that is starting sends its cluster id only on a new session.
     if (clusterId === undefined) this.isRetired = true;
     if (stream === undefined) return;
@@ -215,7 +232,7 @@ export class ClientSession implements Carrier {
         if (this.isReading || this.deadlines.size > 0) return 'reading';
         return this.calls.size === 0 ? 'idle' : 'attached';
       },
-      probe: () => this.probe(),
+      probe: () => void (this.probes.frames.length === 0 && this.listMembers()),
       minTimeoutMs: this.options.minTimeoutMs,
       onSuspect: () => this.abandonReads(silence()),
       onDead: () => this.close(silence()),
@@ -223,11 +240,18 @@ export class ClientSession implements Carrier {
     });
   }
 
-  /** Lists the members, which no rate limit counts. It is not among `calls`, because any response is enough. */
-  private probe(): void {
-    if (this.probes.frames.length > 0) return;
-    this.outbox.add(this.probes, { ...frameOf(this.nextCallId(), FrameKind.MESSAGE), method: CARRIED.listMembers.id });
+  /** Lists the members, which no rate limit counts, outside `calls`. Returns the id of the call. */
+  private listMembers(): number {
+    const callId = this.nextCallId();
+    this.outbox.add(this.probes, { ...frameOf(callId, FrameKind.MESSAGE), method: CARRIED.listMembers.id });
     this.outbox.schedule();
+    return callId;
+  }
+
+  private maySend({ terms: { method } }: SessionCall): boolean {
+    if (this.state === 'open') return true;
+    // The first frame of a Produce call has no request.
+    return this.check === undefined ? SENT_EARLY.has(method) : method === CARRIED.produce;
   }
 
   /** Timeouts start here, because the application may spend a long turn issuing thousands of calls. */
@@ -237,7 +261,7 @@ export class ClientSession implements Carrier {
     for (const call of started) {
       if (call.state === 'sent') this.deadlines.set(call, call.terms.timeoutMs);
       if (call.state !== 'unsent') continue;
-      const maySend = this.state === 'open' || SENT_EARLY.has(call.terms.method);
+      const maySend = this.maySend(call);
       if (this.state === 'connecting') this.deadlines.set(call, call.terms.connectTimeoutMs);
       else if (maySend && (call.stream === undefined || this.backlog.tryAdmit(call.stream))) this.sendStart(call);
       else if (this.state === 'handshaking') this.deadlines.set(call, call.terms.timeoutMs);
@@ -252,6 +276,20 @@ export class ClientSession implements Carrier {
     call.state = 'sent';
     this.deadlines.set(call, call.terms.timeoutMs);
     this.outbox.add(call.queue, frame);
+  }
+
+  private receive(frame: proto.SessionFrame): void {
+    const { check } = this;
+    if (check === undefined) this.dispatch(frame);
+    else if (frame.callId !== check.callId) check.held.push(frame);
+    else if (frame.kind === FrameKind.ABORT) this.close(failureFromProto(decodeMessage(proto.Failure, frame.payload)));
+    else if (frame.kind === FrameKind.MESSAGE && this.state !== 'closed') {
+      // If this throws, the session ends with the error.
+      this.options.versionCheck.verify(this.address, decodeMessage(proto.ListMembersResponse, frame.payload));
+      this.check = undefined;
+      this.enter('open');
+      for (const held of check.held) this.dispatch(held);
+    }
   }
 
   private dispatch({ callId, kind, payload, creditBytes }: proto.SessionFrame): void {
@@ -341,7 +379,7 @@ export class ClientSession implements Carrier {
     this.deadlines.clear();
     this.stream.cancel();
     this.connection.close();
-    this.options.onClosed(failure);
+    this.options.onClosed();
     for (const call of this.calls.values()) this.finish(call, failure);
   }
 }

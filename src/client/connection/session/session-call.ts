@@ -118,6 +118,10 @@ export class RequestCall<Response> extends SessionCall {
     super.cancel(failure);
   }
 
+  close(): void {
+    this.cancel();
+  }
+
   firstFrame(): proto.SessionFrame {
     return frameOf(this.id, proto.FrameKind.MESSAGE, this.request, this.windowBytes);
   }

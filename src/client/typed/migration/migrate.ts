@@ -1,12 +1,10 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../../base/index.js';
-import { FEATURES } from '../../../operations/index.js';
 import { proto } from '../../../wire/index.js';
 import { addTags } from '../../admin/added-tags.js';
 import { definitionsByGlob } from '../../admin/recorded-definitions.js';
-import { whenActive } from '../../connection/active-version.js';
 import { callWithRetry } from '../../connection/call-with-retry.js';
 import type { ClientContext } from '../../connection/client-context.js';
-import { abortable, signalOf, throwIfAborted } from '../../connection/signals.js';
+import { signalOf, throwIfAborted } from '../../connection/signals.js';
 import { wordOf } from '../../options/arguments.js';
 import { warnIfRejected } from '../../options/callbacks.js';
 import { optionsCheck } from '../../options/option-check.js';
@@ -59,7 +57,6 @@ export class Migration {
     const { context, catalog, signal } = this;
     const { dryRun = false, validate } = this.options;
     if (!dryRun) {
-      await abortable(Promise.resolve(whenActive(context, FEATURES.definitions)), signal, 'CANCELLED');
       // This writes nothing, but checks the permission before a long read.
       await this.record([], '');
       // This needs `read` for all namespaces. A caller that sees only some events cannot declare a tag complete.

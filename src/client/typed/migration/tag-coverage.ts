@@ -1,5 +1,4 @@
-import { LIMITS } from '../../../base/index.js';
-import { definitionsByGlob } from '../../admin/recorded-definitions.js';
+import { LIMITS, present } from '../../../base/index.js';
 import type { ClientContext } from '../../connection/client-context.js';
 import { abortable, pause } from '../../connection/signals.js';
 import type { TagCheck } from '../../produce/event-form.js';
@@ -10,7 +9,7 @@ import type { VerifiedRanges } from './erasure-check.js';
 import { forEachKind, nameOfTag } from './stored-events.js';
 import { fetchTagSamples } from './tag-samples.js';
 import { tagSelections } from './tag-selection.js';
-import { type FetchDefinitions, TagWatch } from './tag-watch.js';
+import { TagWatch } from './tag-watch.js';
 
 /**
  * Tells the application when it selects by a derived tag that stored events lack. An application may create a typed
@@ -140,18 +139,13 @@ export class TagCoverage {
 
 /** Makes one call, unless the samples need several responses. Never rejects. */
 async function checkAll(context: ClientContext, watches: readonly TagWatch[]): Promise<void> {
-  let definitions: ReturnType<FetchDefinitions> | undefined;
-  const fetchOnce: FetchDefinitions = () => {
-    definitions ??= definitionsByGlob(context);
-    return definitions;
-  };
   const waiting = [...watches];
   try {
     while (waiting.length > 0) {
       const queries = waiting.map((watch) => watch.begin());
       const samples = await fetchTagSamples(context, queries);
-      const answered = waiting.splice(0, (samples ?? waiting).length);
-      await forEachKind([...answered.entries()], ([at, watch]) => watch.end(samples?.[at], fetchOnce));
+      const answered = waiting.splice(0, samples.length);
+      await forEachKind([...answered.entries()], ([at, watch]) => watch.end(present(samples[at], 'a sample')));
     }
   } catch (error) {
     for (const watch of waiting) watch.fail(error);

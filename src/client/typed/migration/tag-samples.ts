@@ -1,6 +1,5 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../../../base/index.js';
+import { FlotillaError, LIMITS } from '../../../base/index.js';
 import { eventFromProto, proto } from '../../../wire/index.js';
-import { isTooOld } from '../../connection/active-version.js';
 import { callNode, withRetry } from '../../connection/call-with-retry.js';
 import type { ClientContext } from '../../connection/client-context.js';
 import { type Event, plainEvent } from '../../read/event.js';
@@ -11,24 +10,17 @@ export interface TagSample extends Omit<proto.TagSample, 'events'> {
   readonly endId: string;
 }
 
-/** Returns the samples of the first queries, at least one, or undefined before cluster version 7. */
+/** Returns the samples of the first queries, at least one. */
 export async function fetchTagSamples(
   context: ClientContext,
   queries: readonly proto.TagQuery[],
-): Promise<TagSample[] | undefined> {
+): Promise<TagSample[]> {
   const { stream, incarnation } = context;
   const request = { stream, incarnation: incarnation.first, queries: queries.slice(0, LIMITS.tagQueries) };
   const response = await withRetry(context, { isRead: true }, async (retry) => {
     const call = { timeoutMs: retry.attemptTimeoutMs(), signal: undefined };
-    try {
-      return await callNode(context, retry.address, proto.DefinitionServiceDefinition, 'sampleTags', request, call);
-    } catch (error) {
-      // One old member keeps the whole cluster's version down, so trying other nodes would only delay the command.
-      if (isTooOld(toFlotillaError(error))) return undefined;
-      throw error;
-    }
+    return await callNode(context, retry.address, proto.DefinitionServiceDefinition, 'sampleTags', request, call);
   });
-  if (response === undefined) return undefined;
   if (response.samples.length === 0) throw new FlotillaError('INTERNAL', 'the node responded without a sample');
   incarnation.observe(response.incarnation);
   return response.samples.map((sample) => ({

@@ -5,11 +5,9 @@ import { warnOnce } from '../../options/warnings.js';
 import type { Event } from '../../read/event.js';
 import type { ReadStarted } from '../../read/read-options.js';
 import type { EventKind } from '../event-kind.js';
-import { migratedThrough, recordedThrough } from './migrated-through.js';
+import { recordedThrough } from './migrated-through.js';
 import { eventsAfter, lacksTag, nameOfTag, sampleAfter, underivableTag } from './stored-events.js';
 import { fetchTagSamples, type TagSample } from './tag-samples.js';
-
-export type FetchDefinitions = () => Promise<ReadonlyMap<string, proto.Definition>>;
 
 type Finding =
   | { readonly kind: 'checked'; readonly through: string }
@@ -97,15 +95,12 @@ export class TagWatch {
     return this.queryAfter(this.state.kind === 'checked' ? this.state.through : undefined);
   }
 
-  /** Ends a check with the node's answer, which is undefined if the node is too old. Never rejects. */
-  async end(sample: TagSample | undefined, fetchDefinitions: FetchDefinitions): Promise<void> {
+  /** Ends a check with the node's answer. Never rejects. */
+  async end(sample: TagSample): Promise<void> {
     try {
-      const sampled = await (sample === undefined ? this.checkByReads(fetchDefinitions) : this.checkSample(sample));
+      const sampled = await this.checkSample(sample);
       const finding = sampled.kind === 'missing' ? sampled : ((await this.earlierGap()) ?? sampled);
-      if (finding.kind === 'missing') {
-        if (sample === undefined) this.recorded = (await fetchDefinitions()).get(this.kind.template.glob);
-        this.warnOfGap(finding.id);
-      }
+      if (finding.kind === 'missing') this.warnOfGap(finding.id);
       this.state = finding;
       this.incarnation = this.context.incarnation.first;
       this.settle(undefined);
@@ -142,7 +137,7 @@ export class TagWatch {
     let gap = this.gapAmong(sample.events, after);
     if (gap === undefined && state.kind !== 'checked' && after < (this.recordedTag?.completeThrough ?? '')) {
       // Sample from the start. The node skipped the migrated events, but the migration ran another `tags` function.
-      [sample = first] = (await fetchTagSamples(context, [this.queryAfter('')])) ?? [];
+      [sample = first] = await fetchTagSamples(context, [this.queryAfter('')]);
       gap = this.gapAmong(sample.events, after);
     }
     if (gap !== undefined) return gap;
@@ -150,14 +145,6 @@ export class TagWatch {
     const isNew = this.isPending && (this.recordedTag !== undefined || kind.mayDerive(name));
     if (isNew && (sample.hasMore || sample.isUnindexed)) return await this.checkEnds(after);
     return { kind: 'checked', through: sample.isUnindexed ? after : sample.endId };
-  }
-
-  private async checkByReads(fetchDefinitions: FetchDefinitions): Promise<Finding> {
-    const { context, kind, name, state } = this;
-    if (!kind.mayDerive(name)) return { kind: 'checked', through: '' };
-    if (state.kind === 'checked') return await this.checkEnds(state.through);
-    this.recorded = (await fetchDefinitions()).get(kind.template.glob);
-    return await this.checkEnds(await migratedThrough(context, kind, name, this.recorded));
   }
 
   /** Reads the oldest and the newest events after an id. */

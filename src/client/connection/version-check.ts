@@ -1,0 +1,58 @@
+import { FlotillaError, toFlotillaError, VERSION_8 } from '../../base/index.js';
+import { type CallOptions, probeError, type RpcClient, type RpcService } from '../../rpc/index.js';
+import { proto } from '../../wire/index.js';
+
+type Connection = Pick<RpcClient<RpcService>, 'address' | 'unaryOf'>;
+
+/** The cluster version that a node must support, and the release that introduced it. */
+const REQUIRED = { version: VERSION_8, release: '0.7.0' } as const;
+
+/**
+ * Keeps requests from nodes that are too old, because those ignore unknown fields, such as an idempotency key or the
+ * limit of an erasure. The member list has a node's versions, needs no permission and counts toward no rate limit.
+ *
+ * Once the required version is active, every member supports it, and the checks end. Until then, each connection is
+ * checked, because a load balancer has one address for all nodes. A node that passes refuses by itself what its cluster
+ * cannot do yet, and still serves the calls that complete an upgrade.
+ */
+export class VersionCheck {
+  private isActive = false;
+  private readonly passed = new WeakSet<Connection>();
+
+  /** Whether a new connection must be checked. */
+  get isNeeded(): boolean {
+    return !this.isActive;
+  }
+
+  hasPassed(connection: Connection): boolean {
+    return this.isActive || this.passed.has(connection);
+  }
+
+  /** Throws UPGRADE_NEEDED if the node that sent this response is too old. */
+  verify(address: string, { highestVersion, activeVersion }: proto.ListMembersResponse): void {
+    if (highestVersion < REQUIRED.version) throw nodeTooOld(address);
+    if (activeVersion >= REQUIRED.version) this.isActive = true;
+  }
+
+  /** Asks a node for its versions. If it does not respond, rejects with UNREACHABLE, since no request was sent. */
+  async probe(connection: Connection, call: CallOptions): Promise<void> {
+    const { address } = connection;
+    try {
+      this.verify(address, await connection.unaryOf(proto.ClusterServiceDefinition, 'listMembers', {}, call));
+      this.passed.add(connection);
+    } catch (error) {
+      const cause = toFlotillaError(error);
+      if (cause.uncertain) throw probeError(address, cause);
+      // The node refuses the request in the same way, unless that is a login, which has no credential to check with.
+      if (cause.code !== 'UNAUTHENTICATED') throw cause;
+    }
+  }
+}
+
+export function nodeTooOld(address: string): FlotillaError {
+  return new FlotillaError(
+    'UPGRADE_NEEDED',
+    `${address} runs a release before ${REQUIRED.release}, which this client does not support; ` +
+      "upgrade every node first, or use the client of the node's release",
+  );
+}

@@ -1,0 +1,66 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { VERSION_7, VERSION_8 } from '../../../src/base/index.js';
+import { proto } from '../../../src/wire/index.js';
+import { startFixture } from '../../rpc/rpc-fixture.js';
+import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
+
+const EVENT = { namespace: '/a' };
+const REFUSED = { code: 'UPGRADE_NEEDED', message: /release before 0\.7\.0.*upgrade every node/ };
+
+test('a node that is too old gets no request, and is used as soon as it is upgraded', async () => {
+  const node = only((await cluster(1)).nodes);
+  Object.assign(node, { highestVersion: VERSION_7, activeVersion: VERSION_7 });
+  node.onGet = () => assert.fail('the node got a request');
+  const client = clientOf([node]);
+  const calls = [
+    client.produce(EVENT),
+    client.publish([EVENT]),
+    client.get('1.1'),
+    client.read().next(),
+    client.namespaces().next(),
+    client.status(),
+    client.removeMember(2),
+  ];
+  await Promise.all(calls.map((call) => assert.rejects(call, REFUSED)));
+  assert.deepEqual([node.received, node.reads], [[], []]);
+  node.highestVersion = VERSION_8;
+  await client.produce(EVENT);
+});
+
+for (const activeVersion of [VERSION_7, VERSION_8])
+  test(`later calls on a connection repeat no check while version ${activeVersion} is active`, async () => {
+    const node = Object.assign(only((await cluster(1)).nodes), { activeVersion });
+    const client = clientOf([node]);
+    const round = async (): Promise<void> => {
+      await client.get((await client.produce(EVENT)).id);
+      await client.status();
+    };
+    await round();
+    let checks = 0;
+    node.onListMembers = () => void checks++;
+    for (let rounds = 0; rounds < 5; rounds++) await round();
+    assert.equal(checks, 0);
+  });
+
+test('until the version is active, a new connection is checked again, because it may reach another node', async () => {
+  const node = Object.assign(only((await cluster(1)).nodes), { activeVersion: VERSION_7 });
+  const client = clientOf([node]);
+  const { id } = await client.produce(EVENT);
+  await node.kill();
+  node.highestVersion = VERSION_7;
+  await node.start();
+  await assert.rejects(client.get(id), REFUSED);
+});
+
+test('a login returns no token whose consumer group restriction the node has ignored', async (context) => {
+  const { server, address } = await startFixture(context, {});
+  const access = proto.AccessServiceDefinition;
+  server.add(
+    { ...access, methods: { createToken: access.methods.createToken } },
+    { createToken: async () => proto.CreateTokenResponse.decode(new Uint8Array()) },
+  );
+  const permissions = [{ actions: ['consume'], groups: ['billing'] }] as const;
+  const login = clientOf([], { hosts: address }).access.createToken({ user: 'ann', password: 'secret', permissions });
+  await assert.rejects(login, REFUSED);
+});
