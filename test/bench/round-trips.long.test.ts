@@ -57,11 +57,12 @@ for (const [name, form] of Object.entries(FORMS))
         keyedCommand: 3,
         keyedRetry: 1,
         decliningCommand: 3,
-        // Connecting takes half a trip. A leader confirms a first tag check or key in another round than the load.
-        firstLoad: isDirect ? 2.5 + form.tagChecks : 2.5,
+        // Connecting takes half a trip, and the version check one. A leader confirms a first tag check or key in
+        // another round than the load.
+        firstLoad: isDirect ? 3.5 + form.tagChecks : 3.5,
         // A follower forwards the first append.
-        firstCommand: isDirect ? 4.5 + form.tagChecks : 5.5,
-        firstKeyedCommand: 5.5,
+        firstCommand: isDirect ? 5.5 + form.tagChecks : 6.5,
+        firstKeyedCommand: 6.5,
         // Only the first two commands need their loads.
         twentyQueuedCommands: 20 * 2 + 2,
         thirtyOrderedJobs: 29 * 2,

@@ -16,6 +16,11 @@ export interface Fixture {
 }
 
 /** Starts a server and a client, and closes both after the test. Methods without a given handler fail. */
+/** The member list of a node that passes the client's version check. */
+export async function listMembers(): Promise<proto.ListMembersResponse> {
+  return { members: [], highestVersion: VERSION_8, activeVersion: VERSION_8 };
+}
+
 export async function startFixture(
   context: TestContext,
   handlers: Partial<EventHandlers> = {},
@@ -41,9 +46,8 @@ export async function startFixture(
     },
     { open },
   );
-  // Clients call listMembers before they request a change.
   server.add(proto.ClusterServiceDefinition, {
-    listMembers: () => Promise.resolve({ members: [], highestVersion: VERSION_8, activeVersion: VERSION_8 }),
+    listMembers,
     getStatus: missing,
     formCluster: missing,
     removeMember: missing,

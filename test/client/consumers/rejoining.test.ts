@@ -199,10 +199,11 @@ test('a consumer that stays connected to one node discovers nodes that join late
       call.sendHeaders();
       if (members.length === 0) {
         await stream.send(response('joined', GROUP));
-        await until('the new connection has requested the member list', () => questions > 0);
+        await until('the client has discovered the members', () => questions > 1);
+        const asked = questions;
         members = [later];
         context.mock.timers.tick(10_000);
-        await until('the client has requested the member list again', () => questions > 1);
+        await until('the client has requested the member list again', () => questions > asked);
       }
       throw new FlotillaError('NOT_READY', 'this node was removed');
     },

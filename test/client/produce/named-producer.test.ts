@@ -8,9 +8,10 @@ import { context as activeContext, propagation, trace } from '@opentelemetry/api
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
 import { type ErrorCode, FlotillaError } from '../../../src/base/index.js';
 import { FlotillaClient, type Producer } from '../../../src/client/index.js';
+import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
 import type { Handlers } from '../../../src/rpc/index.js';
-import { failureToProto, type proto } from '../../../src/wire/index.js';
-import { startFixture } from '../../rpc/rpc-fixture.js';
+import { failureToProto, proto } from '../../../src/wire/index.js';
+import { listMembers, startFixture } from '../../rpc/rpc-fixture.js';
 
 const INCARNATION = '7'.repeat(32);
 const RETRYABLE_CODES: ReadonlySet<string> = new Set(['OUTCOME_UNKNOWN', 'NO_LEADER', 'TOO_MANY_REQUESTS']);
@@ -56,7 +57,8 @@ async function startProducer(context: TestContext, timeoutMs = 2000): Promise<Fi
   const openProducer = async (): Promise<proto.OpenProducerResponse> => {
     return { producerId: 12, epoch: 3, lastSequence: 4, incarnation: INCARNATION };
   };
-  const { address } = await startFixture(context, { produce, openProducer });
+  const { server, address } = await startFixture(context, { openProducer });
+  server.add(proto.SessionServiceDefinition, sessionHandlers({ listMembers, produce }));
   const client = new FlotillaClient({ hosts: address, timeoutMs });
   context.after(() => client.close());
   return { client, producer: await client.openProducer('n'), came, checksums, answers };

@@ -6,6 +6,7 @@ import type { Handlers, ServerStream } from '../../../src/rpc/index.js';
 import { RpcServer } from '../../../src/rpc/server.js';
 import { encodeCheckpoint, proto } from '../../../src/wire/index.js';
 import { StreamLog } from '../../offline/backup-fixture.js';
+import { listMembers } from '../../rpc/rpc-fixture.js';
 
 type Sink = ServerStream<proto.ReadLogResponse>;
 /** A faulty handler that replaces the normal response to one call. */
@@ -37,6 +38,8 @@ async function nodeWith(
   };
   const server = new RpcServer({ onInternalError: (error) => assert.fail(String(error)) });
   server.add(proto.BackupServiceDefinition, handlers);
+  const cluster = proto.ClusterServiceDefinition;
+  server.add({ ...cluster, methods: { listMembers: cluster.methods.listMembers } }, { listMembers });
   const port = await server.listen('127.0.0.1', 0);
   server.setServing(true);
   t.after(() => server.close(0));

@@ -9,7 +9,9 @@ const withStream = await securedNode();
 
 async function sample(client: FlotillaClient, fields: object = {}) {
   const query = { glob: '/users/*/registered', tagName: 'email', ...fields };
-  const [{ events, definition }] = await fetchTagSamples(Reflect.get(client, 'context'), [query]);
+  const [first] = await fetchTagSamples(Reflect.get(client, 'context'), [query]);
+  assert.ok(first);
+  const { events, definition } = first;
   return [events.map(({ namespace }) => namespace), definition?.sampleIds.length];
 }
 
