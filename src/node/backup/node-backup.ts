@@ -79,8 +79,8 @@ export class NodeBackup implements BackupAgent {
     const uploaded = cluster.backupPosition(entry.group, url) ?? { index: 0, lastCounter: 0 };
     // If no replica responds, assume that an event is missing, because nothing shows that the backup is complete.
     const lastCounter =
-      heads.length === 0 ? uploaded.lastCounter + 1 : Math.max(...heads.map((head) => head.lastCounter ?? 0));
-    const erasureIndex = Math.max(0, ...heads.map((head) => head.erasureIndex ?? 0));
+      heads.length === 0 ? uploaded.lastCounter + 1 : Math.max(...heads.map((head) => head.lastCounter));
+    const erasureIndex = Math.max(0, ...heads.map((head) => head.erasureIndex));
     const missing = [
       ...(lastCounter > uploaded.lastCounter ? ['its last events'] : []),
       ...(erasureIndex > uploaded.index ? ['an erasure. Repeat that with "flotilla erase --backup"'] : []),
