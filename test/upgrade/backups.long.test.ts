@@ -8,8 +8,9 @@ import { untilUploaded } from '../offline/restore-fixture.js';
 import { EmbeddedNode } from '../support/processes/embedded-node.js';
 import { freePort } from '../support/processes/free-ports.js';
 import { callCli } from '../support/processes/in-process-cli.js';
+import { toArray } from '../support/to-array.js';
 import { assertStream, expectedOf } from './expected.js';
-import { toArray, Unpacked } from './fixtures.js';
+import { Unpacked } from './fixtures.js';
 
 const EVENT = { namespace: '/after/upgrade' };
 

@@ -4,6 +4,7 @@
  */
 import assert from 'node:assert/strict';
 import type { CheckpointStore, Event, FlotillaClient } from '../../src/client/index.js';
+import { toArray } from '../support/to-array.js';
 import {
   assertDelivers,
   assertNoOtherKeys,
@@ -12,7 +13,6 @@ import {
   type ExpectedProjection,
   summaryOf,
 } from './expected.js';
-import { toArray } from './fixtures.js';
 
 /** Checks the whole section. It runs the consumer groups and projections, so it can be called only once. */
 export async function assertDerived(client: FlotillaClient, derived: ExpectedDerived): Promise<void> {

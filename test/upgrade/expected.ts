@@ -3,8 +3,9 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Event, EventInput, FlotillaClient, ReadOptions } from '../../src/client/index.js';
+import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
-import { FIXTURES, toArray } from './fixtures.js';
+import { FIXTURES } from './fixtures.js';
 import type { ExpectedLenient } from './lenient.js';
 import type { ExpectedVersion8 } from './version-8.js';
 

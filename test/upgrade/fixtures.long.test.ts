@@ -16,6 +16,7 @@ import { flotilla } from '../support/processes/command-process.js';
 import { EmbeddedNode } from '../support/processes/embedded-node.js';
 import { freePort, isReserved } from '../support/processes/free-ports.js';
 import { TestKey } from '../support/processes/secure-cluster.js';
+import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { assertHistories, assertIncomplete, assertUploaded } from './bucket.js';
 import { assertDerived, assertDerivedAgain } from './derived.js';
@@ -31,7 +32,7 @@ import {
   type ExpectedStream,
   expectedOf,
 } from './expected.js';
-import { ARCHIVES, filesIn, fixturesEndingIn, toArray, Unpacked } from './fixtures.js';
+import { ARCHIVES, filesIn, fixturesEndingIn, Unpacked } from './fixtures.js';
 import { assertLenient, changeOtherSettings } from './lenient.js';
 import { assertTagged, assertTaggedAgain } from './tagged.js';
 import { assertVersion6, assertVersion6Again } from './version-6.js';

@@ -91,9 +91,3 @@ export function filesIn(folder: string): Record<string, string> {
       .digest('hex');
   return Object.fromEntries(files.map((name) => [name, digest(name)]));
 }
-
-export async function toArray<Item>(items: AsyncIterable<Item>): Promise<Item[]> {
-  const all: Item[] = [];
-  for await (const item of items) all.push(item);
-  return all;
-}

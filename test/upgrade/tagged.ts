@@ -8,9 +8,9 @@ import {
   type FlotillaClient,
   type ReadOptions,
 } from '../../src/client/index.js';
+import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { asJson, assertContains, assertNoOtherKeys, digest } from './expected.js';
-import { toArray } from './fixtures.js';
 
 /** All other keys are compared with the projection's `info()`. */
 interface ExpectedProjection {

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { defineEvents, type EventInput, type FlotillaClient, type ReadOptions } from '../../src/client/index.js';
 import type { StandardSchema } from '../../src/client/typed/standard-schema.js';
+import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { asJson, assertContains, assertDelivers, assertNoOtherKeys, digest } from './expected.js';
-import { toArray } from './fixtures.js';
 
 interface Pending {
   readonly group: string;
