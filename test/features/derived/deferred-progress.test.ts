@@ -5,7 +5,7 @@ import { LIMITS } from '../../../src/base/index.js';
 import type { Event, ProjectionRunOptions } from '../../../src/client/index.js';
 import { Lease } from '../../../src/client/projections/lease.js';
 import { DeferredProgress } from '../../../src/stream/base/deferred-progress.js';
-import { CheckpointCommitter } from '../../../src/stream/projections/checkpoint-committer.js';
+import { Projections } from '../../../src/stream/projections/projections.js';
 import { ordinalOf } from '../../support/ids.js';
 import { until } from '../../support/until.js';
 import { Database, type Fixture, fill, restoredCopy, securedNode, start } from './fixture.js';
@@ -46,10 +46,10 @@ test(
   'a projection is never more than batchSize events ahead of its checkpoint',
   withStream(async (fixture) => {
     const { step, handled } = await following(fixture, { batchSize: 4 });
-    const { mock } = fixture.context.mock.method(CheckpointCommitter.prototype, 'record');
+    const { mock } = fixture.context.mock.method(Projections.prototype, 'get');
     for (let count = 0; count < 12; count++) {
       await step();
-      const checkpoint = mock.calls.at(-1)?.arguments[0]?.checkpoint ?? '';
+      const checkpoint = mock.calls.at(-1)?.result?.checkpoint ?? '';
       assert.ok(handled.length - Number(checkpoint.slice(0, 20)) <= 4, `${handled.length} after ${checkpoint}`);
     }
   }),
@@ -60,11 +60,11 @@ test(
   withStream(async (fixture) => {
     const { context, client } = fixture;
     const { step } = await following(fixture);
-    const { mock } = context.mock.method(CheckpointCommitter.prototype, 'record');
+    const { mock } = context.mock.method(Projections.prototype, 'get');
     const id = await step();
     await until('the checkpoint has joined an append', async () => {
       await fill(client, '/secret', 1);
-      return mock.calls.some(({ arguments: [projection] }) => projection?.checkpoint === id);
+      return mock.calls.some(({ result }) => result?.checkpoint === id);
     });
     await (await client.erase({ glob: '/secret' })).purged();
     assert.equal((await (await restoredCopy(fixture)).projection('p').info()).checkpoint, id);
