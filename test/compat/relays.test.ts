@@ -58,8 +58,7 @@ function assertPreserved(calls: readonly RecordedCall[]): void {
   for (const { name, request, sent, responses } of calls) {
     for (const message of [request, ...sent, ...responses]) {
       const value = decode(Buffer.from(message, 'base64'));
-      for (const encoding of ['tagged', 'v8'] as const)
-        assert.deepEqual(decode(wire.encodePlainData(value, encoding)), value, `${name} as ${encoding}`);
+      assert.deepEqual(decode(wire.encodePlainData(value)), value, name);
     }
   }
 }

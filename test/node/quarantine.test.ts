@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
+import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,6 +8,7 @@ import { groupId, unrestricted } from '../../src/base/index.js';
 import { FlotillaClient } from '../../src/client/index.js';
 import { resolveConfig } from '../../src/node/config/index.js';
 import { type RunningNode, startNode } from '../../src/node/node-supervisor.js';
+import { quarantinePolicy } from '../../src/node/quarantined-replicas.js';
 import type { LevelStorage } from '../../src/storage/index.js';
 import { createLogging, createMetrics } from '../../src/telemetry/index.js';
 import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
@@ -100,15 +101,11 @@ test('a node that is refetching the cluster state takes the active version from 
   assert.equal(await activeVersionOn(1), SUPPORTED_VERSIONS.highest);
 });
 
-test('before cluster version 4, one corrupt replica makes the whole node resync', async (context) => {
-  const { nodes, start, path } = await startCluster(context, { lowest: 1, highest: 1 });
-  await until('node 1 is a member', () => nodes.get(1)?.streams);
-  await nodes.get(1)?.stop('its disk fails');
-  rmSync(path(1, 'groups/1/hard-state'));
-  await start(1);
-  assert.deepEqual(
-    readdirSync(path(1, 'damaged-1')).filter((name) => /^\d/.test(name)),
-    ['0', '1'],
-  );
-  await until('it votes again', () => nodes.get(1)?.streams?.get(groupId(1))?.group.members.votes);
+test('a directory below cluster version 4 resyncs as a whole instead of replacing one replica', () => {
+  const allowsAt = (requiredVersion: number): boolean =>
+    quarantinePolicy({ identity: { clusterId: 'c' }, requiredVersion, isAlone: false }).allows(
+      [groupId(1)],
+      [groupId(0)],
+    );
+  assert.deepEqual([1, 4, 8].map(allowsAt), [false, true, true]);
 });

@@ -262,27 +262,28 @@ test('sending fails after the links are closed', async (context) => {
   assert.equal(CLUSTER.length, 32);
 });
 
-test('rejects a peer below the active version, and both name the node to upgrade', async (context) => {
-  const members = await makeMembers(2);
-  const [one, two] = members;
-  assert.ok(one !== undefined && two !== undefined);
-  const [upToDate, outdated] = [errorLogger(), errorLogger()];
-  await startNode(context, { members, self: one, versions: { lowest: 2, highest: 2 }, logger: upToDate.logger });
-  const old = await startNode(context, {
-    members,
-    self: two,
-    versions: { lowest: 1, highest: 1 },
-    logger: outdated.logger,
+for (const [which, ours, theirs, advice] of [
+  [
+    'the active version',
+    { lowest: 9, highest: 9 },
+    8,
+    /protocol 1-8, and version 9 is active in this cluster: upgrade actor 2/,
+  ],
+  ['the baseline', { lowest: 7, highest: 8 }, 7, /on actor 2.*upgrade every node to 0\.7\.0 first, or stop all nodes/],
+])
+  test(`rejects a peer below ${which}, and both log the way forward`, async (context) => {
+    const members = await makeMembers(2);
+    const [one, two] = members;
+    const [upToDate, outdated] = [errorLogger(), errorLogger()];
+    const current = await startNode(context, { members, self: one, versions: ours, logger: upToDate.logger });
+    await startNode(context, { members, self: two, versions: { lowest: 1, highest: theirs }, logger: outdated.logger });
+    for (const { errors } of [upToDate, outdated])
+      await until(
+        () => errors.some(({ code, message }) => code === 'UPGRADE_NEEDED' && advice.test(message)),
+        'the rejection is logged',
+      );
+    assert.deepEqual(current.links.callers(), []);
   });
-  const said = (errors: FlotillaError[], words: RegExp) =>
-    errors.some(({ code, message }) => code === 'UPGRADE_NEEDED' && words.test(message));
-  await until(
-    () => said(upToDate.errors, /actor 2 speaks protocol 1, and version 2 is active in this cluster: upgrade actor 2/),
-    'it is rejected',
-  );
-  await until(() => said(outdated.errors, /upgrade actor 2/), 'the old node logs the rejection');
-  assert.deepEqual(old.received, []);
-});
 
 test('a record of an unknown kind stops the node with UPGRADE_NEEDED', async (context) => {
   const { a, b, two } = await pair(context);

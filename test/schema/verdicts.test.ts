@@ -3,7 +3,7 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { JsonSchema, loadingOnVersion3 } from '../../src/schema/index.js';
+import { JsonSchema } from '../../src/schema/index.js';
 import { fc } from '../support/fast-check.js';
 
 const DRAFT_7 = '"$schema":"http://json-schema.org/draft-07/schema#"';
@@ -84,19 +84,8 @@ for (const direction of ['', '<'])
     );
   });
 
-function loadsOnVersion3(text: string): boolean {
-  const work = loadingOnVersion3(text);
-  for (let step = work.next(); ; step = work.next()) if (step.done) return step.value;
-}
-
-test('schemas that cluster version 3 cannot load are recognized', () => {
-  for (const text of [`{${DRAFT_7}}`, '{"items":[true]}', '{"items":{"$ref":"#"}}', '{"pattern":"^(?=a)"}'])
-    assert.equal(loadsOnVersion3(text), false, text);
-});
-
 test('a stored schema loads even if it would now be rejected', () => {
   const text = '{"$ref":"#/components/a","components":{"a":{"type":"string","minLength":-1}}}';
-  assert.ok(loadsOnVersion3(text));
   assert.throws(() => new JsonSchema(text), /must be >= 0/);
   assert.equal(new JsonSchema(text, 'stored').violation(1)?.reason, 'must be string');
 });

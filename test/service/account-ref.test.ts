@@ -29,11 +29,8 @@ test('a password change or a deletion invalidates a reference to a user', () => 
   assert.equal(isValidAccount(ref, { ...accounts, users: [] }), false);
 });
 
-test('a call forwarded by an older node is attributed to an account by its principal', () => {
-  const refOf = (principal: string): string => accountRefOf(unrestricted(principal), accounts);
-  assert.equal(refOf('API key shop'), refOfKey(key));
-  assert.equal(refOf('user shop'), refOfUser(user));
-  assert.equal(refOf('the holder of the cluster key'), CLUSTER_ACCOUNT);
-  assert.equal(isValidAccount(refOf('API key gone'), accounts), false);
+test('a caller without an account is attributed to the cluster, which is always valid', () => {
+  assert.equal(accountRefOf({ ...unrestricted('API key shop'), accountRef: refOfKey(key) }), refOfKey(key));
+  assert.equal(accountRefOf(unrestricted('the holder of the cluster key')), CLUSTER_ACCOUNT);
   assert.equal(isValidAccount(CLUSTER_ACCOUNT, { apiKeys: [], users: [] }), true);
 });

@@ -2,11 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ActorId, actorId, type CallMeter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
 import { FIRST_NAMED_EPOCH } from '../../src/machine/stream/producers.js';
-import { type Feature, OPERATIONS, type Operation, requirementOf } from '../../src/operations/index.js';
+import { OPERATIONS, type Operation } from '../../src/operations/index.js';
 import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
 import { type Caller, type Relay, unrestricted } from '../../src/service/index.js';
 import { type Call, Dispatcher } from '../../src/service/routing/dispatcher.js';
-import { packBody } from '../../src/wire/index.js';
 import { dispatcherOver } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
@@ -220,28 +219,25 @@ test('a follower that loses its replica still returns the result from the leader
   assert.deepEqual(await nodes.outcome(nodes.at(2).open(CALLER, TILL)), { epoch: FIRST_NAMED_EPOCH });
 });
 
-test('an operation is rejected before routing until its required cluster version is active', async () => {
-  const requireFeature = ({ name, version }: Feature): Promise<never> =>
-    Promise.reject(new FlotillaError('UPGRADE_NEEDED', `${name} ${version}`));
-  const usesEverything = {
-    stream: '',
-    idempotencyKey: 'a',
-    latest: true,
-    copyIds: [],
-    maxEvents: 0,
-    pauseWebhooks: true,
-    refused: [{ isPostponed: true }],
-    permissions: [{ actions: ['erase'] }],
-    filter: { tags: ['a'] },
-    settings: { filter: { tags: ['a'] }, keepUnfinished: true },
-    body: packBody([{ namespace: '/a', data: new Uint8Array(), tags: ['a'] }]),
-  };
-  const gated = Object.values<Operation>(OPERATIONS).filter(({ requires, relayName }) => requires && relayName);
-  assert.ok(gated.length > 0);
-  for (const operation of gated) {
-    const { name, version } = present(requirementOf(operation, usesEverything), 'the operation has a requirement');
-    const dispatcher = new Dispatcher(undefined, undefined, () => ({ cluster: { has: () => false, requireFeature } }));
-    const call = dispatcher.register(operation, () => assert.fail('the handler must not run'));
-    await assert.rejects(call(CALLER, usesEverything), { code: 'UPGRADE_NEEDED', message: `${name} ${version}` });
+test('before the baseline version, a leader runs only the calls that remove a member or withdraw access', async () => {
+  const group = { role: 'leader', state: {}, confirmReadIndex: async () => undefined };
+  const requireFeature = () => Promise.reject(new FlotillaError('NOT_READY', 'actor 3 is missing'));
+  const view = () => ({ cluster: { group, has: () => false, requireFeature } });
+  const ran: string[] = [];
+  for (const [name, operation] of Object.entries<Operation>(OPERATIONS)) {
+    if (!operation.runsOn.endsWith('-leader') || operation.relayName === undefined) continue;
+    const dispatcher = new Dispatcher(undefined, { find: () => ({ group }) }, view);
+    await dispatcher
+      .register(operation, () => ran.push(name))(CALLER, { stream: '' })
+      .catch((error) => assert.equal(error.message, 'actor 3 is missing', name));
   }
+  assert.deepEqual(ran.sort(), [
+    'countVoters',
+    'deleteStream',
+    'deleteUser',
+    'drainMember',
+    'revokeApiKey',
+    'rotateApiKey',
+    'setPassword',
+  ]);
 });

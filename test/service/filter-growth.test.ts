@@ -2,9 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Permission } from '../../src/base/index.js';
 import type { FilterOrigin } from '../../src/machine/stream/index.js';
-import { ActiveVersion } from '../../src/operations/index.js';
 import { namespacesFor } from '../../src/service/auth/authorize.js';
-import { grownGroupFilter, growthOf } from '../../src/service/auth/filter-growth.js';
+import { grownGroupFilter } from '../../src/service/auth/filter-growth.js';
 import { type NewGroupSettings, settingsOf } from '../../src/service/consumers/group-info.js';
 import { storedFilter } from '../../src/service/read/stored-filter.js';
 
@@ -31,12 +30,4 @@ test('a consumer group from before version 6 grows, unless its filter may be wha
     () => grow({}, TYPED, { grows: false }),
   ])
     assert.throws(call, { code: 'PERMISSION_DENIED' });
-});
-
-test('whether a filter grows is stored only from version 6', () => {
-  const at = (active: number) => () => ({ cluster: new ActiveVersion(active) }) as never;
-  assert.deepEqual(
-    [growthOf(at(5), true), growthOf(at(6), true), growthOf(at(6))],
-    [{}, { grows: true }, { grows: false }],
-  );
 });

@@ -26,7 +26,7 @@ const fieldsOf = ({ code, message, reason, leader, retryAfterMs, hadNoEffect }: 
 function sentBy(answer: (relay: InboundRelay) => unknown): unknown {
   let sent: unknown;
   const send = (said: unknown): void => {
-    sent = decodePlainData(encodePlainData(said, 'tagged'));
+    sent = decodePlainData(encodePlainData(said));
   };
   answer({ send, call: { request: {} } } as unknown as InboundRelay);
   return sent;

@@ -8,16 +8,13 @@ import { TokenUseCases } from '../../src/service/auth/tokens.js';
 const ANN = { name: 'ann', passwordHash: 'right', permissions: [], createdMs: 0 };
 
 function useCases(): (address: string, password: string) => Promise<unknown> {
-  const tokens = new TokenUseCases(
-    {
-      keys: new TokenKeys(ClusterKey.generate()),
-      maxAgeMs: 1000,
-      logIn: new LogIn(async () => ({ apiKeys: [], users: [ANN] }), {
-        matches: async (password, hash) => password === hash,
-      }),
-    },
-    () => ({ cluster: undefined }),
-  );
+  const tokens = new TokenUseCases({
+    keys: new TokenKeys(ClusterKey.generate()),
+    maxAgeMs: 1000,
+    logIn: new LogIn(async () => ({ apiKeys: [], users: [ANN] }), {
+      matches: async (password, hash) => password === hash,
+    }),
+  });
   return (address, password) => tokens.createToken(UNAUTHENTICATED_CALLER, { user: 'ann', password }, address);
 }
 

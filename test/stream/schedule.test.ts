@@ -259,18 +259,6 @@ test('the backlog includes a scheduled event only once it is due', async () => {
   assert.deepEqual({ backlog, backlogAgeMs }, { backlog: 600, backlogAgeMs: 300 });
 });
 
-test('a node rejects delivery times until cluster version 4 is active', async () => {
-  const harness = await Harness.start();
-  const { cluster } = harness;
-  cluster.crash(2);
-  cluster.start(2, { versions: { lowest: 1, highest: 1 } });
-  const body = packBody([{ namespace: '/a', data: Buffer.alloc(0), delayMs: 50 }]);
-  await assert.rejects(harness.run(cluster.stream(2).submit(body)), { code: 'NOT_READY' });
-  await cluster.advance(LIMITS.scheduleActivationMs);
-  await assert.rejects(cluster.stream(2).submit(body), { code: 'UPGRADE_NEEDED' });
-  assert.equal(harness.stream.state.nextCounter, 1);
-});
-
 test('a batch with dead letters keeps the delays of its valid events', async () => {
   const harness = await Harness.start();
   await harness.run(harness.stream.changeSettings({}, { deadLetters: true }));

@@ -5,7 +5,6 @@
 import { randomBytes } from 'node:crypto';
 import { counter } from '../../src/base/index.js';
 import { encodeAncestry } from '../../src/machine/stream/index.js';
-import { FEATURES } from '../../src/operations/index.js';
 import { type Stream, StreamHost } from '../../src/stream/index.js';
 import { FIRST_ACTOR, GAP } from './ids.js';
 
@@ -38,12 +37,12 @@ function rotateReceivers({ group }: Stream): void {
 /** Follows the first record of events with the record that a restore appends. */
 function addGap({ group }: Stream): void {
   const proposer = group['proposer'];
-  const { core, log, clock, activeVersion } = proposer['parts'];
+  const { core, log, clock } = proposer['parts'];
   const append = proposer['append'];
   proposer['append'] = (...parameters) => {
     append.apply(proposer, parameters);
     const gapStart = log.tail.nextCounter;
-    if (gapStart === 1 || gapStart > GAP || activeVersion.current < FEATURES.ancestry.version) return;
+    if (gapStart === 1 || gapStart > GAP) return;
     if (core.propose(clock.nowMs()) === undefined) return;
     const payload = encodeAncestry({ parents: [randomBytes(16).toString('hex')], gapStart });
     const header = { term: core.term, firstCounter: counter(gapStart + GAP), eventCount: 0 };

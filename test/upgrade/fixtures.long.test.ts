@@ -34,6 +34,7 @@ import {
 } from './expected.js';
 import { ARCHIVES, filesIn, fixturesEndingIn, Unpacked } from './fixtures.js';
 import { assertLenient, changeOtherSettings } from './lenient.js';
+import { assertWaitsForRemoval } from './missing-member.js';
 import { assertTagged, assertTaggedAgain } from './tagged.js';
 import { assertVersion6, assertVersion6Again } from './version-6.js';
 import { assertQuotaUsed, assertVersion7, assertVersion7Again } from './version-7.js';
@@ -95,6 +96,15 @@ for (const name of ARCHIVES) {
     await assertReopened(connect, expected, written);
     await assertUploaded(fixture, connect('default'), expected);
   });
+
+  if (name.endsWith('/cluster') && !releases().includes(dirname(name)))
+    test(`the fixture ${name} serves all its data once a member that never returns is removed`, async (context) => {
+      const fixture = new Unpacked(context, name);
+      for (const node of expected.nodes.slice(0, 2)) addNode(fixture, node);
+      await assertWaitsForRemoval(fixture, 3);
+      await assertStream(fixture.client(), expected.streams.default);
+      await fixture.client().append([NEW_EVENT]);
+    });
 
   const { embedded, needsKey, incomplete, cutTo, unprotected, joins } = expected;
   if (needsKey !== undefined)

@@ -1,21 +1,15 @@
 import assert from 'node:assert/strict';
-import { syncBuiltinESMExports } from 'node:module';
 import { test } from 'node:test';
-import v8 from 'node:v8';
-import { decodePlainData, encodePlainData, plainEncodingFor, plainEncodingOf } from '../../src/wire/index.js';
+import { decodePlainData, encodePlainData } from '../../src/wire/index.js';
 import { fc } from '../support/fast-check.js';
 
-const roundTrip = (value: unknown): unknown => decodePlainData(encodePlainData(value, 'tagged'));
+const roundTrip = (value: unknown): unknown => decodePlainData(encodePlainData(value));
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
-
-test('relayed calls use the tagged encoding from cluster version 5', () => {
-  assert.deepEqual([1, 4, 5, 6].map(plainEncodingFor), ['v8', 'v8', 'tagged', 'tagged']);
-});
 
 test('the tagged encoding has fixed bytes', () => {
   const value = { a: [1, null, undefined, true], b: new Map([[2n, new Set(['x'])]]), c: Buffer.of(7), d: new Date(3) };
   const expected = '9901 a161 950001c09102c3 a162 9303 9205a132 9204a178 a163 c40107 a164 920603';
-  assert.equal(hex(encodePlainData(value, 'tagged')), expected.replaceAll(' ', ''));
+  assert.equal(hex(encodePlainData(value)), expected.replaceAll(' ', ''));
 });
 
 test('the tagged encoding preserves any plain data', () => {
@@ -38,7 +32,7 @@ test('the tagged encoding preserves unusual property names, strings and numbers'
 
 test('the tagged encoding refuses values that it would alter', () => {
   for (const value of [() => 1, Symbol('x'), new Error('x'), /x/, new Float64Array(1), Promise.resolve()])
-    assert.throws(() => encodePlainData({ value }, 'tagged'), /is not plain data/);
+    assert.throws(() => encodePlainData({ value }), /is not plain data/);
 });
 
 test('malformed messages are rejected as invalid arguments', () => {
@@ -46,19 +40,7 @@ test('malformed messages are rejected as invalid arguments', () => {
     assert.throws(() => decodePlainData(Buffer.from(bytes, 'hex')), { code: 'INVALID_ARGUMENT' }, bytes);
 });
 
-test('a Node.js that writes V8 format 16 sends format 15 to older nodes', (t) => {
-  const { serialize } = v8;
-  t.after(() => {
-    t.mock.restoreAll();
-    syncBuiltinESMExports();
-  });
-  t.mock.method(v8, 'serialize', (value: unknown) => serialize(value).fill(16, 1, 2));
-  syncBuiltinESMExports();
-  const bytes = encodePlainData({ a: 1 }, 'v8');
-  assert.equal(plainEncodingOf(bytes), 'v8');
-  assert.equal(hex(bytes), 'ff0f6f22016149027b01');
-});
-
-test('V8 format 16 from an older node is accepted on every Node.js', () => {
+test('both V8 formats from a node of 0.7.0 are accepted on every Node.js', () => {
+  assert.deepEqual(decodePlainData(Buffer.from('ff0f6f22016149027b01', 'hex')), { a: 1 });
   assert.deepEqual(decodePlainData(Buffer.from('ff106f22016149027b01', 'hex')), { a: 1 });
 });

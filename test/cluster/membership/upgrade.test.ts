@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { isCompressed } from '../../../src/event/index.js';
-import { compressBody, packBody, SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
+import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { batchesFrom } from '../../support/clients/stored-batches.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';
@@ -64,36 +62,6 @@ test(
     one.program = supporting(NEWER);
     await cluster.start();
     producers.verify(await cluster.equalDumps());
-  }),
-);
-
-test(
-  'batches stay uncompressed until version 4 is active, and the same client then compresses them',
-  withCluster({}, async (cluster) => {
-    const [node, old] = [cluster.node(1), cluster.node(3)];
-    old.program = supporting(3);
-    await cluster.start();
-    const client = cluster.client({ compression: true });
-    const event = { namespace: '/a', data: Buffer.alloc(10_000, 'text') };
-    const areCompressed = async () => (await batchesFrom(node)).map(({ body }) => isCompressed(body));
-    await client.produce(event);
-    const raw = node.connect();
-    const request = {
-      stream: '',
-      events: [],
-      producer: undefined,
-      idempotencyKey: '',
-      contentDigest: undefined,
-      conditions: [],
-    };
-    await raw.unary('append', { ...request, packed: compressBody(packBody([event])) }, { timeoutMs: 10_000 });
-    raw.close();
-    assert.deepEqual(await areCompressed(), [false, false]);
-    await restartedAs(old, supporting(CURRENT));
-    await until('a batch is compressed', async () => {
-      await client.produce(event);
-      return (await areCompressed()).includes(true);
-    });
   }),
 );
 

@@ -31,7 +31,7 @@ async function filledLog(seed: number): Promise<{ node: SimulatedNode; records: 
   return { node, records };
 }
 
-async function purge({ storage }: SimulatedNode, mayMerge = false): Promise<void> {
+async function purge({ storage }: SimulatedNode): Promise<void> {
   const log = storage.group(GROUP);
   const stored = log.purge ?? assert.fail();
   log.recordCommitIndex(ERASED.through);
@@ -46,7 +46,7 @@ async function purge({ storage }: SimulatedNode, mayMerge = false): Promise<void
     const checkpoint = { index, state: stateAfter(records.slice(0, index)) };
     await storage.persist([{ group: GROUP, records: [], checkpoint }]);
   }
-  await stored.purgeLog(recordPurgeOf(ERASED), { mayMerge, ...PACING });
+  await stored.purgeLog(recordPurgeOf(ERASED), PACING);
   await stored.finish(ERASED.through);
 }
 
@@ -92,14 +92,14 @@ async function logOfSmallSegments(seed: number): ReturnType<typeof filledLog> {
 test('a power cut at any step of a merge loses no record', async () => {
   for (let steps = 0, isDone = false; !isDone; steps++) {
     const { node, records } = await logOfSmallSegments(steps);
-    void purge(node, true).then(() => {
+    void purge(node).then(() => {
       isDone = true;
     });
     await node.step(steps);
     node.crash(true);
     await node.until(node.start(100_000));
     assert.deepEqual(checksums(await node.until(readAll(node.storage))), checksums(records), `step ${steps}`);
-    await node.until(purge(node, true));
+    await node.until(purge(node));
     assert.deepEqual([segmentsOf(node), filesWithSecret(node)], [[0, 4], []], `step ${steps}`);
   }
 });
@@ -107,7 +107,7 @@ test('a power cut at any step of a merge loses no record', async () => {
 test('a merge keeps the checkpoint at which retention is about to cut the log', async () => {
   const { node } = await logOfSmallSegments(1);
   await node.until(node.storage.group(GROUP).checkpointAt(logIndex(2)));
-  await node.until(purge(node, true));
+  await node.until(purge(node));
   assert.deepEqual([segmentsOf(node), filesWithSecret(node)], [[0, 2, 4], []]);
 });
 

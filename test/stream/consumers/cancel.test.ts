@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { consecutive, LIMITS } from '../../../src/base/index.js';
-import { FEATURES } from '../../../src/operations/index.js';
+import { dueCopy } from '../../../src/event/index.js';
+import { END_OF_SCHEDULE } from '../../../src/machine/stream/index.js';
 import { packBody } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { batch } from '../../support/fakes/test-cluster.js';
@@ -162,13 +163,16 @@ test('a cancellation beyond the limit changes nothing', async (context) => {
 for (const isLinked of [true, false])
   test(`a due job is found after retention has removed its original (${isLinked})`, async ({ mock }) => {
     const group = await TestGroup.create(JOBS);
-    const { activeVersion } = group.stream['options'];
-    const has = activeVersion.has.bind(activeVersion);
-    const older = mock.method(
-      activeVersion,
-      'has',
-      (each) => has(each) && (isLinked || each !== FEATURES.linkedDueCopies),
-    );
+    const scheduler = group.stream.schedule;
+    // Releases before 0.7.0 stored due copies without a parent.
+    const releaseUnlinked = async (dueByMs: number) => {
+      const pending = scheduler['pending']();
+      const { events, next = END_OF_SCHEDULE } = await pending.read({ dueByMs });
+      const keys = events.map(({ deliverAt, id }) => [deliverAt, id.counter]);
+      const copies = events.map((event) => ({ ...dueCopy(event), parentId: undefined }));
+      await scheduler['commit']({ through: pending.through, keys, next }, packBody(copies));
+    };
+    const older = mock.method(scheduler, 'releasePage', isLinked ? undefined : releaseUnlinked);
     await schedule(group, 2);
     assert.deepEqual([await stateOf(group, 1), await group.finish(group.cancel(1))], ['scheduled', 'scheduled']);
     await group.cluster.advance(2000);

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { consecutive, LIMITS, seededRandom } from '../../../src/base/index.js';
-import { ActiveVersion } from '../../../src/operations/index.js';
 import { SkipCount } from '../../../src/stream/consumers/skip-count.js';
 import type { Delivery, WebhookTransport } from '../../../src/stream/index.js';
 import { RequestSlots } from '../../../src/webhook/request-slots.js';
@@ -45,14 +44,6 @@ test('events of a stuck namespace that retention removes are estimated if counti
   await group.retain(1);
   const { skipped } = await group.stats();
   assert.ok(Math.abs(skipped - 2000) <= 20, `skipped ${skipped} of 2000`);
-});
-
-test('no namespace is deferred before version 4 is active', async () => {
-  const group = await TestGroup.create();
-  Object.assign(group.stream.consumers['options'], { activeVersion: new ActiveVersion(1) });
-  limitMemory(group);
-  await group.append([...new Array(1000).fill('/stuck'), '/job']);
-  assert.deepEqual([await group.work(await group.join(), isStuck), group.state.deferred], [[], undefined]);
 });
 
 for (let seed = 1; seed <= scaled(3, 60); seed++)

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { ActiveVersion } from '../../../src/operations/index.js';
 import { ProgressCommitter } from '../../../src/stream/consumers/progress-committer.js';
 import { RateWindow } from '../../../src/stream/consumers/rate-window.js';
 import { jobs, TestGroup } from './test-group.js';
@@ -145,16 +144,6 @@ test('a short period writes nothing, and a new leader waits for one period inste
   assert.equal(inbox.length, 0);
   await group.cluster.advance(600);
   assert.deepEqual([inbox.length, group.state.rateUsage], [2, undefined]);
-});
-
-test('before cluster version 7, neither the used slots nor the time of a loss are stored', async () => {
-  const group = await TestGroup.create();
-  Object.assign(group.stream.consumers['options'], { activeVersion: new ActiveVersion(6) });
-  await group.set(DAILY);
-  await group.append(jobs(9));
-  assert.deepEqual(await group.work(await group.join()), [1, 2]);
-  await group.retain(1);
-  assert.deepEqual([group.state.skipped, group.state.skippedMs, group.state.rateUsage], [6, undefined, undefined]);
 });
 
 test('starts whose write failed are written again, so they count for the next leader', async (context) => {

@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { LIMITS, present } from '../../../src/base/index.js';
 import { parseEventId } from '../../../src/event/index.js';
 import { checkConsumers } from '../../../src/node/diagnostics/consumer-checks.js';
-import { ActiveVersion } from '../../../src/operations/index.js';
 import { ProgressCommitter } from '../../../src/stream/consumers/progress-committer.js';
 import type { Delivery } from '../../../src/stream/index.js';
 import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
@@ -107,26 +106,24 @@ test('many waiting jobs expire in steps, with no pause between them', async (con
   assert.deepEqual([steps, group.state.skipped], [[9, 9, 9, 9, 4], COUNT]);
 });
 
-for (const cause of ['at the limit of waiting jobs', 'before cluster version 7'])
-  test(`${cause}, a full consumer group tells its consumers and doctor, and loses nothing`, async () => {
-    const group = await crowded();
-    const { consumers } = group.stream;
-    if (cause.includes('limit')) memoryOf(group).unloadedBytes = LIMITS.unloadedJobsBytes - 5000;
-    else Object.assign(consumers['options'], { activeVersion: new ActiveVersion(6) });
-    const member = await group.join();
-    let notices = 0;
-    for (const { port } of present(consumers['groups'].get('a'), 'it runs').runner['dispatcher'].members)
-      port.full = () => void notices++;
-    const findings = async () => JSON.stringify(await group.finish(checkConsumers('default', group.stream, 1e9, true)));
-    assert.deepEqual(await group.work(member, isStuck), []);
-    assert.equal(notices, 0);
-    await group.cluster.advance(LIMITS.groupFullMs);
-    assert.equal(notices, 1);
-    assert.match(await findings(), /memory limit/);
-    await group.finish(consumers.retryNow('a', undefined, all));
-    assert.equal((await group.work(member)).length, COUNT + 1);
-    assert.equal(await findings(), '[]');
-  });
+test('at the limit of waiting jobs, a full consumer group tells its consumers and doctor, and loses nothing', async () => {
+  const group = await crowded();
+  const { consumers } = group.stream;
+  memoryOf(group).unloadedBytes = LIMITS.unloadedJobsBytes - 5000;
+  const member = await group.join();
+  let notices = 0;
+  for (const { port } of present(consumers['groups'].get('a'), 'it runs').runner['dispatcher'].members)
+    port.full = () => void notices++;
+  const findings = async () => JSON.stringify(await group.finish(checkConsumers('default', group.stream, 1e9, true)));
+  assert.deepEqual(await group.work(member, isStuck), []);
+  assert.equal(notices, 0);
+  await group.cluster.advance(LIMITS.groupFullMs);
+  assert.equal(notices, 1);
+  assert.match(await findings(), /memory limit/);
+  await group.finish(consumers.retryNow('a', undefined, all));
+  assert.equal((await group.work(member)).length, COUNT + 1);
+  assert.equal(await findings(), '[]');
+});
 
 test('an unloaded job that is due does not wait for the backlog of a busy consumer', async () => {
   const group = await TestGroup.create({ order: 'none' });

@@ -226,7 +226,7 @@ async function relayForgedRead(findings: OutsiderKnowledge, peer: Peer, handshak
       name: 'events.read',
       principal: 'root',
       permissions,
-      request: encodePlainData({ stream: '' }, 'tagged'),
+      request: encodePlainData({ stream: '' }),
     };
     void relay.send({ proof: forgedProof(findings, handshake), call, said: new Uint8Array(0) });
   });

@@ -1,0 +1,18 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { SupportedVersions } from '../../src/node/supported-versions.js';
+import { BASELINE } from '../../src/operations/index.js';
+
+test('the active version never decreases, and notifies each listener once its feature is active', () => {
+  const versions = new SupportedVersions({ lowest: 1, highest: 9 }, { info: () => undefined });
+  const notified: number[] = [];
+  for (const feature of [BASELINE, { version: 9, name: 'a later feature' }])
+    versions.whenActive(feature, () => notified.push(feature.version));
+  const seen = [7, 8, 7, 8, 9].map((version) => {
+    versions.follow(version);
+    return [versions.current, notified.length];
+  });
+  assert.deepEqual(seen.flat(), [7, 0, 8, 1, 8, 1, 8, 1, 9, 2]);
+  versions.whenActive(BASELINE, () => notified.push(0));
+  assert.deepEqual(notified, [8, 9, 0]);
+});
