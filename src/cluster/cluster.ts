@@ -41,7 +41,8 @@ export const CLUSTER_GROUP = groupId(0);
 /** Used in place of a stream name in the incarnation of group 0. No stream can have this name. */
 export const CLUSTER_GROUP_NAME = '';
 
-const ACTIVATION_WAIT_MS = 2000;
+/** Shorter than the silence after which a client abandons a node and must treat a write's outcome as unknown. */
+const ACTIVATION_WAIT_MS = 300;
 
 const UNKNOWN_STATE = ClusterMachine.initial().state;
 
@@ -115,7 +116,7 @@ export class Cluster {
   get baselineProblem(): string | undefined {
     if (this.has(BASELINE)) return undefined;
     const waiting = `cluster version ${BASELINE.version} is not active yet`;
-    const missing = this.options.missingMembers?.() ?? [];
+    const missing = this.missingMembers;
     if (missing.length === 0) return waiting;
     const named = missing.map(({ actor, address }) => `actor ${actor} (${address})`).join(', ');
     const actor = missing.length === 1 ? missing[0]?.actor : 'ACTOR';
@@ -134,15 +135,15 @@ export class Cluster {
     if (this.has(feature)) return;
     // UPGRADE_NEEDED is final, so it must not rest on an outdated state.
     if (this.has(BASELINE)) await this.group.confirmReadIndex();
+    // Nothing is activated while a member is missing.
+    if (this.missingMembers.length > 0) throw this.refusalOf(feature);
     const late = new AbortController();
     const timer = this.clock.after(ACTIVATION_WAIT_MS, () => late.abort());
     try {
       await this.until(() => this.has(feature), late.signal);
     } catch (error) {
       if (!late.signal.aborted) throw error;
-      if (this.has(feature)) return;
-      const problem = this.baselineProblem;
-      throw problem === undefined ? versionError(feature, this.activeVersion) : new FlotillaError('NOT_READY', problem);
+      if (!this.has(feature)) throw this.refusalOf(feature);
     } finally {
       timer.cancel();
     }
@@ -280,6 +281,15 @@ export class Cluster {
   /** Deletes a user. Leader only. Rejects with NOT_FOUND, or like `execute`. */
   async deleteUser(name: string): Promise<void> {
     await this.group.execute(clusterCommand('user-deleted', this.group.self, { name }));
+  }
+
+  private get missingMembers(): readonly Member[] {
+    return this.options.missingMembers?.() ?? [];
+  }
+
+  private refusalOf(feature: Feature): FlotillaError {
+    const problem = this.baselineProblem;
+    return problem === undefined ? versionError(feature, this.activeVersion) : new FlotillaError('NOT_READY', problem);
   }
 
   private async hasLeft(node: NodeInstance, signal: AbortSignal): Promise<void> {

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { withCluster } from '../../support/processes/cluster.js';
+import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { releasedClient } from '../compat/release-build.js';
 import { assertRefused, killAll, launch, start } from './releases.js';
@@ -47,10 +48,12 @@ test(
     const upgradedMs = Date.now();
     await start(cluster, 'current', [old]);
     await cluster.ready();
-    const copy = await until('the event is released', async () =>
-      (await one.dump()).find(({ namespace }) => namespace === '/$due/job'),
+    const client = cluster.client();
+    const copy = await until(
+      'the event is released',
+      async () => (await toArray(client.read({ glob: '/$due/**' })))[0],
     );
-    assert.ok(copy.timestampMs >= upgradedMs, 'the schedule ran before the activation');
-    assert.notEqual(copy.parentId, '');
+    assert.ok(copy.timestamp.getTime() >= upgradedMs, 'the schedule ran before the activation');
+    assert.equal((await client.get(copy.parentId)).namespace, '/job');
   }),
 );
