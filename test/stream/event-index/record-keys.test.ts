@@ -31,7 +31,7 @@ function postingsOf(add: (table: MemoryTable) => unknown): Map<string, string> {
 
 const grouped = (record: LogRecord) => postingsOf((table) => finish(new RecordKeys(record, table).adding()));
 const componentKeysIn = (record: LogRecord) =>
-  [...grouped(record).keys()].filter((key) => key.charCodeAt(0) === KEY_KINDS.component);
+  [...grouped(record).keys()].filter((key) => [KEY_KINDS.component, KEY_KINDS.template].includes(key.charCodeAt(0)));
 
 test('a single event has the same postings with and without grouping', () => {
   const draws = new RandomInputs(seededRandom(1));

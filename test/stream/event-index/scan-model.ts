@@ -9,6 +9,7 @@ import {
   formatEventId,
 } from '../../../src/event/index.js';
 import { groupFilter } from '../../../src/stream/consumers/group-filters.js';
+import { IndexNotReady } from '../../../src/stream/event-index/index.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
 import { dueCopiesOf, type GroupFilter } from '../../../src/stream/lookup/due-copies.js';
 import { selected } from '../../../src/stream/lookup/selected.js';
@@ -95,12 +96,24 @@ async function compareRead(stream: Stream, all: Event[], draws: RandomInputs) {
     endBefore,
     packed: draws.random() < 0.5,
   };
-  const { counters } = await readWith(stream, request);
+  const { counters } = await readLocally(stream, request);
   assert.deepEqual(
     counters,
     (backwards ? expected.reverse() : expected).slice(0, limit || undefined),
     JSON.stringify(request),
   );
+}
+
+/** A follower that finds a corrupt file forwards the read. This checks the follower's own answer after the repair. */
+async function readLocally(stream: Stream, request: Parameters<typeof readWith>[1]): ReturnType<typeof readWith> {
+  try {
+    return await readWith(stream, request);
+  } catch (error) {
+    const isForwarded = error instanceof IndexNotReady && error.forwardTo !== undefined;
+    if (!isForwarded || !error.message.includes('repairing a file')) throw error;
+    await stream.index['indexer'].waits.until('files', 0, UNSLICED);
+    return await readLocally(stream, request);
+  }
 }
 
 /** Reads all matches from the index, as the readers inside a node do. */

@@ -21,8 +21,8 @@ export interface RebuildOptions extends Pick<TreeOptions, 'folder' | 'budget' | 
 /**
  * Replaces corrupt files with new ones from the log, while the old ones keep serving.
  *
- * A whole run is rebuilt as a sequence of staged runs. Once they cover it, they are merged and take its place. Each step
- * derives its work from the tree, so purges and retention may happen between any two.
+ * A whole run is rebuilt as a sequence of staged runs. Once they cover it, they are merged and take its place. Each
+ * step derives its work from the tree, so purges and retention may happen between any two.
  */
 export class Rebuilder {
   private readonly tree: IndexTree;
