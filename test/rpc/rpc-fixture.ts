@@ -15,12 +15,12 @@ export interface Fixture {
   readonly internalErrors: { readonly error: unknown; readonly method: string }[];
 }
 
-/** Starts a server and a client, and closes both after the test. Methods without a given handler fail. */
 /** The member list of a node that passes the client's version check. */
 export async function listMembers(): Promise<proto.ListMembersResponse> {
   return { members: [], highestVersion: VERSION_8, activeVersion: VERSION_8 };
 }
 
+/** Starts a server and a client, and closes both after the test. Methods without a given handler fail. */
 export async function startFixture(
   context: TestContext,
   handlers: Partial<EventHandlers> = {},
