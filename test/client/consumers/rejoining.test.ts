@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError, VERSION_8 } from '../../../src/base/index.js';
+import { MEMBER_REFRESH_MS } from '../../../src/client/connection/member-discovery.js';
 import { FlotillaClient } from '../../../src/client/index.js';
 import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
 import type { Handlers } from '../../../src/rpc/index.js';
@@ -185,7 +186,11 @@ test('a rejoining consumer fails if its previous stream incarnation no longer ex
 });
 
 test('a consumer that stays connected to one node discovers nodes that join later', async (context) => {
-  context.mock.timers.enable({ apis: ['setInterval'] });
+  // Advancing all timers instead would make the session give up on its node.
+  const { setInterval: repeat } = globalThis;
+  context.mock.method(globalThis, 'setInterval', (run: () => void, ms: number) =>
+    repeat(run, ms === MEMBER_REFRESH_MS ? 20 : ms),
+  );
   const later = await serve(context, () => Promise.reject(new FlotillaError('NOT_FOUND', 'at the later node')));
   let members: string[] = [];
   let questions = 0;
@@ -202,8 +207,7 @@ test('a consumer that stays connected to one node discovers nodes that join late
         await until('the client has discovered the members', () => questions > 1);
         const asked = questions;
         members = [later];
-        context.mock.timers.tick(10_000);
-        await until('the client has requested the member list again', () => questions > asked);
+        await until('the client has received the member list again', () => questions > asked + 1);
       }
       throw new FlotillaError('NOT_READY', 'this node was removed');
     },

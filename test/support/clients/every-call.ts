@@ -67,7 +67,7 @@ function eventCallsOf(event: unknown, aggregate: unknown) {
     import: ['rows', rowsOf(event)],
     verifyImport: ['rows', rowsOf(event)],
     get: [ID],
-    change: [[aggregate], () => [event]],
+    change: [{ aggregate }, () => [event]],
     erase: [{ glob: '/orders/**' }, { maxEvents: 1 }],
   };
 }
