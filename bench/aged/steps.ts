@@ -72,7 +72,7 @@ export const STEPS = {
 
   async reads({ measure, client, shop }) {
     await measure('a customer by tag', () => counted(client.read({ tags: [shop.sampleTag] })));
-    await measure('refunds by type', () => counted(client.read({ type: 'orders.refunded' })));
+    await measure('refunds by type', () => counted(client.read({ types: ['orders.refunded'] })));
     await measure('refunds by glob', () => counted(client.read({ glob: '/orders/*/refunded' })));
   },
 

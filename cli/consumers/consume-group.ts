@@ -13,7 +13,7 @@ export const STARTS = ['start-after', 'since', 'from-now'];
 
 /** The options of `flotilla consume --group`. */
 export interface GroupConsumeJob
-  extends Pick<GroupOptions, 'glob' | 'exclude' | 'type' | 'tags' | 'anyOf' | 'where' | 'ignoreCase'>,
+  extends Pick<GroupOptions, 'glob' | 'exclude' | 'types' | 'tags' | 'anyOf' | 'where' | 'ignoreCase'>,
     Pick<ReadOptions, 'startAfter' | 'since' | 'fromNow'>,
     EventStyle {
   readonly tail: boolean;
@@ -55,8 +55,8 @@ export async function runGroupConsumer(
     exitCode = interruptedCode;
     stop.abort();
   }, interruptedCode);
-  const { glob, exclude, type, tags, anyOf, where, ignoreCase } = job;
-  const group = client.group(name, { glob, exclude, type, tags, anyOf, where, ignoreCase, start: startOf(job) });
+  const { glob, exclude, types, tags, anyOf, where, ignoreCase } = job;
+  const group = client.group(name, { glob, exclude, types, tags, anyOf, where, ignoreCase, start: startOf(job) });
   if (job.hasStart === true) await warnIfExisting(group);
   const print = printerFor(job, output);
   let left = job.limit || Number.POSITIVE_INFINITY;

@@ -77,19 +77,28 @@ interface ImportFlags extends Selection {
 async function flagsOf(settings: Settings): Promise<ImportFlags> {
   const filter = await filterOf(settings);
   warnOfTemplate(filter);
-  const { glob: globs, type: types, anyOf, ...terms } = filter;
+  const { glob: globs, exclude, types, where, ignoreCase, tags, anyOf } = filter;
   const input = inputOptionsOf(settings);
   const name = settings.checkedText('name', (text) => checkGroupName(text, 'name'));
   const systemPrefix = settings.checkedText('system-prefix', (text) => checkNamespace(text, 'prefix'));
   if (settings.flag('verify') && name === undefined) settings.missing('name', ': --verify checks a named import');
-  // Cursors store the checksum, so the zone keeps the form in which 0.4.0 serialized it.
+  // Cursors store the checksum, so the filter and the zone keep the form in which 0.4.0 serialized them.
+  const terms = { glob: globs, exclude, type: types, where, ignoreCase, tags, anyOf };
   const timeZone = input.timeZone && { name: input.timeZone.name, format: {}, offsetsByDay: {} };
   return {
-    filter: compileFilter({ globs, types, anyOf: anyOf && queryItemsFrom(anyOf, 'anyOf'), ...terms }),
+    filter: compileFilter({
+      globs,
+      exclude,
+      types,
+      where,
+      ignoreCase,
+      tags,
+      anyOf: anyOf && queryItemsFrom(anyOf, 'anyOf'),
+    }),
     systemPrefix,
     input,
     name,
-    checksum: crc32(JSON.stringify([filter, { ...input, timeZone }, systemPrefix])),
+    checksum: crc32(JSON.stringify([terms, { ...input, timeZone }, systemPrefix])),
     verify: settings.flag('verify'),
     keepParents: settings.flag('keep-parents'),
     dryRun: settings.flag('dry-run'),

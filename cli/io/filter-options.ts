@@ -25,7 +25,7 @@ export function addFilterOptions(command: Command): Command {
 export interface FilterFlags extends Pick<FilterOptions, 'tags' | 'anyOf' | 'ignoreCase'> {
   readonly glob: readonly string[] | undefined;
   readonly exclude: readonly string[] | undefined;
-  readonly type: readonly string[] | undefined;
+  readonly types: readonly string[] | undefined;
   readonly where: readonly string[] | undefined;
 }
 
@@ -48,7 +48,7 @@ export async function filterOf(settings: Settings, { isStored = false } = {}): P
     if (/[,*|]/.test(type)) warn(`--type ${type} is one exact type; repeat the flag for several`);
   if (settings.isFlagGiven('ignore-case') && (globs ?? exclude ?? items) === undefined)
     warn('--ignore-case applies only to the -n and --exclude given with it; in --where, use ilike');
-  return { glob: globs, exclude, type: types, where, ignoreCase, tags, anyOf: items?.map(itemOptionsOf) };
+  return { glob: globs, exclude, types, where, ignoreCase, tags, anyOf: items?.map(itemOptionsOf) };
 }
 
 /** Reads a repeatable option whose values are tags. */

@@ -12,6 +12,7 @@ import {
   messageOf,
   type PageRequest,
   parseBoolean,
+  parseHost,
   parseQuantity,
   quantityHint,
 } from '../../src/base/index.js';
@@ -352,7 +353,6 @@ export async function openClient(
 }
 
 export async function connectionOf(settings: Settings): Promise<Connection> {
-  const { parseHost } = await import('../../src/client/index.js');
   const port = settings.integer('port', 1, 65535) ?? DEFAULT_PORT;
   const url = urlOf(settings);
   const secured = [...CREDENTIALS, 'ca'].find((name) => settings.isGiven(name));

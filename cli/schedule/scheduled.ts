@@ -33,14 +33,14 @@ function listCommand(): Command {
     const settings = new Settings(command);
     const glob = settings.list('namespace');
     settings.checked('namespace', () => compileNamespaces({ globs: glob }));
-    const [type, tags] = [settings.list('type'), tagsOf(settings, 'tag')];
+    const [types, tags] = [settings.list('type'), tagsOf(settings, 'tag')];
     const limit = settings.integer('limit', 0, Number.MAX_SAFE_INTEGER);
     const lineOf = settings.flag('json') ? jsonOf : textOf;
     const output = new Output();
     const stop = new AbortController();
     output.whenClosed(() => stop.abort());
     await withReader(settings, async (client) => {
-      for await (const event of client.scheduled({ glob, type, tags, limit })) {
+      for await (const event of client.scheduled({ glob, types, tags, limit })) {
         await output.write(`${lineOf(event)}\n`);
         if (stop.signal.aborted) return;
       }

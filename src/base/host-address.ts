@@ -1,8 +1,7 @@
-/**
- * The port used when a host does not specify one.
- *
- * @deprecated In an application, omit the port from `hosts` or `url`.
- */
+import { invalidArgument } from './errors.js';
+import { hasCredentials } from './secrets.js';
+
+/** The port used when a host does not specify one. */
 export const DEFAULT_PORT = 3000;
 
 /**
@@ -23,4 +22,20 @@ export function normalizeHost(text: string, defaultPort: number, refused: (why: 
     throw refused('the port is not a number from 1 to 65535');
   if (!/^(\[[0-9A-Fa-f:.%]+\]|[A-Za-z0-9._-]+)$/.test(host)) throw refused('the host name contains invalid characters');
   return `${host}:${Number(port)}`;
+}
+
+/** Like {@link normalizeHost}, for a client's host. Throws INVALID_ARGUMENT, without quoting a secret. */
+export function parseHost(text: string, defaultPort: number = DEFAULT_PORT): string {
+  const refused = (why: string): Error =>
+    invalidArgument(`host ${JSON.stringify(text)}: ${why}; use HOST or HOST:PORT`);
+  if (text.includes('://')) {
+    const name = /[@?]/.test(text) ? 'host' : `host ${JSON.stringify(text)}`;
+    throw invalidArgument(
+      `${name}: is a URL; use HOST or HOST:PORT, or pass a flotilla:// or flotillas:// string as url`,
+    );
+  }
+  // A key is a valid host name, so it would be sent to a name server.
+  if (hasCredentials(text))
+    throw invalidArgument('host: contains a secret; use HOST or HOST:PORT, and pass an API key or token separately');
+  return normalizeHost(text, defaultPort, refused);
 }

@@ -8,12 +8,11 @@ import { IncarnationPin } from './connection/incarnation-pin.js';
 import { ReadSpreader } from './connection/read-spreader.js';
 import { refuseMisplacedUrl, urlOf } from './connection/url-option.js';
 import { checkText } from './options/arguments.js';
-import { type DeprecatedClientOptions, deprecatedOptionsOf } from './options/deprecated-options.js';
 import { emptySelectionsOf } from './options/empty-selections.js';
 import { optionsCheck } from './options/option-check.js';
 import { warnOnce } from './options/warnings.js';
 
-export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
+export interface ClientOptions extends AccessOptions {
   /**
    * A connection string, used instead of `hosts`: `flotilla://host1:3000,host2:3000/stream`, or
    * `flotillas://APIKEY@host1:3000/stream?ca=FINGERPRINT` with TLS. `undefined` is refused, so that an unset variable
@@ -52,7 +51,7 @@ export interface ClientOptions extends AccessOptions, DeprecatedClientOptions {
    */
   readonly aggregateCacheBytes?: number | undefined;
   /**
-   * An empty `glob` or `type` list, and an undefined selection in `replayParked()` or `retryNow()`, select everything
+   * An empty `glob` list, and an undefined selection in `replayParked()` or `retryNow()`, select everything
    * with a warning. With `refuse`, they fail with INVALID_ARGUMENT. Filters that the API returned stay valid. Default:
    * the variable `FLOTILLA_EMPTY_SELECTIONS`, or else `warn`.
    */
@@ -79,11 +78,15 @@ const checkClientOptions = optionsCheck<ClientOptions>(
     apiKey: 'any',
     token: 'any',
     identity: 'any',
-    onUnknown: 'any',
-    onRetry: 'any',
-    maxEventBytes: 'any',
   },
-  { isConfiguration: true },
+  {
+    isConfiguration: true,
+    unsupported: new Map([
+      ['onUnknown', 'remove it, because retries are deduplicated'],
+      ['onRetry', 'remove it, because retries are deduplicated'],
+      ['maxEventBytes', 'start the nodes with --max-event-bytes instead'],
+    ]),
+  },
 );
 
 /** Builds a client's initial context. Throws INVALID_ARGUMENT naming the invalid option. */
@@ -111,7 +114,6 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
     compression: options.compression === true,
     aggregateCacheBytes,
     emptySelections: emptySelectionsOf(options.emptySelections),
-    deprecated: deprecatedOptionsOf(options),
     timeoutMs,
     connectTimeoutMs: Math.min(connectTimeoutMs, timeoutMs),
   };

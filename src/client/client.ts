@@ -209,7 +209,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
    * Opens a named producer, whose sequence survives restarts, and fences its previous instance. `lastSequence` counts
    * its stored batches. It closes with the client, but close it earlier if you open many.
    *
-   * Omitting the name is deprecated: {@link produce} and {@link append} already deduplicate retries.
+   * A producer needs no name to deduplicate retries: {@link produce} and {@link append} already do that.
    * @example
    * const importer = await client.openProducer('importer');
    */

@@ -40,7 +40,6 @@ export type { PageOptions } from './admin/list-page.js';
 export type { BalanceOptions, NodeStatus, QuarantinedReplica, StreamMove } from './admin/members.js';
 export type { RecordedDefinition, RecordedTag } from './admin/recorded-definitions.js';
 export { type RecurringInfo, type RecurringOptions, RecurringSchedule } from './admin/recurring.js';
-export type { LogCopy, RestoreLogOptions } from './admin/restore-log.js';
 export type { ScheduledOptions, ScheduledState } from './admin/schedule.js';
 export type {
   EventSchema,
@@ -71,8 +70,6 @@ export type { AggregateScope } from './aggregates/scope.js';
 export type { SnapshotOptions } from './aggregates/snapshots.js';
 export { FlotillaClient } from './client.js';
 export type { ClientOptions } from './client-options.js';
-export type { IdempotentProducer, Retry } from './compat/index.js';
-export { DEFAULT_PORT, parseHost } from './connection/hosts.js';
 export type { CallOptions } from './connection/signals.js';
 export { ConsumerGroup, type RunOptions } from './consumers/consumer-group.js';
 export { Delivery, type RetryOptions } from './consumers/delivery.js';
@@ -113,10 +110,10 @@ export type {
   ProjectionWaitOptions,
   RebuildOptions,
 } from './projections/projection-options.js';
-export type { CatalogueCopy } from './read/catalogue-read.js';
 export { Event, EventIterator } from './read/event.js';
 export type { FilterOptions, QueryItem } from './read/filter-options.js';
-export type { LogOptions, LogPart, LogStart } from './read/log-read.js';
+/** @internal */
+export type { LogStart } from './read/log-read.js';
 export type { NamespaceSummary, NamespacesOptions } from './read/namespaces.js';
 export type { ReadOptions, ReadStarted } from './read/read-options.js';
 export type { Trace, TracedEvent, TraceOptions } from './read/trace.js';

@@ -26,8 +26,6 @@ export interface AppendCondition extends Query {
   readonly steps: number;
   /** Only events after this counter match. 0 means the whole stream. */
   readonly afterCounter: number;
-  /** @deprecated Use `terms.types`. A condition can also select types through `terms.anyOf`. */
-  readonly types: readonly string[];
 }
 
 /**
@@ -103,7 +101,6 @@ function compileCondition(terms: ConditionTerms, names: TermNames): AppendCondit
     items,
     steps,
     afterCounter: after?.counter ?? 0,
-    types,
   };
 }
 

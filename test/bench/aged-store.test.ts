@@ -122,7 +122,7 @@ test('the generated store', async (t) => {
       notErased: await count(client.read({ glob: '/orders/**' })),
       ofCustomer: await count(client.read({ tags: [shop.sampleTag] })),
       refunds: await count(client.read({ glob: '/orders/*/refunded' })),
-      typedRefunds: await count(client.read({ type: 'orders.refunded' })),
+      typedRefunds: await count(client.read({ types: ['orders.refunded'] })),
       withAddedTag: await count(client.read({ tags: ['currency:EUR'] })),
       scheduled: await count(client.scheduled()),
       isDuplicate: (await client.append([event], { idempotencyKey })).isDuplicate,

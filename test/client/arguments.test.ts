@@ -1,7 +1,7 @@
 /** Tests the errors for invalid arguments from untyped callers and for calls on a closed client. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaClient, type FlotillaError, parseHost } from '../../src/client/index.js';
+import { FlotillaClient, type FlotillaError } from '../../src/client/index.js';
 import { clientOf, cluster, only } from '../support/fakes/fake-cluster.js';
 
 /** The client's request methods. A new method causes a compile error until it is added to the tables below. */
@@ -301,7 +301,6 @@ test('the client constructor rejects invalid options and names the field', () =>
   ];
   for (const [[options], begins] of wrong)
     assert.throws(() => new make(options), rejection('INVALID_ARGUMENT', begins));
-  assert.throws(() => parseHost(5 as unknown as string), rejection('INVALID_ARGUMENT', 'host: '));
 });
 
 test('every method of a closed client fails with CANCELLED', async () => {

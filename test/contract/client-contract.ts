@@ -99,7 +99,7 @@ export const CLIENT_CONTRACT: Record<string, Body> = {
     await client.append(named('job/good', 'job/bad'));
     const group = client.group('workers', { glob: '/job/*', order: 'all', maxDeliveries: 2, backoffMs: 1 });
     const seen: string[] = [];
-    for await (const delivery of group) {
+    for await (const delivery of group.deliveries()) {
       seen.push(`${delivery.event.text()} ${delivery.attempt}`);
       await (seen.length === 1 ? delivery.respond(named('done')) : delivery.retry());
       if (seen.length === 3) break;

@@ -218,7 +218,7 @@ test('a disk failure at any point causes no uncaught error and loses no acknowle
       await using store = await openOn(disk, dataDir);
       ids.push((await write(store, 'kept')).id);
       await store.client.produce({ namespace: '/b', delayMs: 1 });
-      for await (const { event } of store.client.group('workers')) if (event.namespace === '/b') break;
+      for await (const { event } of store.client.group('workers').deliveries()) if (event.namespace === '/b') break;
       await store.client.createStream('other');
     } catch (error) {
       assert.ok(error instanceof FlotillaError, String(error));

@@ -164,7 +164,7 @@ export function summaryOf(events: readonly Event[]): { events: number; sha256: s
 /** Asserts that the consumer group delivers these events, in any order, and then has no lag. */
 export async function assertDelivers(client: FlotillaClient, name: string, ids: readonly string[]): Promise<void> {
   const delivered: string[] = [];
-  for await (const delivery of client.group(name)) {
+  for await (const delivery of client.group(name).deliveries()) {
     delivered.push(delivery.event.id);
     await delivery.acknowledge();
     if (delivered.length === ids.length) break;

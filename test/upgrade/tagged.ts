@@ -96,7 +96,7 @@ async function assertOrdered(client: FlotillaClient, name: string, keys: readonl
   const group = client.group(name);
   const pending = keys.map((ids) => [...ids]);
   await group.retryNow();
-  for await (const delivery of group) {
+  for await (const delivery of group.deliveries()) {
     const { inFlight } = await group.info();
     assert.ok(inFlight <= pending.filter((ids) => ids.length > 0).length, `${name} has ${inFlight} events in flight`);
     const { id } = delivery.event;

@@ -139,7 +139,7 @@ async function assertTicking(client: FlotillaClient, { name, everyMs, nextRunAt 
 
 async function assertHolding(client: FlotillaClient, { group, ids }: Pending, free: readonly string[]): Promise<void> {
   const delivered: string[] = [];
-  for await (const delivery of client.group(group)) {
+  for await (const delivery of client.group(group).deliveries()) {
     delivered.push(delivery.event.id);
     await delivery.acknowledge();
     if (delivered.length === free.length) await client.group(group).replayParked();

@@ -66,7 +66,7 @@ async function assertJobs(client: FlotillaClient, { group: name, failed, ...summ
   assert.deepEqual({ events: jobs.length, sha256: digest(jobs.map(({ id, state }) => `${id}\t${state}`)) }, summary);
   await group.retryNow();
   const attempts = new Map<string, number>();
-  for await (const delivery of group) {
+  for await (const delivery of group.deliveries()) {
     attempts.set(delivery.event.id, delivery.attempt);
     await delivery.acknowledge();
     if (attempts.size === jobs.length) break;

@@ -59,7 +59,7 @@ export async function assertFinishes(client: FlotillaClient, expected: ExpectedV
 /** Returns the time of the first delivery of a long job, on the clock of `performance.now()`. */
 export async function firstLongDelivery(client: FlotillaClient, { long }: ExpectedVersion8): Promise<number> {
   assert.ok(long !== undefined);
-  for await (const { event } of client.group(long.group)) {
+  for await (const { event } of client.group(long.group).deliveries()) {
     assert.ok(long.ids.includes(event.id), event.id);
     return performance.now();
   }

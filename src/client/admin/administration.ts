@@ -174,20 +174,12 @@ export abstract class Administration {
     return recordBackup(this.context, backup);
   }
 
-  /**
-   * Reads the raw committed log, as used for backups. Fails like `read`.
-   *
-   * @deprecated Use `backUp` from `flotilla/offline`.
-   */
+  /** @internal Reads the raw committed log, for a backup. Fails like `read`. */
   readLog(options: LogOptions = {}): AsyncGenerator<LogPart, void, undefined> {
     return resumableRead(this.context, () => new LogRead(this.context.stream, options));
   }
 
-  /**
-   * Reads the list of streams and the accounts for a backup. Requires `admin` for the whole cluster.
-   *
-   * @deprecated Use `backUpAll` from `flotilla/offline`.
-   */
+  /** @internal Reads the list of streams and the accounts, for a backup. Requires `admin` for the whole cluster. */
   readCatalogue(options: CallOptions = {}): Promise<CatalogueCopy> {
     return readCatalogue(this.context, options);
   }
@@ -196,7 +188,7 @@ export abstract class Administration {
    * Creates a stream from a log copy, preserving ids, timestamps and consumer groups. The stream becomes readable, and
    * the call resolves, once a majority of replicas has all of it. Can reject with ALREADY_EXISTS or OUTCOME_UNKNOWN.
    *
-   * @deprecated Use `restoreInto` from `flotilla/offline`.
+   * @internal
    */
   restoreLog(name: string, copy: LogCopy, options: RestoreLogOptions = {}): Promise<{ readonly incarnation: string }> {
     return restoreLog(this.context, name, copy, options);

@@ -83,7 +83,6 @@ const SELECTOR_CHECKS: TermChecks<ErasureSelector> = {
   ids: TERM,
   ...ITEM_CHECKS,
   anyOf: itemsWith({ ...ITEM_CHECKS, globs: TERM, subtrees: TERM }),
-  type: TERM,
   where: TERM,
   exclude: orSingle(checkExclusions),
   ignoreCase: optionOfType('boolean'),

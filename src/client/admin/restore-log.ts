@@ -12,18 +12,13 @@ import { checkOptions, checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import { replicasOf } from './streams.js';
 
-/**
- * A stream's log, as returned by `readLog`.
- *
- * @deprecated Use `restoreInto` from `flotilla/offline`.
- */
+/** A stream's log, as returned by `readLog`. */
 export interface LogCopy {
   readonly checkpoint: Uint8Array;
   /** Must restart at the first record on every call, because the restore may be retried on another node. */
   readonly records: () => AsyncIterable<readonly Pick<LogRecord, 'bytes'>[]>;
 }
 
-/** @deprecated Use `restoreInto` from `flotilla/offline`. */
 export interface RestoreLogOptions extends CallOptions {
   /** The number of replicas, up to 7. Default: 3, or the cluster size if smaller. */
   readonly replicas?: number | undefined;

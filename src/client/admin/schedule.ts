@@ -19,7 +19,7 @@ const STATES = ['pending', 'due', 'cancelled'] as const;
 export type ScheduledState = (typeof STATES)[number];
 
 /** Selects scheduled events. By default, all are selected. */
-export interface ScheduledOptions extends CallOptions, Pick<FilterOptions, 'type' | 'types' | 'tags'> {
+export interface ScheduledOptions extends CallOptions, Pick<FilterOptions, 'types' | 'tags'> {
   /** One or more namespace globs. */
   readonly glob?: string | readonly string[] | undefined;
   /** The maximum number of events. Omit it or use 0 for no limit. */
@@ -28,7 +28,6 @@ export interface ScheduledOptions extends CallOptions, Pick<FilterOptions, 'type
 
 const checkScheduledOptions = optionsCheck<ScheduledOptions>({
   glob: 'any',
-  type: 'any',
   types: 'any',
   tags: 'any',
   limit: 'any',
@@ -40,8 +39,7 @@ export async function* scheduledEvents(
   options: ScheduledOptions,
 ): AsyncGenerator<Event, void, undefined> {
   const callOptions = { signal: signalOf(options, checkScheduledOptions) };
-  const { glob, type } = options;
-  const terms = { glob, type, types: options.types, tags: options.tags };
+  const terms = { glob: options.glob, types: options.types, tags: options.tags };
   const { globs, types, tags } = filterOf(terms, context.emptySelections, WITHOUT_SUBTREE);
   let left = countOf(options.limit, 'limit') || Number.POSITIVE_INFINITY;
   let after = '';

@@ -252,7 +252,7 @@ export function webhooksOf(context: ClientContext, options: PageOptions): Promis
 
 function settingsOf(context: ClientContext, options: WebhookChanges): proto.WebhookSettings {
   const { url = '', timeoutMs = 0, maxRedirects = 0, maxPerMinute = 0 } = options;
-  const { glob, type, types = type, subtree } = options;
+  const { glob, types = Reflect.get(options, 'type'), subtree } = options;
   if (Array.isArray(glob) && !wasReturned(glob))
     checkWebhookGlobs({ ...options, globs: glob, types, subtrees: subtree }, 'glob');
   const group = groupSettingsOf(options, context.emptySelections);

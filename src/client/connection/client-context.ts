@@ -1,7 +1,6 @@
 import type { EmptySelections, MissingLabels } from '../../event/index.js';
 import type { ClusterPin } from '../../rpc/index.js';
 import type { proto } from '../../wire/index.js';
-import type { DeprecatedClientOptions } from '../options/deprecated-options.js';
 import type { ConnectionPool } from './connection-pool.js';
 import type { Hosts } from './hosts.js';
 import type { IncarnationPin } from './incarnation-pin.js';
@@ -25,7 +24,6 @@ export interface ClientContext {
   readonly aggregateCacheBytes?: number;
   /** @internal */
   readonly emptySelections?: EmptySelections;
-  readonly deprecated?: DeprecatedClientOptions;
   /** A call fails after this long without progress. */
   readonly timeoutMs: number;
   /** Applies instead of `timeoutMs` if no node has responded yet. */

@@ -1,14 +1,5 @@
-import {
-  DEFAULT_PORT,
-  type FlotillaError,
-  hasCredentials,
-  invalidArgument,
-  LIMITS,
-  normalizeHost,
-} from '../../base/index.js';
-import { checkText, checkTexts } from '../options/arguments.js';
-
-export { DEFAULT_PORT };
+import { invalidArgument, LIMITS, parseHost } from '../../base/index.js';
+import { checkTexts } from '../options/arguments.js';
 
 /**
  * The node addresses known to a client: the configured hosts in order, followed by discovered cluster members. One
@@ -84,25 +75,4 @@ export class Hosts {
   after(address: string): string {
     return this.addresses[(this.addresses.indexOf(address) + 1) % this.addresses.length] ?? this.preferred;
   }
-}
-
-/**
- * Normalizes `HOST`, `HOST:PORT`, `[IPV6]` or `[IPV6]:PORT` to HOST:PORT, or throws INVALID_ARGUMENT.
- *
- * @deprecated In an application, pass the text as `hosts` or `url`.
- */
-export function parseHost(text: string, defaultPort: number = DEFAULT_PORT): string {
-  const refused = (why: string): FlotillaError =>
-    invalidArgument(`host ${JSON.stringify(text)}: ${why}; use HOST or HOST:PORT`);
-  checkText(text, 'host');
-  if (text.includes('://')) {
-    const name = /[@?]/.test(text) ? 'host' : `host ${JSON.stringify(text)}`;
-    throw invalidArgument(
-      `${name}: is a URL; use HOST or HOST:PORT, or pass a flotilla:// or flotillas:// string as url`,
-    );
-  }
-  // A key is a valid host name, so it would be sent to a name server.
-  if (hasCredentials(text))
-    throw invalidArgument('host: contains a secret; use HOST or HOST:PORT, and pass an API key or token separately');
-  return normalizeHost(text, defaultPort, refused);
 }

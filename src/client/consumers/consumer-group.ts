@@ -334,15 +334,6 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     return deliveryLoop((worker) => this.work(worker), options);
   }
 
-  /**
-   * {@link deliveries} without options.
-   *
-   * @deprecated Use {@link run}, or iterate over {@link deliveries}.
-   */
-  [Symbol.asyncIterator](): AsyncGenerator<Delivery<Out, In>, void, undefined> {
-    return this.deliveries();
-  }
-
   private async work(options: WorkerOptions<Out, In>): Promise<void> {
     const { context, name, form, kinds } = this;
     const stopTimeoutMs =

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../base/index.js';
+import { type FlotillaError, invalidArgument } from '../../base/index.js';
 import { checkOptions, type Kind } from './arguments.js';
 import { intendedOption, isRestriction, stemOf } from './option-names.js';
 import { warnOnce } from './warnings.js';
@@ -19,6 +19,8 @@ interface ExtraKeys {
   readonly shared?: readonly string[];
   /** Options that earlier releases lacked. They only warned about similar keys, so those are still accepted. */
   readonly added?: readonly string[];
+  /** Keys that are always refused, with what to do instead. */
+  readonly unsupported?: ReadonlyMap<string, string>;
   /** Additional unknown keys that must be rejected instead of ignored. */
   readonly refused?: RegExp;
   /**
@@ -61,6 +63,8 @@ export function optionsCheck<Options>(kinds: KindsOf<Options>, extra: ExtraKeys 
   }
 
   function report(options: Readonly<Record<string, unknown>>, key: string, field: string): void {
+    const remedy = extra.unsupported?.get(key);
+    if (remedy !== undefined) throw notSupported(field, key, remedy);
     const unknown = cache.get(key) ?? lookUp(key);
     const { intended, isRestricting } = unknown;
     const meant = intended === undefined ? undefined : options[intended];
@@ -70,7 +74,7 @@ export function optionsCheck<Options>(kinds: KindsOf<Options>, extra: ExtraKeys 
     const isRefused = isLost && !isHarmless && extra.added?.includes(intended ?? '') !== true;
     if (!isRefused && unknown.isReported) return;
     const advice = intended === undefined ? `valid keys: ${names.join(', ')}` : `did you mean "${intended}"?`;
-    if (isRefused) throw invalidArgument(`${field}: the key ${JSON.stringify(key)} is not supported here; ${advice}`);
+    if (isRefused) throw notSupported(field, key, advice);
     unknown.isReported = true;
     warnOnce('FLOTILLA_IGNORED_OPTION', `${field}: the key ${JSON.stringify(key)} is ignored; ${advice}`);
   }
@@ -80,9 +84,19 @@ export function optionsCheck<Options>(kinds: KindsOf<Options>, extra: ExtraKeys 
     const given = options as Readonly<Record<string, unknown>>;
     for (const key in given) {
       if (accepted.has(key) || given[key] === undefined || (key === 'stream' && given[key] === stream)) continue;
+      if (key === 'type' && accepted.has('types') && isReturnedFilter(given)) continue;
       if (Object.hasOwn(given, key)) report(given, key, field);
     }
   };
+}
+
+/** The API returns a filter's types as `type`, and accepts such a filter if it is passed back with all of its keys. */
+function isReturnedFilter({ glob, exclude, where, ignoreCase }: Readonly<Record<string, unknown>>): boolean {
+  return [glob, exclude, where, ignoreCase].every((term) => term !== undefined);
+}
+
+function notSupported(field: string, key: string, advice: string): FlotillaError {
+  return invalidArgument(`${field}: the key ${JSON.stringify(key)} is not supported here; ${advice}`);
 }
 
 /**

@@ -62,6 +62,7 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   token: 'accessToken bearer jwt',
   timeZone: 'tz zone',
   type: 'eventType kind',
+  types: 'eventType kind',
   until: 'endTime toTime',
   up: 'ancestor parent',
   user: 'username name login',

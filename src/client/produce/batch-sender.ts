@@ -26,7 +26,6 @@ import { LeaderHints, type ProduceLink, type ProduceLinkEvents, RpcProduceLink }
 import { ProducerConnection } from './producer-connection.js';
 import type { Receipt } from './receipt.js';
 import type { Sequencer } from './sequencer.js';
-import { applyOnUnknown } from './unknown-outcome.js';
 
 const BURST_BATCHES = 4;
 
@@ -151,7 +150,7 @@ export class BatchSender implements ProduceLinkEvents {
     const isOutOfOrder = OUT_OF_ORDER.has(error.code) && this.sequencer.hasEarlier(batch);
     if (batch.number !== undefined && (error.uncertain || error.retryable || isOutOfOrder)) {
       this.lastError = error;
-      if (error.uncertain) this.markUncertain(batch, error);
+      if (error.uncertain) batch.maybeProposed = true;
       this.connection.leave(link, error);
     } else if (batch.number !== undefined && this.onBatchRejected(batch, error)) {
       this.connection.leave(link, error);
@@ -287,14 +286,7 @@ export class BatchSender implements ProduceLinkEvents {
   /** Handles batches whose responses were lost and that will be resent. */
   private onResponsesLost(lost: readonly Batch[], error: FlotillaError): void {
     if (error.retryable || error.code === 'FOREIGN_NODE') return;
-    for (const batch of lost) if (batch.number !== undefined) this.markUncertain(batch, error);
-  }
-
-  private markUncertain(batch: Batch, error: FlotillaError): void {
-    batch.maybeProposed = true;
-    if (this.sequencer.isNamed || !applyOnUnknown(this.context.deprecated ?? {}, this.pending, batch, error)) return;
-    this.hasAbandonedCalls = true;
-    this.schedule();
+    for (const batch of lost) if (batch.number !== undefined) batch.maybeProposed = true;
   }
 
   /**

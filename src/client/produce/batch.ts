@@ -132,7 +132,6 @@ export class Batch {
         firstOfCall,
         call.events.length,
         deadLetters === receipt.deadLetters ? receipt : { ...receipt, deadLetters },
-        this.maybeProposed,
       );
       if (call.settle(own)) onSettled(call);
       next += call.events.length;

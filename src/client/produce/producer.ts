@@ -3,7 +3,6 @@ import { type NewEvent, parseEventId } from '../../event/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { abortable, type CallOptions, signalOf } from '../connection/signals.js';
 import { checkOptions, checkText } from '../options/arguments.js';
-import { checkMaxEventBytes } from '../options/deprecated-options.js';
 import type { Metadata } from '../options/metadata.js';
 import type { Event } from '../read/event.js';
 import { registeredTelemetry } from '../tracing/telemetry.js';
@@ -138,8 +137,7 @@ export class Producer implements AsyncDisposable {
 
   /** @internal Like {@link append}, for events and terms that have been validated. It may also throw. */
   appendChecked(events: readonly NewEvent[], terms: AppendTerms, signal: AbortSignal | undefined): Promise<Receipt> {
-    const { stream, deprecated } = this.context;
-    checkMaxEventBytes(events, deprecated?.maxEventBytes);
+    const { stream } = this.context;
     if (registeredTelemetry() === undefined) return this.send(events, terms, signal);
     const sending = { stream, unresolved: this.unresolved, keepsEvents: terms.conditions.length > 0 };
     return traceSend(sending, events, (traced) => this.send(traced, terms, signal));

@@ -21,7 +21,7 @@ export class Receipt {
   readonly logIndex: number;
   /**
    * The number of replicas that had fsynced the events when they were committed, such as 2 of 3. The others may have
-   * them too. Undefined if a node older than 0.2.0 issued the receipt.
+   * them too. Undefined if the node did not report it.
    */
   readonly replicas: number | undefined;
   /** The stream's incarnation: 32 hexadecimal digits. */
@@ -31,17 +31,11 @@ export class Receipt {
    * the reason in their metadata.
    */
   readonly deadLetters: readonly number[];
-  /**
-   * Whether the events were resent after an attempt with an unknown outcome.
-   *
-   * @deprecated Retries are deduplicated, so the events are stored once either way.
-   */
-  readonly retriedAfterUnknown: boolean;
   private readonly first: EventId;
   // Not enumerable, so that the receipt of a repeated append compares equal to the original receipt.
   declare private readonly entry: ReceiptEntry;
 
-  constructor(first: EventId, count: number, entry: ReceiptEntry, retriedAfterUnknown = false) {
+  constructor(first: EventId, count: number, entry: ReceiptEntry) {
     this.first = first;
     this.count = count;
     this.term = entry.term;
@@ -49,7 +43,6 @@ export class Receipt {
     this.replicas = entry.replicas || undefined;
     this.incarnation = entry.incarnation;
     this.deadLetters = entry.deadLetters ?? [];
-    this.retriedAfterUnknown = retriedAfterUnknown;
     Object.defineProperty(this, 'entry', { value: entry });
   }
 
@@ -83,11 +76,7 @@ export class Receipt {
     return Array.from({ length: this.count }, (_, position) => this.idAt(position));
   }
 
-  /**
-   * Counter and actor id of the first event.
-   *
-   * @deprecated Use `id`.
-   */
+  /** @internal Counter and actor id of the first event. */
   get eventId(): EventId {
     return this.first;
   }

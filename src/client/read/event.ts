@@ -50,11 +50,7 @@ export class Event {
   declare readonly counter: number;
   /** The node that accepted the event from its producer. */
   declare readonly actor: number;
-  /**
-   * Unix milliseconds, set by the stream's leader. Not monotonic.
-   *
-   * @deprecated Use `timestamp`.
-   */
+  /** @internal `timestamp` in Unix milliseconds. */
   declare readonly timestampMs: number;
   /** @internal */
   declare readonly source: EventSource;

@@ -24,11 +24,7 @@ export interface QueryItem {
   readonly glob?: string | readonly string[] | undefined;
   /** An alternative to `glob`: these namespaces and everything below them. An empty list is always refused. */
   readonly subtree?: string | readonly string[] | undefined;
-  /**
-   * An alternative to `glob` for up to 1,024 patterns in which every component is literal or `*`.
-   *
-   * @deprecated Use `glob` or `subtree`.
-   */
+  /** An alternative to `glob` for up to 1,024 patterns in which every component is literal or `*`. */
   readonly templates?: readonly string[] | undefined;
   /** Only events with one of these types. */
   readonly types?: readonly string[] | undefined;
@@ -48,12 +44,6 @@ export interface FilterOptions extends QueryItem {
   /** Namespaces to leave out. */
   readonly exclude?: string | readonly string[] | undefined;
   /**
-   * Like `types`, but also accepts a single type.
-   *
-   * @deprecated Use `types`.
-   */
-  readonly type?: string | readonly string[] | undefined;
-  /**
    * Conditions of the form `FIELD OP VALUE`, such as `metadata.source = web` or `data.total >= 100`. An event that
    * lacks the field does not match.
    */
@@ -70,7 +60,6 @@ export const FILTER_KINDS: KindsOf<FilterOptions> = {
   tags: 'any',
   anyOf: 'any',
   exclude: 'any',
-  type: 'any',
   where: 'any',
   ignoreCase: 'boolean',
 };
@@ -83,6 +72,7 @@ export interface FilterInfo extends Pick<FilterOptions, 'tags' | 'anyOf'> {
   /** The patterns that a typed client derived from its definitions. */
   readonly templates?: readonly string[] | undefined;
   readonly exclude: readonly string[];
+  /** The `types` of the filter. If empty, matches all types. */
   readonly type: readonly string[];
   readonly where: readonly string[];
   readonly ignoreCase: boolean;
@@ -106,7 +96,7 @@ function itemInfoFrom({ globs, subtrees, templates, types, tags }: proto.QueryIt
 }
 
 /** For a call that has no `subtree` option, so that a warning does not recommend it. */
-export const WITHOUT_SUBTREE: TermKeys = { globs: 'glob', types: 'type' };
+export const WITHOUT_SUBTREE: TermKeys = { globs: 'glob', types: 'types' };
 const ALL_KEYS: TermKeys = { ...WITHOUT_SUBTREE, subtrees: 'subtree' };
 
 /**
@@ -135,13 +125,19 @@ function warnOfTemplates({ globs: glob, subtrees: subtree, templates, exclude, a
   warnOfTemplate({ exclude, glob, subtree, templates, anyOf }, 'filter');
 }
 
-function termsOf(options: FilterOptions, emptySelections?: EmptySelections, keys = ALL_KEYS): proto.Filter {
+/** `type` is only part of a filter that the API returned. */
+function termsOf(
+  options: FilterOptions & Partial<Pick<FilterInfo, 'type'>>,
+  emptySelections?: EmptySelections,
+  keys = ALL_KEYS,
+): proto.Filter {
   const { glob, subtree, templates, exclude, type, types, tags, anyOf, where, ignoreCase } = options;
   const ofType = textsOf(type, 'type');
-  if (ofType.length > 0 && types !== undefined) throw invalidArgument('types: specify either type or types, not both');
+  if (ofType.length > 0 && types !== undefined)
+    throw invalidArgument('types: the filter already has a type; set type to undefined');
   const globs = textsOf(glob, 'glob');
   const isDoubtful = (list: unknown): boolean => Array.isArray(list) && list.length === 0 && !wasReturned(list);
-  if (isDoubtful(glob) || isDoubtful(type)) {
+  if (isDoubtful(glob)) {
     const empty = emptyTermOf(
       { globs: glob, types: types ?? type, subtrees: subtree, templates, exclude, where, ignoreCase },
       keys,
@@ -156,7 +152,7 @@ function termsOf(options: FilterOptions, emptySelections?: EmptySelections, keys
     subtrees: optionalTextsOf(subtree, 'subtree'),
     templates: optionalTextsOf(templates, 'templates'),
     exclude: textsOf(exclude, 'exclude'),
-    types: optionalTextsOf(types, 'types') ?? ofType,
+    types: Array.isArray(types) && wasReturned(types) ? [...types] : (optionalTextsOf(types, 'types') ?? ofType),
     tags: optionalTextsOf(tags, 'tags'),
     anyOf: anyOf === undefined ? undefined : queryItemsFrom(anyOf, 'anyOf'),
     where: textsOf(where, 'where'),

@@ -13,7 +13,6 @@ import type { ReadAttempt } from '../connection/read-transports.js';
 import type { ResumableRead } from '../connection/resumable-read.js';
 import { optionsCheck } from '../options/option-check.js';
 
-/** @deprecated Use `backUp` from `flotilla/offline`. */
 export interface LogOptions {
   /** The position to resume after. Default: the start of the log. */
   readonly after?: { readonly tail: LogTail; readonly incarnation: string } | undefined;
@@ -22,11 +21,7 @@ export interface LogOptions {
 
 const checkLogOptions = optionsCheck<LogOptions>({ after: 'object', signal: 'signal' });
 
-/**
- * Describes a log copy. It precedes the first record.
- *
- * @deprecated Use `backUp` from `flotilla/offline`.
- */
+/** Describes a log copy. It precedes the first record. */
 export interface LogStart {
   /** The cluster id and the incarnation are 32 hexadecimal digits each. */
   readonly clusterId: string;
@@ -39,7 +34,6 @@ export interface LogStart {
   readonly checkpoint: Uint8Array | undefined;
 }
 
-/** @deprecated Use `backUp` from `flotilla/offline`. */
 export type LogPart =
   | { readonly kind: 'start'; readonly start: LogStart }
   | { readonly kind: 'records'; readonly records: LogRecord[] };

@@ -36,8 +36,10 @@ export function selectionOf<Options extends FilterOptions>(events: EventCatalog,
   const kinds = selectedKinds(events, given);
   if (kinds === undefined) return { options, kinds };
   const globs = kinds.map(({ template }) => template.glob);
-  const terms = [globs, options.exclude, options.type, options.types, options.where].flat().filter((term) => term);
-  // Globs are preferred because clusters before version 5 have no templates.
+  const terms = [globs, options.exclude, options.types ?? Reflect.get(options, 'type'), options.where]
+    .flat()
+    .filter((term) => term);
+  // Globs are preferred, because existing consumer groups and projections have stored them.
   const fits = terms.length <= LIMITS.filterTerms && Buffer.byteLength(terms.join('')) <= LIMITS.filterBytes;
   return { options: { ...options, glob: fits ? globs : undefined, templates: fits ? undefined : globs }, kinds };
 }

@@ -15,8 +15,9 @@ import {
 } from '../../backup/directory/index.js';
 import { checkpointNotesOf } from '../../backup/index.js';
 import { FlotillaError, ignoreFailure, toFlotillaError } from '../../base/index.js';
-import type { CatalogueCopy, FlotillaClient, StreamSummary } from '../../client/index.js';
+import type { FlotillaClient, StreamSummary } from '../../client/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
+import type { CatalogueCopy } from '../../wire/index.js';
 import { type BackupRun, backUpAfter } from './backup.js';
 
 /**

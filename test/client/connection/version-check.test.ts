@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { VERSION_7, VERSION_8 } from '../../../src/base/index.js';
 import { proto } from '../../../src/wire/index.js';
@@ -63,4 +64,14 @@ test('a login returns no token whose consumer group restriction the node has ign
   const permissions = [{ actions: ['consume'], groups: ['billing'] }] as const;
   const login = clientOf([], { hosts: address }).access.createToken({ user: 'ann', password: 'secret', permissions });
   await assert.rejects(login, REFUSED);
+});
+
+test('the client sends its package version', async (context) => {
+  const versions: unknown[] = [];
+  const { address } = await startFixture(context, {
+    publish: async (_, call) => ({ nodes: versions.push(call.metadata('flotilla-client-version')) }),
+  });
+  await clientOf([], { hosts: address }).publish([EVENT]);
+  const { version } = JSON.parse(readFileSync(new URL('../../../package.json', import.meta.url), 'utf8'));
+  assert.deepEqual(versions, [version]);
 });

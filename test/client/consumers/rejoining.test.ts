@@ -249,7 +249,7 @@ test('an acknowledgement that a responsive node never confirms has an unknown ou
   });
   const client = new FlotillaClient({ hosts: address, timeoutMs: 2000 });
   context.after(() => client.close());
-  for await (const delivery of client.group('billing')) {
+  for await (const delivery of client.group('billing').deliveries()) {
     await assert.rejects(delivery.acknowledge(), { code: 'OUTCOME_UNKNOWN', message: /within 2000 ms/ });
     return;
   }

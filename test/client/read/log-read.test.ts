@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { FlotillaClient, type LogPart } from '../../../src/client/index.js';
+import { FlotillaClient } from '../../../src/client/index.js';
+import type { LogPart } from '../../../src/client/read/log-read.js';
 import type { Handlers, ServerStream } from '../../../src/rpc/index.js';
 import { RpcServer } from '../../../src/rpc/server.js';
 import { encodeCheckpoint, proto } from '../../../src/wire/index.js';

@@ -204,7 +204,7 @@ test('a response that another release has stored acknowledges its delivery', asy
   const options = { idempotencyKey: 'mail' };
   const first = await cluster.client.respond(await store.produce(registered(1, 'ann')), [mail], options);
   const group = store.group('mail', { glob: REGISTERED });
-  for await (const delivery of group) {
+  for await (const delivery of group.deliveries()) {
     assert.equal((await delivery.respond([mail], options)).id, first.id);
     break;
   }

@@ -65,7 +65,7 @@ export async function reads(client: FlotillaClient, id: string): Promise<void> {
 
 export async function groups(client: FlotillaClient): Promise<void> {
   const billing = client.typed(shop).group('billing', { glob: '/orders/*/placed', order: 'all' });
-  for await (const delivery of billing) same<Same<typeof delivery.event.data, Placed>>();
+  for await (const delivery of billing.deliveries()) same<Same<typeof delivery.event.data, Placed>>();
   await billing.run(async (delivery) => {
     const { id } = delivery.event.params;
     await delivery.respond([{ namespace: `/orders/${id}/paid`, data: { by: 'card' } }]);

@@ -58,7 +58,7 @@ export async function commands(client: ClientOf<typeof shop>, id: string): Promi
     return order.due > 0 ? events : [];
   });
   same<Same<NonNullable<typeof receipt>['state']['order'], StateOf<typeof Order>>>();
-  for await (const delivery of client.group('g', { glob: '/orders/{id}/paid' })) {
+  for await (const delivery of client.group('g', { glob: '/orders/{id}/paid' }).deliveries()) {
     same<Same<typeof delivery.event.data, { by: 'card' | 'cash' }>>();
     await aggregates.order.change(() => events, { delivery });
   }

@@ -99,7 +99,7 @@ for (const isSecure of [false, true])
 async function useGroup(client: FlotillaClient, name: string): Promise<void> {
   const namespace = `/app/${name}`;
   const { lastId } = await client.append([{ namespace }, { namespace }]);
-  for await (const delivery of client.group(`${name}-jobs`, { glob: namespace })) {
+  for await (const delivery of client.group(`${name}-jobs`, { glob: namespace }).deliveries()) {
     if (delivery.event.id !== lastId) await delivery.park('not now');
     else return await delivery.acknowledge();
   }

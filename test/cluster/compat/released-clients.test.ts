@@ -81,7 +81,7 @@ test(
       );
     }
     const delivered: string[] = [];
-    for await (const { event } of client.group('later', { glob: '/later/7' }))
+    for await (const { event } of client.group('later', { glob: '/later/7' }).deliveries())
       if (delivered.push(event.text()) === 4) break;
     assert.deepEqual(delivered, ['7', '57', '107', '157']);
     await client.createStream('features');
@@ -140,7 +140,8 @@ test(
     assert.deepEqual(await read({ startAfter: kept[1] }), ids.slice(2));
     await assert.rejects(read({ startAfter: '100000.1' }), { code: 'POSITION_MISMATCH' });
     const delivered: string[] = [];
-    for await (const { event } of old.group('across', { glob: '/b' })) if (delivered.push(event.id) === 3) break;
+    for await (const { event } of old.group('across', { glob: '/b' }).deliveries())
+      if (delivered.push(event.id) === 3) break;
     assert.deepEqual(delivered, ids);
   }),
 );

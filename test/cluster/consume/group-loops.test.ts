@@ -47,13 +47,13 @@ test(
   'breaking out of a loop releases the current event and the prefetched one',
   withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 3);
-    for await (const { event } of group) {
+    for await (const { event } of group.deliveries()) {
       assert.equal(event.text(), '0');
       break;
     }
     assert.equal(await acknowledged(group), 0);
     const again = new Map<string, number>();
-    for await (const { event, attempt } of group) if (again.set(event.text(), attempt).size === 3) break;
+    for await (const { event, attempt } of group.deliveries()) if (again.set(event.text(), attempt).size === 3) break;
     assert.equal(again.get('0'), 2);
     assert.equal(await acknowledged(group), 2, 'the last event is unacknowledged');
   }),
@@ -63,13 +63,13 @@ test(
   'events settled before a loop exits stay settled, even if it exits with an error',
   withTestCluster({}, async ({ client }) => {
     const group = await groupOf(client, 3);
-    for await (const delivery of group) {
+    for await (const delivery of group.deliveries()) {
       await delivery.acknowledge();
       break;
     }
     const failure = new Error('not now');
     await assert.rejects(async () => {
-      for await (const delivery of group) {
+      for await (const delivery of group.deliveries()) {
         if (delivery.event.text() === '2') throw failure;
         await delivery.respond([{ namespace: '/done', data: delivery.event.data }]);
       }
@@ -151,7 +151,7 @@ test(
       throw mistake;
     };
     await assert.rejects(group.run(fail, { onFailure: fail }), (error) => error === mistake);
-    for await (const { attempt } of group) {
+    for await (const { attempt } of group.deliveries()) {
       // The event may have been redelivered once more before the first consumer left.
       assert.ok(attempt > 1);
       break;

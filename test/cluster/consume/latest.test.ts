@@ -44,7 +44,7 @@ test(
       assert.deepEqual(await read({}), state);
       assert.deepEqual(await read({ backwards: true, limit: 2 }), ['c2', 'a2']);
       assert.deepEqual(await read({ last: 2 }), ['a2', 'c2']);
-      assert.deepEqual(await read({ type: 'v1' }), ['b1']);
+      assert.deepEqual(await read({ types: ['v1'] }), ['b1']);
       assert.deepEqual(await read({ startAfter: ids[1] }), ['a2', 'c2']);
       assert.deepEqual(await read({ endAt: ids[3] }), ['b1', 'c1', 'a2']);
       const { stdout } = await cluster.command(node, ['consume', '--latest', '-n', '/k/*', '--json']);

@@ -136,7 +136,7 @@ test(
         await group.pause();
         await finds(client, [], { stalledAfterMs: 1 });
         await group.resume();
-        for await (const delivery of group) {
+        for await (const delivery of group.deliveries()) {
           await delivery.park('no recipient');
           break;
         }

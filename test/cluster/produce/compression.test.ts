@@ -100,7 +100,8 @@ test('consumer groups and webhooks receive compressed events, including schedule
   assert.deepEqual(await areCompressed('jobs'), [true]);
   // A new stream may move to its preferred leader, which redelivers the events in flight.
   const delivered = new Set<string>();
-  for await (const { event } of jobs.group('all')) if (delivered.add(event.text()).size === ALL.length) break;
+  for await (const { event } of jobs.group('all').deliveries())
+    if (delivered.add(event.text()).size === ALL.length) break;
   assert.deepEqual(delivered, new Set(ALL));
   const received = () => [...new Set(receiver.requests.map(({ body }) => JSON.parse(body).data))];
   await until('the webhook has its events', () => received().length >= SEVENTH.length);

@@ -59,7 +59,7 @@ test('non-durable events reach only their subscribers, in order and on any node'
   const at = (actor: number) => ({ hosts: cluster.node(actor).address, ca });
   const all = await Promise.all([1, 2, 3].map((actor) => listen(cluster.client({ ...at(actor), identity }))));
   const part = await listen(cluster.client({ ...at(2), apiKey }));
-  const some = await listen(cluster.client({ ...at(3), identity }), { glob: '/b/*', type: 'moved' });
+  const some = await listen(cluster.client({ ...at(3), identity }), { glob: '/b/*', types: ['moved'] });
   const deaf = await listen(cluster.client({ ...at(1), identity }), { nonDurable: false });
 
   const publishAndHear = async (from: number): Promise<void> => {

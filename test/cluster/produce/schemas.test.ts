@@ -89,7 +89,7 @@ test(
     await client.setStream({ schemas: { '/answers/*': ORDER } });
     await client.produce({ namespace: '/questions/1' });
     const attempts: number[] = [];
-    for await (const delivery of client.group('answers', { glob: '/questions/*' })) {
+    for await (const delivery of client.group('answers', { glob: '/questions/*' }).deliveries()) {
       attempts.push(delivery.attempt);
       const total = attempts.length === 1 ? -1 : 1;
       const answer = delivery.respond([{ namespace: '/answers/1', data: { total } }]);

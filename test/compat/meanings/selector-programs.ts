@@ -9,7 +9,6 @@ const TERMS = {
   types: [['placed'], ['placed', 'paid']],
   tags: [['customer:7'], ['customer:8', 'urgent']],
   anyOf: [[{ tags: ['urgent'] }, { glob: '/users/*' }], [{ types: ['paid'], tags: ['customer:7'] }]],
-  type: [['paid']],
   exclude: [['/orders/2'], ['/orders/*/*']],
   where: [['data.n >= 3'], ['type != paid']],
   ignoreCase: [true, false],
@@ -25,7 +24,7 @@ const TYPED =
 
 const parked = (method: string): string => `const group = client.group('g');
 let count = 0;
-for await (const delivery of group) {
+for await (const delivery of group.deliveries()) {
   await delivery.park('unwanted');
   if (++count === events.length) break;
 }

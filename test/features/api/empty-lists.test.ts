@@ -44,14 +44,12 @@ test(
           await assert.rejects(async () => call({ [key]: [] }), EMPTY, `${key} in ${call}`);
     });
 
-    await context.test('restricts nothing as glob or type, with a warning', async (inner) => {
+    await context.test('restricts nothing as glob, with a warning', async (inner) => {
       const warnings = captureWarnings(inner);
-      for (const key of ['glob', 'type']) {
-        assert.equal((await toArray(client.read({ [key]: [] }))).length, 1);
-        assert.equal((await toArray(typed.read({ [key]: [] }))).length, 1);
-        await client.group(key, { [key]: [] }).create();
-        assert.match(String(warnings), new RegExp(`${key}: an empty list`));
-      }
+      assert.equal((await toArray(client.read({ glob: [] }))).length, 1);
+      assert.equal((await toArray(typed.read({ glob: [] }))).length, 1);
+      await client.group('glob', { glob: [] }).create();
+      assert.match(String(warnings), /glob: an empty list/);
       assert.match(String(warnings), /pass a computed list as subtree/);
     });
 
@@ -107,7 +105,7 @@ test(
 
     await context.test('is refused by erasures', async () => {
       for (const store of [client, typed])
-        for (const key of ['glob', 'type']) await assert.rejects(store.erase({ tags: ['t'], [key]: [] }), EMPTY);
+        for (const key of ['glob', 'types']) await assert.rejects(store.erase({ tags: ['t'], [key]: [] }), EMPTY);
     });
 
     await context.test('is refused by calls that change parked events or jobs', async () => {
@@ -162,7 +160,7 @@ test(
       const { name: _, ...stored } = await client.channel('everything').create({});
       for (const filter of [
         JSON.parse(JSON.stringify(stored)),
-        { glob: stored.glob, type: stored.type },
+        { glob: stored.glob, types: stored.type },
         { glob: undefined, tags: undefined, exclude: [], where: [] },
         { glob: [], subtree: '/a' },
       ]) {
@@ -187,12 +185,12 @@ test(
     for (const call of [
       () => toArray(client.withMetadata({ user: 'u7' }).read({ glob })),
       () => toArray(client.typed(defineEvents({ '/a': v.any() })).read({ glob })),
-      () => client.tail({ type: [] }).next(),
+      () => client.tail({ types: [] }).next(),
       () => toArray(client.scheduled({ glob })),
       () => client.aggregate({ glob, tags: ['t'] }, 0, (count) => count + 1).read(),
       () => client.channel('c').create({ glob }),
       () => client.projection('p', { glob }),
-      () => client.webhook('w').create({ url, type: [] }),
+      () => client.webhook('w').create({ url, types: [] }),
       () => client.group('h', { glob }).create(),
       () => group.set({ glob }),
       () => toArray(group.parked({ glob })),
@@ -201,7 +199,7 @@ test(
     await assert.rejects(group.retryNow({ ids: undefined }), /ids: has no value/);
     await assert.rejects(group.replayParked({ glob: undefined }), /glob: has no value/);
     const stored = await client.channel('all').create({});
-    assert.deepEqual(await toArray(client.read({ glob: stored.glob, type: stored.type })), []);
+    assert.deepEqual(await toArray(client.read({ glob: stored.glob, types: stored.type })), []);
 
     const body = JSON.stringify({ name: 'c', filter: { globs: [] } });
     const response = await fetch(url, { method: 'POST', headers: { 'content-type': 'application/json' }, body });

@@ -89,7 +89,7 @@ test(
     const group = client.group('billing', { glob: '/orders/*' });
     await client.append(orders(8));
     let parked = 0;
-    for await (const delivery of group) {
+    for await (const delivery of group.deliveries()) {
       await delivery.park('no address');
       if (++parked === 8) break;
     }

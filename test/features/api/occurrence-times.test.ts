@@ -116,7 +116,7 @@ test(
     assert.deepEqual(await givenIn(client.read({ glob: '/$dead/**' })), [TIMES[3]]);
     const group = client.group('jobs', { glob: '/jobs/*' });
     const delivered: string[] = [];
-    for await (const delivery of group) {
+    for await (const delivery of group.deliveries()) {
       await delivery.park('later');
       if (delivered.push(delivery.event.occurredAt.toISOString()) === 3) await group.replayParked();
       if (delivered.length === 6) break;

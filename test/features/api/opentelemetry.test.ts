@@ -131,7 +131,7 @@ test(
   withClient(async (client) => {
     provider().register();
     await client.produce({ namespace: '/orders' });
-    for await (const delivery of client.group('billing', { glob: '/orders' })) {
+    for await (const delivery of client.group('billing', { glob: '/orders' }).deliveries()) {
       await inRequest(() => delivery.respond([{ namespace: '/invoices' }]));
       break;
     }

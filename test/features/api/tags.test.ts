@@ -173,7 +173,7 @@ test(
       const { url } = receiver;
       await client.webhook('json').create({ url, anyOf: [{ tags: ['b'] }, { glob: '/3' }] });
       await client.webhook('cloud').create({ url, format: 'cloudevents', tags: ['none'] });
-      assert.deepEqual((await client.webhook('cloud').set({ tags: ['a'], type: 'y' })).tags, ['a']);
+      assert.deepEqual((await client.webhook('cloud').set({ tags: ['a'], types: ['y'] })).tags, ['a']);
       await client.append(EVENTS);
       await until('the events arrive', () => receiver.requests.length >= 3);
       const bodies = receiver.requests.map(({ body }) => JSON.parse(body));

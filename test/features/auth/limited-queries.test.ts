@@ -67,7 +67,7 @@ test(
     for (const [at, filter] of filters.entries()) {
       const group = limited.group(`own-${at}`, filter);
       assert.deepEqual((await group.create()).glob, ['/a/**']);
-      for await (const { event } of group) {
+      for await (const { event } of group.deliveries()) {
         assert.equal(event.text(), 'visible');
         break;
       }

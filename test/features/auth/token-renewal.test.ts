@@ -16,7 +16,7 @@ const CASES: Record<string, (connect: Connect, admin: FlotillaClient, issuer: Fl
     const tokens = [first.token, (await access.createToken()).token];
     const client = connect({ token: async () => tokens.shift() ?? '' });
     await client.produce({ namespace: '/job' });
-    for await (const delivery of client.group('jobs', { glob: '/job' })) {
+    for await (const delivery of client.group('jobs', { glob: '/job' }).deliveries()) {
       await until('the first token has expired', () => Date.now() > first.expiresMs + 200);
       await delivery.acknowledge();
       break;

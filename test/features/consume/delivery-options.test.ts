@@ -110,7 +110,7 @@ test('groups and webhooks receive due events under their original ids, also afte
   const expected = ids.slice(1).toReversed();
   const group = client.group('g', { order: 'none' });
   const received: Event[] = [];
-  for await (const delivery of group) {
+  for await (const delivery of group.deliveries()) {
     assert.ok(Date.now() >= Number(delivery.event.deliverAt ?? 0));
     if (received.push(delivery.event) === 4) break;
     if (received.length < 3) continue;

@@ -73,7 +73,7 @@ for (const [glob, matching, others] of [
       await until('the backlog is counted', async () => (await group.info()).backlogComplete);
       assert.equal((await group.info()).backlog, matching.length);
       const handled: string[] = [];
-      for await (const delivery of group) {
+      for await (const delivery of group.deliveries()) {
         await delivery.acknowledge();
         if (handled.push(delivery.event.namespace) === matching.length) break;
       }

@@ -122,7 +122,7 @@ test('a handler that outlasts close() uses no attempt if it finds the client clo
     }),
   );
   assert.deepEqual(errors, []);
-  for await (const delivery of cluster.client.group('jobs', { ...JOBS, maxDeliveries: 1 })) {
+  for await (const delivery of cluster.client.group('jobs', { ...JOBS, maxDeliveries: 1 }).deliveries()) {
     assert.equal(delivery.attempt, 1);
     break;
   }

@@ -162,7 +162,7 @@ test('a new leader lists and parks failed events while no consumer is connected'
   context.after(() => memory.close());
   const { id } = await memory.client.produce({ namespace: '/a' });
   const group = memory.client.group('g', SLOW);
-  for await (const delivery of group) {
+  for await (const delivery of group.deliveries()) {
     await delivery.retry();
     break;
   }
@@ -177,7 +177,7 @@ test('the CLI and HTTP show, replay and drop missed events, and HTTP warns of a 
   const client = cluster.client();
   await client.append(['/late/a', '/late/b', '/late/b', '/late/c'].map((namespace) => ({ namespace })));
   const group = client.group('late', { glob: '/late/c' });
-  for await (const delivery of group) {
+  for await (const delivery of group.deliveries()) {
     await delivery.acknowledge();
     break;
   }

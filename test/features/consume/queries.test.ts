@@ -24,7 +24,7 @@ const FILTERS: readonly (readonly [FilterOptions, string])[] = [
   [{ anyOf: QUERY }, 'abc'],
   [{ anyOf: [{ glob: '/courses/*', types: ['renamed'] }, { tags: ['student:2'] }] }, 'de'],
   [{ anyOf: QUERY, exclude: '/students/*', where: 'type != defined' }, 'c'],
-  [{ anyOf: QUERY, glob: '/*/1', type: ['registered', 'renamed'] }, 'b'],
+  [{ anyOf: QUERY, glob: '/*/1', types: ['registered', 'renamed'] }, 'b'],
   [{ anyOf: [{ glob: '/COURSES/*' }], tags: ['course:1'], ignoreCase: true }, 'a'],
   [{ subtree: '/courses/1' }, 'aef'],
   [{ templates: ['/students/*', '/*/2'] }, 'bd'],
@@ -52,7 +52,8 @@ test(
 
     for (const [at, [filter, expected]] of FILTERS.entries()) {
       const delivered: string[] = [];
-      for await (const { event } of client.group(`g${at}`)) if (delivered.push(event.text()) === expected.length) break;
+      for await (const { event } of client.group(`g${at}`).deliveries())
+        if (delivered.push(event.text()) === expected.length) break;
       const projected: string[] = [];
       const projection = client.projection(`p${at}`, filter);
       const running = start(projection, (events) => projected.push(...events.map((event) => event.text())));
@@ -126,7 +127,7 @@ test(
     await cluster.advanceTime(60_000);
     const group = client.group('orders', { anyOf: [{ glob: '/later', tags }] });
     for (const round of ['due', 'replayed']) {
-      for await (const delivery of group) {
+      for await (const delivery of group.deliveries()) {
         assert.deepEqual(tagsOf([delivery.event]), ['due order:1'], round);
         await delivery.park('later');
         break;
@@ -156,7 +157,7 @@ test(
       [1, 3].map((counter) => [counter, ['a'], true]),
     );
 
-    for await (const delivery of client.group('answers', { tags: ['b'] })) {
+    for await (const delivery of client.group('answers', { tags: ['b'] }).deliveries()) {
       const answer = [{ namespace: '/answers', tags: ['c'], data: 'answer' }];
       await assert.rejects(delivery.respond(answer, { expectNone: { tags: ['a'] } }), { code: 'CONDITION_FAILED' });
       await delivery.respond(answer, { expectNone: { tags: ['c'] } });

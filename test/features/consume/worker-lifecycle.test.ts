@@ -167,7 +167,7 @@ test(
     assert.equal((await group.create()).ackTimeoutMs, 60_001);
     await appendJobs(client, 2);
     const runs: string[] = [];
-    for await (const delivery of group) {
+    for await (const delivery of group.deliveries()) {
       if (runs.push(`${delivery.event.text()}:${delivery.attempt}`) === 3) break;
       for (const afterMs of [Number.NaN, Number.POSITIVE_INFINITY])
         await assert.rejects(delivery.retry({ afterMs }), { code: 'INVALID_ARGUMENT' });

@@ -34,7 +34,7 @@ test(
     const { glob, missedEvent } = await old.info();
     assert.deepEqual([database.tables.counters, glob, missedEvent], [[1, 2, 3], NEW.glob, undefined]);
 
-    for (const options of [{ glob: '/placed' }, { ...NEW, type: 'other' }])
+    for (const options of [{ glob: '/placed' }, { ...NEW, types: ['other'] }])
       await assert.rejects(client.projection('p', options).run(ignore), { code: 'ALREADY_EXISTS' });
     await old.setFilter();
     await fill(client, '/refunded', 1);

@@ -10,7 +10,7 @@ const BOB = '{"email":"bob"}';
 
 async function parkTwo(client: FlotillaClient, group: string, glob: string): Promise<void> {
   let parked = 0;
-  for await (const delivery of client.group(group, { glob })) {
+  for await (const delivery of client.group(group, { glob }).deliveries()) {
     await delivery.park('no mailbox');
     if (++parked === 2) break;
   }

@@ -185,7 +185,7 @@ test(
   withStream(async ({ client }) => {
     await importUsers(client, ...addresses(20));
     await client.typed(UNTAGGED).migrate();
-    await client.group('mail', { type: 'users.registered' }).create();
+    await client.group('mail', { types: ['users.registered'] }).create();
     let calls = 0;
     for (const [code, definition] of [
       ['INVALID_EVENTS', { data: USER.required() }],

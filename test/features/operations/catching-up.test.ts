@@ -44,7 +44,7 @@ async function assertServes(client: FlotillaClient): Promise<void> {
   });
   const group = client.group('receipts', { glob: '/orders/*/paid' });
   await group.create();
-  for await (const { event } of group) {
+  for await (const { event } of group.deliveries()) {
     assert.equal(event.text(), '1');
     break;
   }

@@ -25,7 +25,7 @@ const typed = plain.typed(shop);
 const [PLACED, PAID, NOTE] = ['/orders/1/placed', '/orders/1/paid', '/notes/1'].map((namespace) => ({ namespace }));
 const first = await plain.append([PLACED, PAID, NOTE, NOTE, { ...PAID, delayMs: 3_600_000 }]);
 const parking = plain.group('parking', { glob: '/orders/**' });
-for await (const delivery of parking) {
+for await (const delivery of parking.deliveries()) {
   await delivery.park('broken');
   if (delivery.event.namespace === PAID.namespace) break;
 }
@@ -78,7 +78,7 @@ const CALLS: Record<string, (client: FlotillaClient, options) => Promise<unknown
   'Producer.respond': async (client, options) =>
     outcomeOf((await client.openProducer('p')).respond(first, [NOTE], options)),
   'Delivery.respond': async (client, options) => {
-    for await (const delivery of client.group(newName(), { glob: PLACED.namespace }))
+    for await (const delivery of client.group(newName(), { glob: PLACED.namespace }).deliveries())
       return await outcomeOf(delivery.respond([NOTE], options));
     return assert.fail('no delivery');
   },

@@ -32,7 +32,7 @@ test(
         : { ...state, total: state.total + event.data.total },
     );
     await order.change(() => [{ namespace: '/orders/7/placed', data: { customer: 'ann', total: 42 } }]);
-    for await (const delivery of client.group('billing', { glob: '/orders/*/placed' })) {
+    for await (const delivery of client.group('billing', { glob: '/orders/*/placed' }).deliveries()) {
       const { params, data } = delivery.event;
       assert.equal(data.total, 42);
       await delivery.respond([{ namespace: `/orders/${params.id}/paid`, data: { by: 'card' } }]);

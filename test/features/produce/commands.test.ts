@@ -197,7 +197,7 @@ testBoth('a command acknowledges its delivery whether or not it appends events',
   const { firstId } = await client.append([{ namespace: '/requests/1' }, { namespace: '/requests/2' }]);
   const group = client.group('g', { glob: '/requests/*', order: 'all' });
   const parents = client.aggregate<unknown[]>('/done', [], (all, { parentId }) => [...all, parentId]);
-  for await (const delivery of group) {
+  for await (const delivery of group.deliveries()) {
     const isFirst = delivery.event.id === firstId;
     const receipt = await parents.change(
       async ({ length }) => {

@@ -152,8 +152,9 @@ test('a view adds its metadata on every path, and nowhere else', async () => {
     await client.change({ last }, () => [audit]);
     await using derived = each.forStream('views');
     await derived.produce(audit);
-    for await (const delivery of each.group(`own-${at}`)) if (await delivery.respond([audit])) break;
-    for await (const delivery of client.group(`plain-${at}`)) if (await last.change(() => [audit], { delivery })) break;
+    for await (const delivery of each.group(`own-${at}`).deliveries()) if (await delivery.respond([audit])) break;
+    for await (const delivery of client.group(`plain-${at}`).deliveries())
+      if (await last.change(() => [audit], { delivery })) break;
     const tail = client.tail({ fromNow: true, nonDurable: true, onCaughtUp: () => void each.publish([audit]) });
     assert.equal((await tail.next()).value?.metadata.get('user'), 'u7');
     await tail.return();
@@ -186,7 +187,7 @@ test('a retry with other default metadata is a duplicate, even if the first even
   await client.erase({ tags: ['account:ann'] });
   for (const each of [second, client, second.typed(bank), await second.openProducer('named')])
     assert.equal((await each.respond(cause, [paid(1)], options)).isDuplicate, true);
-  for await (const delivery of second.group('retry')) {
+  for await (const delivery of second.group('retry').deliveries()) {
     assert.equal((await delivery.respond([paid(1)], options)).isDuplicate, true);
     break;
   }

@@ -107,7 +107,7 @@ test(
     const response = [{ namespace: '/invoices/1', data: 'invoice', parentId }];
     const { id } = await client.append(response, { idempotencyKey: 'a' });
     const group = client.group('billing', { glob: '/orders/*' });
-    for await (const delivery of group) {
+    for await (const delivery of group.deliveries()) {
       await assert.rejects(delivery.respond(order('other'), { idempotencyKey: 'a' }), REUSED);
       const receipt = await delivery.respond(response, { idempotencyKey: 'a' });
       assert.deepEqual([receipt.id, receipt.isDuplicate], [id, true]);

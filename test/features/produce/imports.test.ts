@@ -306,7 +306,7 @@ test(
   withStream(async ({ client, connectWith, context }) => {
     const warnings = captureWarnings(context);
     await client.group('mail', { glob: '/rows/*' }).create();
-    await client.group('unrelated', { type: 'paid' }).create();
+    await client.group('unrelated', { types: ['paid'] }).create();
     const onReceivers = (receivers: unknown) => Promise.reject(new Error(JSON.stringify(receivers)));
     await assert.rejects(client.import('old', sourceOf([1]), { onReceivers }), {
       message: '[{"kind":"group","name":"mail"}]',

@@ -36,7 +36,7 @@ for (const { name, decideMs, loops, loopMs = 5, scope = '/counter', isJob = fals
       try {
         if (!isJob) await change();
         else
-          for await (const delivery of client.group('jobs', { glob: '/job', start: 'beginning' })) {
+          for await (const delivery of client.group('jobs', { glob: '/job', start: 'beginning' }).deliveries()) {
             await change(delivery);
             break;
           }
@@ -61,7 +61,7 @@ const HURRIED: Record<string, (connect: (timeoutMs?: number) => FlotillaClient) 
   },
   async 'a short lease'(connect) {
     const client = connect();
-    for await (const delivery of client.group('jobs', { glob: '/counter', ackTimeoutMs: 1000 }))
+    for await (const delivery of client.group('jobs', { glob: '/counter', ackTimeoutMs: 1000 }).deliveries())
       return await countOf(client).change(() => sleep(700, TICK), { delivery });
   },
 };

@@ -107,6 +107,6 @@ test(
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const output = await outputOf('guides/tags.md', 'enrol(', cluster.node(1));
     assert.equal(output, 'course is full, enrolled, enrolled\nenrolled, enrolled, too many courses\n');
-    assert.equal((await textsOf(cluster.client().read({ type: 'enrolled' }))).length, 4);
+    assert.equal((await textsOf(cluster.client().read({ types: ['enrolled'] }))).length, 4);
   }),
 );

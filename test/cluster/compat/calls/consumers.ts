@@ -26,7 +26,7 @@ async function useRetries(client: FlotillaClient): Promise<void> {
   const tags = ['customer:9'];
   const { id } = await client.produce({ namespace: '/customers/9/joined', tags });
   const group = client.group('jobs', { tags, orderBy: ['/customers/{id}'], backoffMs: 300_000 });
-  for await (const delivery of group) {
+  for await (const delivery of group.deliveries()) {
     await delivery.retry();
     break;
   }
@@ -68,7 +68,7 @@ async function useDeliveryLimits(client: FlotillaClient): Promise<void> {
   await client.produce({ namespace: '/limited' });
   const limits = { rateLimit: { max: 5, perMs: 1000 }, holdOnPark: true };
   const group = client.group('limited', { glob: '/limited', ...limits });
-  for await (const delivery of group) {
+  for await (const delivery of group.deliveries()) {
     await delivery.postpone({ afterMs: 3_600_000 });
     break;
   }
@@ -93,7 +93,7 @@ export async function missEvent(client: FlotillaClient, name: string): Promise<s
 }
 
 async function nextDelivered(client: FlotillaClient, name: string, glob?: string): Promise<string> {
-  for await (const delivery of client.group(name, { glob })) {
+  for await (const delivery of client.group(name, { glob }).deliveries()) {
     await delivery.acknowledge();
     return delivery.event.id;
   }

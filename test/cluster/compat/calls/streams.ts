@@ -63,7 +63,7 @@ async function useGroups(client: FlotillaClient, url: string, ids: readonly stri
   assert.equal((await group.create()).lag, 0);
   assert.equal((await group.set({ maxDeliveries: 7 })).maxDeliveries, 7);
   await group.reset('beginning');
-  for await (const delivery of group) {
+  for await (const delivery of group.deliveries()) {
     await delivery.park('not now');
     if (delivery.event.id === ids.at(-1)) break;
   }
