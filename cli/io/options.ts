@@ -133,9 +133,10 @@ function urlVariable(settings: Settings, context: Context): string | undefined {
     warn(`FLOTILLA_URL is ignored, because ${variableName('port')} is set; unset one of them`);
   } else if (context.size > 0) {
     warn('FLOTILLA_URL is ignored, because a current context is set; choose one with --host or --context');
-  } else if (/^https?:\/\/[^@]*$/.test(text)) {
-    // Scripts written for 0.3.0 may keep the address of the HTTP API in this variable.
-    warn('FLOTILLA_URL is ignored, because its scheme is not flotilla:// or flotillas://');
+  } else if (/^https?:\/\//.test(text)) {
+    settings.fail(
+      'FLOTILLA_URL: is an HTTP address; set it to a flotilla:// or flotillas:// connection string, or unset it',
+    );
   } else {
     parseConnectionString(text, (problem) => settings.fail(`FLOTILLA_URL: ${problem}`));
     return text;

@@ -102,10 +102,11 @@ test('a usage error names the source and the part, but not the secret', async ()
   }
 });
 
-test('the CLI warns if it falls back from FLOTILLA_URL to localhost', async () => {
+test('the CLI reports a FLOTILLA_URL that it cannot use', async () => {
   // The invalid stream ends the command before it connects.
   const stderrOf = async (env: Record<string, string>) => (await runCli(['consume', '--stream', '/'], { env })).stderr;
   assert.match(await stderrOf({ FLOTILLA_URL: '' }), /FLOTILLA_URL is empty/);
+  assert.match(await stderrOf({ FLOTILLA_URL: 'http://localhost:4000' }), /FLOTILLA_URL: is an HTTP address/);
   assert.match(await stderrOf({ FLOTILLA_URL: url, FLOTILLA_CLIENT_PORT: `${port}` }), /ignored.*CLIENT_PORT is set/);
 });
 

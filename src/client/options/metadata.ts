@@ -1,4 +1,4 @@
-/** The forms of an event's metadata that can be read as a Map and also survive JSON. */
+/** The two forms of an event's metadata: a Map, and a plain object. */
 
 export type Metadata = ReadonlyMap<string, string>;
 type MetadataRecord = Readonly<Record<string, string>>;
@@ -22,58 +22,11 @@ export function emptyMapLike(map: object): object {
   return Reflect.get(map, 'toJSON') === TO_JSON.value ? withJsonForm(new Map()) : new Map();
 }
 
-const WRITERS = {
-  set(this: MetadataRecord, key: PropertyKey, value: unknown): MetadataRecord {
-    return Object.defineProperty(this, key, { value, enumerable: true, writable: true, configurable: true });
-  },
-  delete(this: MetadataRecord, key: string): boolean {
-    const isDeleted = Object.keys(this).includes(key) && Reflect.deleteProperty(this, key);
-    withMapMembers(this);
-    return isDeleted;
-  },
-  clear(this: MetadataRecord): void {
-    for (const key of Object.keys(this)) Reflect.deleteProperty(this, key);
-    withMapMembers(this);
-  },
-};
-
-const READERS = ['get', 'has', 'size', 'keys', 'values', 'entries', 'forEach', Symbol.iterator] as const;
-
-const MAP_MEMBERS = ([...READERS, 'set', 'delete', 'clear'] as const).map((name): [PropertyKey, PropertyDescriptor] => [
-  name,
-  {
-    configurable: true,
-    get(this: MetadataRecord): unknown {
-      if (name === 'set' || name === 'delete' || name === 'clear') return WRITERS[name];
-      const map = mapOf(this);
-      return name === 'size' ? map.size : map[name].bind(map);
-    },
-    set(this: MetadataRecord, value: unknown): void {
-      WRITERS.set.call(this, name, value);
-    },
-  },
-]);
-
-/**
- * The metadata of a draft: a plain object, which survives any series of copies. It has the members of a Map as hidden
- * properties, because 0.3.0 returned a Map. A key with the name of a member takes its place.
- */
-export function recordOf(metadata: Iterable<readonly [string, string]>): MetadataRecord {
-  return withMapMembers(Object.fromEntries(metadata));
-}
-
-function withMapMembers(record: MetadataRecord): MetadataRecord {
-  for (const [name, member] of MAP_MEMBERS)
-    if (!Object.hasOwn(record, name)) Object.defineProperty(record, name, member);
-  return record;
-}
-
 /** Whether a value is a Map, or an object whose properties are the metadata. */
 export function isMetadata(value: unknown): value is Metadata | MetadataRecord {
   if (typeof value !== 'object' || value === null || value instanceof Promise) return false;
-  if (value instanceof Map || !(Symbol.iterator in value)) return true;
   // Other iterables do not keep their entries in properties.
-  return Object.getOwnPropertyDescriptor(value, Symbol.iterator)?.set !== undefined;
+  return value instanceof Map || !(Symbol.iterator in value);
 }
 
 export function mapOf(metadata: Metadata | MetadataRecord): Metadata {

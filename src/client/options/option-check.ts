@@ -17,8 +17,6 @@ interface ExtraKeys {
   readonly echoed?: readonly string[];
   /** Options of a related call, for callers that pass one object to both calls. These keys only cause a warning. */
   readonly shared?: readonly string[];
-  /** Options that earlier releases lacked. They only warned about similar keys, so those are still accepted. */
-  readonly added?: readonly string[];
   /** Keys that are always refused, with what to do instead. */
   readonly unsupported?: ReadonlyMap<string, string>;
   /** Additional unknown keys that must be rejected instead of ignored. */
@@ -71,7 +69,7 @@ export function optionsCheck<Options>(kinds: KindsOf<Options>, extra: ExtraKeys 
     const isRedundant = (): boolean => meant === options[key] || stemOf(key) === stemOf(intended ?? '');
     const isHarmless = extra.shared?.includes(key) === true || (options[key] === false && OFF_BY_DEFAULT.has(intended));
     const isLost = meant === undefined ? isRestricting || intended !== undefined : isRestricting && !isRedundant();
-    const isRefused = isLost && !isHarmless && extra.added?.includes(intended ?? '') !== true;
+    const isRefused = isLost && !isHarmless;
     if (!isRefused && unknown.isReported) return;
     const advice = intended === undefined ? `valid keys: ${names.join(', ')}` : `did you mean "${intended}"?`;
     if (isRefused) throw notSupported(field, key, advice);

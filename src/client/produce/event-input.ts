@@ -72,7 +72,7 @@ const READ_KEYS = ['id', 'timestampMs', 'counter', 'actor', 'durable', 'params',
 const INTERNAL_KEYS = ['source', 'position'];
 export const EVENT_KEYS = [...Object.keys(KINDS), ...READ_KEYS, ...INTERNAL_KEYS];
 
-const checkKeys = optionsCheck<EventInput>(KINDS, { echoed: READ_KEYS, added: ['occurredAt'] });
+const checkKeys = optionsCheck<EventInput>(KINDS, { echoed: READ_KEYS });
 const checkKeysOfRead = optionsCheck<EventInput>(KINDS, { echoed: EVENT_KEYS });
 
 /** Throws INVALID_ARGUMENT if part of the event would be dropped or change its meaning. */

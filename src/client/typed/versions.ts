@@ -1,6 +1,6 @@
 import { invalidArgument, messageOf } from '../../base/index.js';
 import { COMPATIBLE_KEY, isVersionText, VERSION_KEY } from '../../event/index.js';
-import { isMetadata, type Metadata, mapOf, recordOf, withJsonForm } from '../options/metadata.js';
+import { isMetadata, type Metadata, mapOf, withJsonForm } from '../options/metadata.js';
 import type { EventInput } from '../produce/event-input.js';
 
 /** Converts data to the next version. Annotate the parameter with the old type, or parse it with the old schema. */
@@ -62,13 +62,13 @@ export class Versions {
     return isCurrent ? metadata : this.withCurrent(given);
   }
 
-  /** Like {@link stamp}, in the form of a draft's metadata. */
+  /** Like {@link stamp}, but returns a plain object, which survives any series of copies of a draft. */
   stampDraft(metadata: EventInput['metadata']): EventInput['metadata'] {
-    if (metadata === undefined) return this.current === 1 ? undefined : recordOf(this.entries);
+    if (metadata === undefined) return this.current === 1 ? undefined : Object.fromEntries(this.entries);
     const stamped = this.stamp(metadata);
     // Keys of other types are left for the append to reject.
     const isConvertible = stamped instanceof Map && [...stamped.keys()].every((key) => typeof key === 'string');
-    return isConvertible ? recordOf(stamped) : stamped;
+    return isConvertible ? Object.fromEntries(stamped) : stamped;
   }
 
   /** The metadata that belongs to the result of {@link upgrade}, so that a copy of both is not upcast again. */

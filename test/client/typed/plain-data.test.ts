@@ -70,23 +70,10 @@ test(
   }),
 );
 
-test('the metadata of a draft is an object that can be read like a Map', () => {
-  const metadata = v2.event(PRICED, { id: 1 }, { price: 5 }).metadata as ReadonlyMap<string, string>;
-  assert.deepEqual({ ...metadata }, { 'flotilla-version': '2' });
-  assert.deepEqual([metadata.get('flotilla-version'), metadata.has('get'), metadata.size], ['2', false, 1]);
-  assert.deepEqual([...metadata], [['flotilla-version', '2']]);
-});
-
-test('the metadata of a draft can be modified like a Map', () => {
-  const draft = v2.event(PRICED, { id: 1 }, { price: 5 }, { metadata: { old: 'a' } });
-  const metadata = draft.metadata as Map<string, string>;
-  metadata.set('user', 'u7').set('size', 'XL').set('__proto__', 'p');
-  assert.deepEqual([metadata.delete('old'), metadata.delete('old'), metadata.delete('get')], [true, false, false]);
-  const expected = new Map([['flotilla-version', '2']]);
-  const stored = () => v2.encode([draft])[0]?.metadata;
-  assert.deepEqual(stored(), new Map(expected).set('user', 'u7').set('size', 'XL').set('__proto__', 'p'));
-  metadata.clear();
-  assert.deepEqual([metadata.size, stored()], [0, expected]);
+test('the metadata of a draft is a plain object', () => {
+  const { metadata } = v2.event(PRICED, { id: 1 }, { price: 5 }, { metadata: new Map([['user', 'u7']]) });
+  assert.deepEqual(metadata, { user: 'u7', 'flotilla-version': '2' });
+  assert.equal(Reflect.ownKeys(metadata ?? {}).length, 2);
 });
 
 test(

@@ -54,8 +54,7 @@ test('a copy of an event has an occurrence time only if the original was given o
   }
   assert.deepEqual(warnings, []);
   const row = { namespace: '/outbox', occurred_at: new Date() };
-  await client.produce(row);
-  assert.match(warnings.join(), /"occurred_at" is ignored; did you mean "occurredAt"/);
+  await assert.rejects(client.produce(row), /"occurred_at" is not supported here; did you mean "occurredAt"/);
   await client.append([paid(1, MOON)], { idempotencyKey: 'k' });
   await assert.rejects(store.append([paid(1, '2020-01-01')], { idempotencyKey: 'k' }), { code: 'SEQUENCE_REUSED' });
 });
