@@ -45,14 +45,12 @@ export class ApplicationCalls {
 
   /**
    * Like {@link call}, but also fails if the epoch ends during the work, because the aborted signal may have made the
-   * work return early. Errors are not wrapped, and only asynchronous work has a promise.
+   * work return early. Errors are not wrapped.
    */
-  complete(work: () => unknown): Promise<void> | void {
-    const { signal } = this;
-    signal.throwIfAborted();
-    const result = work();
-    const mayBeThenable = typeof result === 'object' || typeof result === 'function';
-    return mayBeThenable ? this.limited(result).then(() => signal.throwIfAborted()) : signal.throwIfAborted();
+  async complete(work: () => unknown): Promise<void> {
+    this.signal.throwIfAborted();
+    await this.limited(work());
+    this.signal.throwIfAborted();
   }
 
   close(reason: unknown): void {

@@ -36,43 +36,25 @@ export class BatchSupervisor {
     });
   }
 
-  /** Returns a promise only if the work is asynchronous. */
-  run(sources: readonly Event[], work: () => unknown): Promise<unknown> | undefined {
-    this.begin(sources);
-    let result: unknown;
-    try {
-      result = traceBatch(this.options.context.stream, this.options.name, sources, work);
-    } finally {
-      if (result === undefined) this.end(sources);
-    }
-    return result === undefined ? undefined : this.endAfter(result, sources);
-  }
-
-  private begin(sources: readonly Event[]): void {
-    const { context, batchTimeoutMs, lease, calls } = this.options;
+  async run(sources: readonly Event[], work: () => unknown): Promise<unknown> {
+    const { context, name, batchTimeoutMs, lease, calls, onEnded } = this.options;
+    const { runningBatches } = context.cluster.security;
     const startedMs = performance.now();
     lease.batch = { firstId: sources[0]?.id ?? '', events: sources.length, startedMs };
-    if (calls.signal.aborted) return;
-    context.cluster.security.runningBatches?.add(this);
-    this.slow.set(LIMITS.projectionSlowBatchMs, startedMs);
-    if (batchTimeoutMs !== undefined) this.overdue.set(batchTimeoutMs, startedMs);
-  }
-
-  private async endAfter(result: unknown, sources: readonly Event[]): Promise<unknown> {
-    try {
-      return await result;
-    } finally {
-      this.end(sources);
+    if (!calls.signal.aborted) {
+      runningBatches?.add(this);
+      this.slow.set(LIMITS.projectionSlowBatchMs, startedMs);
+      if (batchTimeoutMs !== undefined) this.overdue.set(batchTimeoutMs, startedMs);
     }
-  }
-
-  private end(sources: readonly Event[]): void {
-    const { context, lease, onEnded } = this.options;
-    context.cluster.security.runningBatches?.delete(this);
-    this.slow.clear();
-    this.overdue.clear();
-    lease.batch = undefined;
-    onEnded(sources);
+    try {
+      return await traceBatch(context.stream, name, sources, work);
+    } finally {
+      runningBatches?.delete(this);
+      this.slow.clear();
+      this.overdue.clear();
+      lease.batch = undefined;
+      onEnded(sources);
+    }
   }
 
   private get what(): string {

@@ -53,22 +53,14 @@ export class FlotillaCheckpoints implements Checkpoints<undefined> {
   }
 
   async clear(reset: Work<undefined>): Promise<void> {
-    await this.lease.requireValid();
-    if (reset !== undefined) await this.calls.call(() => this.calls.complete(() => reset(undefined)));
+    await this.perform(reset, DIRECTLY);
   }
 
   async advance(position: string, work?: Work<undefined>, around = DIRECTLY, events = 0): Promise<void> {
     const { lease } = this;
     const limit = lease.defersCommits ? this.repeatLimit : 0;
     if (lease.uncommittedEvents + events > limit) await lease.flush();
-    const confirming = lease.requireValid();
-    if (confirming !== undefined) await confirming;
-    try {
-      const running = work && around(() => this.calls.complete(() => work(undefined)));
-      if (running !== undefined) await running;
-    } catch (error) {
-      throw new CallbackFailure(error);
-    }
+    await this.perform(work, around);
     const uncommitted = lease.uncommittedEvents + events;
     // Committing at half the limit usually keeps later batches from waiting.
     lease.commit(position, events, uncommitted >= limit / 2);
@@ -78,6 +70,12 @@ export class FlotillaCheckpoints implements Checkpoints<undefined> {
   /** Does nothing, because each renewal of the lease verifies this checkpoint. */
   async verify(): Promise<void> {
     this.lease.signal.throwIfAborted();
+  }
+
+  private async perform(work: Work<undefined>, around: Around): Promise<void> {
+    const { lease, calls } = this;
+    await lease.requireValid();
+    if (work !== undefined) await calls.call(() => around(() => calls.complete(() => work(undefined))));
   }
 }
 

@@ -119,10 +119,10 @@ export class ProjectionFeed {
    * Waits until {@link take} has a batch, or the feed is closed or interrupted. A failure is thrown after the events
    * that preceded it, unless it reports the end of the epoch.
    */
-  arrival(): Promise<void> | undefined {
-    if (this.position === undefined) return this.isClosed ? undefined : this.change();
+  async arrival(): Promise<void> {
     // Without the responses that have already arrived, the batch would be needlessly small.
-    return this.isPaused && !this.isFull ? turn() : undefined;
+    if (this.position !== undefined && this.isPaused && !this.isFull) await turn();
+    if (this.position === undefined && !this.isClosed) await this.change();
   }
 
   /** Takes up to `limit` events. */

@@ -86,9 +86,9 @@ export class Lease {
   /**
    * Like {@link confirm}, but contacts the leader only if the lease may have expired, such as after a process pause.
    */
-  requireValid(): Promise<unknown> | undefined {
+  async requireValid(): Promise<void> {
     this.signal.throwIfAborted();
-    return performance.now() < this.validUntilMs ? undefined : this.confirm();
+    if (performance.now() >= this.validUntilMs) await this.confirm();
   }
 
   /** Whether the leader may defer a commit. The client's timeout must leave room for that. */
