@@ -1,4 +1,4 @@
-/** Reads the facts that released nodes send only in the text of an error. This wording is part of the protocol. */
+/** Reads the facts that nodes send only in the text of an error. This wording is part of the protocol. */
 import type { FlotillaError } from './errors.js';
 
 /** The event for which a batch was rejected. */

@@ -52,7 +52,7 @@ export function checkWebhookGlobs(terms: Parameters<typeof emptyTermOf>[0], fiel
     requiredTextsFrom(terms.globs, field);
 }
 
-/** How to treat an {@link EmptyTerm}. Programs of 0.3.0 and 0.5.0 mean "all", and those of 0.4.0 expect an error. */
+/** How to treat an {@link EmptyTerm}. It can mean "all", or be a computed list that came out empty. */
 export const EMPTY_SELECTIONS = ['warn', 'refuse'] as const;
 export type EmptySelections = (typeof EMPTY_SELECTIONS)[number];
 

@@ -98,7 +98,7 @@ export function matchesItem(item: ItemMatcher, { namespace, type = '', tags = NO
 }
 
 /**
- * Whether the terms include tags, items, subtrees or templates, which nodes ignore before cluster version 5. The keys
+ * Whether the terms include tags, items, subtrees or templates. The keys
  * of stored snapshots depend on this result.
  */
 export function isQuery({ tags, anyOf, subtrees, templates }: QueryTerms): boolean {

@@ -34,7 +34,7 @@ export function urlOf(options: Options): ConnectionString | undefined {
   const { url: text } = options;
   if (options.hosts !== undefined) {
     if (isConnectionString(text)) throw invalidArgument('url: cannot be combined with hosts; remove one of them');
-    // Programs written for 0.3.0 may pass their whole configuration, in which `url` means something else.
+    // A program may pass its whole configuration, in which `url` means something else.
     if (text !== undefined)
       warnOnce('FLOTILLA_IGNORED_OPTION', 'options: the key "url" is ignored, because hosts is set');
     return undefined;

@@ -17,7 +17,7 @@ export function wholeNumberOf(value: number, field: string, min = 0): number {
   throw invalidArgument(`${field}: ${String(value)} is not a whole number from 1 to ${INT32_MAX}`);
 }
 
-/** Earlier releases accepted numeric strings, such as environment variables, and bigints. */
+/** Accepts numeric strings, such as environment variables, and bigints. */
 function numberOf(value: unknown): number {
   return ['number', 'string', 'bigint'].includes(typeof value) ? Number(value) : Number.NaN;
 }

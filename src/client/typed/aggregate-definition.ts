@@ -132,7 +132,7 @@ export class AggregateDefinition<Key extends string, State> {
       ? scope.queryOf(given)
       : { of: scope.fill((name) => this.strictest?.componentOf(given, name) ?? ''), checkedFilter: undefined };
     const key = Object.freeze(Object.fromEntries(this.keys.map((name) => [name, parameterValue(given, name)])));
-    // Only a declared parameter gets the key, because a function written for 0.3.0 may have a default value there.
+    // Only a declared parameter gets the key, because a function may have a default value there.
     const begin = (): State => (initial.length > 0 ? initial(key) : initial());
     return {
       of,

@@ -30,7 +30,7 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
   readonly parameters: ReadonlySet<string>;
   /**
    * If true, an event in an undefined namespace is assumed to come from a newer deployment. If all definitions are bare
-   * schemas, this is false and such an event is invalid, as in 0.2.0.
+   * schemas, this is false and such an event is invalid.
    */
   readonly isStrict: boolean;
   /** The kinds by the last component of their glob, so that a lookup tests only a few. */

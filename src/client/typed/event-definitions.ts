@@ -130,7 +130,7 @@ export type EventOf<Definitions> = Definitions extends EventDefinitions<infer Sc
 
 /**
  * The union of events that a typed client can append. If all definitions are bare schemas, it omits the result of
- * `event()`, so that programs written for 0.2.0 can still narrow it by namespace.
+ * `event()`, so that programs with bare schemas can still narrow it by namespace.
  */
 export type InputOf<Definitions> =
   Definitions extends EventDefinitions<infer Schemas, infer IsStrict>
@@ -204,7 +204,7 @@ export function defineEvents<Schemas, TagName extends string = never, OrderTag e
 // No valid call reaches the next two signatures. With more than three, the compiler reports only the last one's error.
 export function defineEvents<const Schemas extends EventSchemas>(schemas: Schemas): EventDefinitions<Schemas>;
 // `ReturnType` and `Parameters` also see only the last signature. They infer no `Given`, so for them it equals the
-// first, as programs for 0.2.0 expect.
+// first, as programs with bare schemas expect.
 export function defineEvents<const Schemas extends EventSchemas, Given = unknown>(
   definitions: unknown extends Given ? Schemas : DefinitionsOf<Given>,
 ): EventDefinitions<Schemas>;

@@ -116,7 +116,7 @@ export class EventKind {
   readonly template: NamespaceTemplate;
   readonly versions: Versions;
   /**
-   * True if the event is defined by a schema alone, as in 0.2.0. Such events get no default type, and their parameters
+   * True if the event is defined by a schema alone. Such events get no default type, and their parameters
    * are not escaped.
    */
   readonly isBare: boolean;

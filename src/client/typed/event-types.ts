@@ -78,7 +78,7 @@ export interface CreatedEvent<Templates extends string = string, Data extends Ev
 type Storable<Data> = Data extends EventInput['data'] ? Data : EventInput['data'];
 
 /**
- * The result of `event()`. With bare schemas, its data is typed, because programs written for 0.2.0 read the data of an
+ * The result of `event()`. With bare schemas, its data is typed, because such programs read the data of an
  * input. Other definitions spare the compiler that union.
  */
 export type CreatedAt<Schemas extends EventSchemas> = [
@@ -115,7 +115,7 @@ export type DataArguments<Given> = [Given] extends [infer Schema extends Standar
 
 /**
  * Resolves to the glob if it matches a defined event, and otherwise to an error message that the compiler shows.
- * Definitions that consist of bare schemas are not checked, because programs written for 0.2.0 must still compile.
+ * Definitions that consist of bare schemas are not checked, because their programs need not follow these rules.
  */
 export type CheckedGlob<
   Schemas extends EventSchemas,

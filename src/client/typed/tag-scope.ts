@@ -18,7 +18,7 @@ export interface TagNames {
   /**
    * The template parameters that also identify the aggregate, such as `['tenant']`, or `[]` if the tags alone do.
    * If omitted, each parameter that a call passes narrows the aggregate, except for the last one of a template. That
-   * implicit narrowing is deprecated, and causes a warning.
+   * implicit narrowing causes a warning.
    */
   readonly params?: readonly string[] | undefined;
 }
@@ -92,7 +92,7 @@ export class TagScope implements NewEventsCheck {
     if (tagged.length > 0) this.checkValues(tagged, filters, isSelected);
   }
 
-  /** 0.3.0 ignored these parameters and 0.4.0 narrows by them, so a program may mean either. */
+  /** A program may mean to narrow by these parameters, or pass them by accident. */
   private checkImplicit(names: readonly string[], given: object): void {
     const listed = names.map((name) => `{${name}}`).join(' and ');
     const advice =
