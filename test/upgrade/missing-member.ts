@@ -17,19 +17,10 @@ export async function assertWaitsForRemoval(fixture: Unpacked, missing: number):
   const calls = [client.produce({ namespace: '/too/early' }), client.get('1.1'), client.createStream('early')];
   await Promise.all(calls.map((call) => assert.rejects(call, { code: 'NOT_READY', message: advice })));
 
-  const cluster = async (...args: string[]) => {
-    const { code, stdout, stderr } = await flotilla([
-      'cluster',
-      ...args,
-      '--json',
-      '-p',
-      String(fixture.nodes[0].port),
-    ]);
-    assert.notEqual(stdout, '', `${code}: ${stderr}`);
-    return JSON.parse(stdout);
-  };
-  assert.ok((await cluster('status')).activeVersion < SUPPORTED_VERSIONS.highest);
-  await cluster('remove', String(missing));
+  const [first] = fixture.nodes;
+  assert.ok((await first.clusterStatus()).activeVersion < SUPPORTED_VERSIONS.highest);
+  const removal = await flotilla(['cluster', 'remove', String(missing), '-p', String(first.port)]);
+  assert.equal(removal.code, 0, removal.stderr);
   await until('the nodes are ready', () => logs().every((log) => log.includes('"ready"')), { state });
-  assert.equal((await cluster('status')).activeVersion, SUPPORTED_VERSIONS.highest);
+  assert.equal((await first.clusterStatus()).activeVersion, SUPPORTED_VERSIONS.highest);
 }

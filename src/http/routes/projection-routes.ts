@@ -152,7 +152,7 @@ function missedRoutes(projections: Service['projections']): Route[] {
 
 function projectionToJson(status: ProjectionStatus): Json<typeof responses.PROJECTION> {
   const { name, filter, checkpoint, instance } = status;
-  const { failure, skipped, missedEvent } = present(status.details, 'the status lacks its details');
+  const { failure, skipped, missedEvent } = status.details;
   const { state, lag, stalledMs, rebuild, batch } = present(status.health, 'the status lacks its health');
   return jsonOf(responses.PROJECTION, {
     name,
