@@ -43,7 +43,7 @@ export const LIMITS = {
   /** Conditions per append, and globs per condition. */
   appendConditions: 512,
   conditionGlobs: 16,
-  /** An append's conditions may together be as large as this many full queries. Before version 6, it is their limit. */
+  /** An append's conditions may together be as large as this many full queries. */
   appendQueries: 16,
   /** Total attempts to check an append if the log or the stream's requirements change during the check. */
   appendTries: 32,

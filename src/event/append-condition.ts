@@ -1,7 +1,7 @@
 import { invalidArgument, LIMITS } from '../base/index.js';
 import type { EventId } from './event.js';
 import { compileNamespaces, narrowed } from './namespace-filter.js';
-import { checkSize, compileQuery, isEmptyItem, isQuery, type Query, type QueryTerms } from './query.js';
+import { checkSize, compileQuery, isEmptyItem, type Query, type QueryTerms } from './query.js';
 import { TermNames } from './term-names.js';
 
 /** Selects events whose presence makes an append fail. */
@@ -66,11 +66,6 @@ function checkTotalSize(conditions: readonly ConditionTerms[]): void {
   if (items.length > limit) throw invalidArgument(`conditions: ${items.length} items exceed the limit of ${limit}`);
   const narrowing = conditions.map(({ exclude = [], within = [] }) => ({ globs: [...exclude, ...within] }));
   checkSize([...conditions, ...items, ...narrowing], 'conditions', LIMITS.appendQueries);
-}
-
-/** Whether a node would ignore or reject part of a condition before cluster version 5. */
-export function conditionNeedsVersion5(terms: ConditionTerms): boolean {
-  return terms.globs.length === 0 || isQuery(terms) || Boolean(terms.within?.length);
 }
 
 function compileCondition(terms: ConditionTerms, names: TermNames): AppendCondition {

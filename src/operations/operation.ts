@@ -1,5 +1,4 @@
 import type { Action } from '../base/index.js';
-import type { Feature } from './features.js';
 
 /**
  * Where an operation runs. Any node accepts it and forwards it if necessary.
@@ -36,8 +35,6 @@ export interface Operation {
    * large, unless it must skip many events that no index can exclude, as for a `where` term.
    */
   readonly growsWithHistory?: boolean;
-  /** The versioned features that a request can use. */
-  readonly requires?: readonly Feature[];
   /**
    * Also runs on a leader before the baseline version is active. Set it only if the call helps to remove a missing
    * member or to withdraw access, and proposes nothing that the first cluster version lacks.
@@ -45,20 +42,4 @@ export interface Operation {
   readonly precedesBaseline?: true;
   /** Records every call in the audit log. Otherwise only rejected callers are recorded. */
   readonly audit?: true;
-}
-
-/** Returns the feature with the highest version that a request uses. Among equal versions, it is the first listed. */
-export function requirementOf({ requires }: Operation, request: unknown): Feature | undefined {
-  if (requires === undefined) return undefined;
-  let newest: Feature | undefined;
-  for (const feature of requires) {
-    if (newest !== undefined && newest.version >= feature.version) continue;
-    if (feature.usedBy?.(request as never) ?? true) newest = feature;
-  }
-  return newest;
-}
-
-/** Returns the operation's feature with the highest version. Once it is active, no request needs to be inspected. */
-export function newestFeatureOf({ requires }: Required<Pick<Operation, 'requires'>>): Feature {
-  return requires.reduce((newest, feature) => (feature.version > newest.version ? feature : newest));
 }

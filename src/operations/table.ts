@@ -1,18 +1,4 @@
-import { FEATURES } from './features.js';
 import type { Operation } from './operation.js';
-
-/**
- * Checked against a `VersionedAppend`, before a batch is relayed and before it is proposed. Scheduled events need no
- * check before a relay, so the stream checks them when it validates them.
- */
-const APPEND_FEATURES = [
-  FEATURES.idempotencyKeys,
-  FEATURES.tags,
-  FEATURES.conditionQueries,
-  FEATURES.manyConditions,
-  FEATURES.contentDigests,
-  FEATURES.occurrenceTimes,
-];
 
 export const OPERATIONS = {
   // Events
@@ -23,7 +9,6 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: APPEND_FEATURES,
   },
   produce: {
     rpc: 'EventService/Produce',
@@ -32,7 +17,6 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: APPEND_FEATURES,
   },
   publish: {
     rpc: 'EventService/Publish',
@@ -41,7 +25,6 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [FEATURES.tags, FEATURES.occurrenceTimes],
   },
   deliverToListeners: { relayName: 'events.hand', permission: 'peer', runsOn: 'node', effect: 'write' },
   openProducer: {
@@ -60,7 +43,6 @@ export const OPERATIONS = {
     runsOn: 'replica',
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.queries, FEATURES.latest, FEATURES.occurrenceFilters],
   },
   /** A `read` whose request names a channel. */
   readChannel: { permission: 'consume', scoped: true, runsOn: 'replica', effect: 'read', growsWithHistory: false },
@@ -72,7 +54,6 @@ export const OPERATIONS = {
     runsOn: 'replica',
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.idempotencyKeys],
   },
   getEvent: {
     rpc: 'EventService/Get',
@@ -115,7 +96,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.scheduling, FEATURES.scheduleFilters],
   },
   getScheduled: {
     rpc: 'ScheduleService/GetScheduled',
@@ -126,7 +106,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.scheduleStates],
   },
   cancelScheduled: {
     rpc: 'ScheduleService/CancelScheduled',
@@ -136,7 +115,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.scheduling],
     audit: true,
   },
   /** `CancelScheduled` also accepts this permission. */
@@ -147,7 +125,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.scheduling],
   },
 
   // Recurring schedules
@@ -159,10 +136,9 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.recurring],
     audit: true,
   },
-  // Not a field of setRecurring, which a node before 0.6.0 would ignore. The handler also requires manage.
+  /** The handler also requires `manage`. */
   changeRecurring: {
     rpc: 'RecurringService/ChangeRecurring',
     relayName: 'recurring.change',
@@ -171,7 +147,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.recurring],
     audit: true,
   },
   getRecurring: {
@@ -183,7 +158,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.recurring],
   },
   listRecurring: {
     rpc: 'RecurringService/ListRecurring',
@@ -194,7 +168,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.recurring],
   },
   pauseRecurring: {
     rpc: 'RecurringService/PauseRecurring',
@@ -204,7 +177,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.recurring],
     audit: true,
   },
   resumeRecurring: {
@@ -215,7 +187,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.recurring],
     audit: true,
   },
   triggerRecurring: {
@@ -226,7 +197,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.recurring],
     audit: true,
   },
   deleteRecurring: {
@@ -237,7 +207,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.recurring],
     audit: true,
   },
   /** Pausing, resuming and deleting also accept this permission. */
@@ -248,7 +217,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.recurring],
   },
 
   // Consumer groups
@@ -261,7 +229,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.queries, FEATURES.orderingKeys, FEATURES.deliveryLimits, FEATURES.workerDefinitions],
     audit: true,
   },
   getGroup: {
@@ -295,7 +262,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.queries, FEATURES.orderingKeys, FEATURES.deliveryLimits],
     audit: true,
   },
   /** Not idempotent: a second reset repeats the events handled since the first, or skips those appended since. */
@@ -319,7 +285,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.groupPausing],
     audit: true,
   },
   resumeGroup: {
@@ -331,7 +296,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.groupPausing],
     audit: true,
   },
   deleteGroup: {
@@ -371,7 +335,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.postponing],
   },
   respond: {
     relayName: 'groups.respond',
@@ -381,7 +344,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.jsonResponses],
   },
   listJobs: {
     rpc: 'GroupService/ListJobs',
@@ -393,7 +355,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.jobs],
   },
   getJob: {
     rpc: 'GroupService/GetJob',
@@ -405,7 +366,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.singleJobs],
   },
   listWaitingJobs: {
     relayName: 'groups.waitingJobs',
@@ -416,7 +376,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.singleJobs],
   },
   listEventJobs: {
     relayName: 'groups.eventJobs',
@@ -427,7 +386,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.singleJobs],
   },
   cancelJob: {
     rpc: 'GroupService/CancelJob',
@@ -438,7 +396,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.singleJobs],
     audit: true,
   },
   retryJobs: {
@@ -450,7 +407,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.jobs],
     audit: true,
   },
   replayMissed: {
@@ -462,7 +418,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.missedEvents],
     audit: true,
   },
   dropMissed: {
@@ -474,7 +429,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.missedEvents],
     audit: true,
   },
   parkJobs: {
@@ -486,7 +440,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.jobs],
     audit: true,
   },
   listParked: {
@@ -507,7 +460,6 @@ export const OPERATIONS = {
     group: 'group',
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [FEATURES.copyIds],
     audit: true,
   },
   dropParked: {
@@ -518,7 +470,6 @@ export const OPERATIONS = {
     group: 'group',
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [FEATURES.copyIds],
     audit: true,
   },
 
@@ -532,7 +483,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.imports],
   },
   appendToImport: {
     rpc: 'ImportService/AppendToImport',
@@ -541,7 +491,6 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'stream-leader',
     effect: 'idempotent',
-    requires: [FEATURES.imports],
   },
   listImportRanges: {
     rpc: 'ImportService/ListImportRanges',
@@ -552,7 +501,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.imports],
   },
   deleteImport: {
     rpc: 'ImportService/DeleteImport',
@@ -561,7 +509,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.imports],
     audit: true,
   },
 
@@ -574,9 +521,7 @@ export const OPERATIONS = {
     runsOn: 'replica',
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.definitions],
   },
-  // The handler checks the cluster version, because `requires` would make each caller wait for an upgrade.
   sampleTags: {
     rpc: 'DefinitionService/SampleTags',
     relayName: 'definitions.sampleTags',
@@ -593,7 +538,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.definitions],
     audit: true,
   },
 
@@ -603,7 +547,6 @@ export const OPERATIONS = {
     permission: 'manage',
     runsOn: 'stream-leader',
     effect: 'idempotent',
-    requires: [FEATURES.queries],
     audit: true,
   },
   getChannel: {
@@ -639,7 +582,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.queries, FEATURES.webhookHeaders, FEATURES.uniqueWebhookIds, FEATURES.orderingKeys],
     audit: true,
   },
   getWebhook: {
@@ -667,7 +609,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.queries, FEATURES.webhookHeaders, FEATURES.uniqueWebhookIds, FEATURES.orderingKeys],
     audit: true,
   },
   pauseWebhook: {
@@ -741,7 +682,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.queries, FEATURES.growingProjections, FEATURES.projections, FEATURES.workerDefinitions],
   },
   updateProjection: {
     rpc: 'ProjectionService/UpdateProjection',
@@ -751,7 +691,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     // The handler confirms the leadership, unless a commit does.
     effect: 'idempotent',
-    requires: [FEATURES.projections],
   },
   getProjection: {
     rpc: 'ProjectionService/GetProjection',
@@ -762,7 +701,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.projections],
   },
   listProjections: {
     rpc: 'ProjectionService/ListProjections',
@@ -773,7 +711,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.projections],
   },
   resetProjection: {
     rpc: 'ProjectionService/ResetProjection',
@@ -783,7 +720,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.queries, FEATURES.growingProjections, FEATURES.projections],
     audit: true,
   },
   skipProjectionEvent: {
@@ -794,7 +730,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.projectionSkips],
     audit: true,
   },
   setProjectionFilter: {
@@ -805,7 +740,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.projectionFilterChanges],
     audit: true,
   },
   replayProjectionMissed: {
@@ -816,7 +750,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.missedEvents],
     audit: true,
   },
   dropProjectionMissed: {
@@ -827,7 +760,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.missedEvents],
     audit: true,
   },
   deleteProjection: {
@@ -838,7 +770,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.projections],
     audit: true,
   },
   /** The handler also requires `append` for the snapshot's globs. */
@@ -849,7 +780,6 @@ export const OPERATIONS = {
     scoped: true,
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [FEATURES.queries, FEATURES.snapshots],
   },
   discardSnapshots: {
     rpc: 'AggregateService/DiscardSnapshots',
@@ -857,7 +787,6 @@ export const OPERATIONS = {
     permission: 'manage',
     runsOn: 'stream-leader',
     effect: 'idempotent',
-    requires: [FEATURES.snapshotDiscarding],
     audit: true,
   },
 
@@ -868,7 +797,6 @@ export const OPERATIONS = {
     permission: 'manage',
     runsOn: 'stream-leader',
     effect: 'idempotent',
-    requires: [FEATURES.addedTags],
     audit: true,
   },
 
@@ -879,7 +807,6 @@ export const OPERATIONS = {
     permission: 'erase',
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [FEATURES.erasureLimit, FEATURES.erasure],
     audit: true,
   },
   listErasures: {
@@ -890,7 +817,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.erasure],
   },
   exportErasures: {
     rpc: 'ErasureService/ExportErasures',
@@ -900,7 +826,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.erasure],
   },
   /** The leader only names the replicas. The receiving node then asks each of them. */
   getPurgeProgress: {
@@ -911,7 +836,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.erasure],
   },
   getReplicaPurge: {
     relayName: 'erasures.progress',
@@ -928,7 +852,6 @@ export const OPERATIONS = {
     permission: 'manage',
     runsOn: 'cluster-leader',
     effect: 'write',
-    requires: [FEATURES.keepUnfinished],
     audit: true,
   },
   listStreams: {
@@ -953,10 +876,8 @@ export const OPERATIONS = {
     permission: 'manage',
     runsOn: 'stream-leader',
     effect: 'write',
-    requires: [FEATURES.keepUnfinished],
     audit: true,
   },
-  /** Not a field of `setStream`, because an older node would ignore the field and make the change. */
   previewRetention: {
     rpc: 'StreamService/PreviewRetention',
     relayName: 'streams.previewRetention',
@@ -965,7 +886,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'read',
     growsWithHistory: false,
-    requires: [FEATURES.retentionPreview, FEATURES.keepUnfinished],
   },
   deleteStream: {
     rpc: 'StreamService/DeleteStream',
@@ -1185,7 +1105,6 @@ export const OPERATIONS = {
     runsOn: 'cluster-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.erasePermission, FEATURES.groupPermissions],
     audit: true,
   },
   listApiKeys: {
@@ -1222,7 +1141,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'write',
     precedesBaseline: true,
-    requires: [FEATURES.webhookAccounts],
     audit: true,
   },
   createUser: {
@@ -1232,7 +1150,6 @@ export const OPERATIONS = {
     runsOn: 'cluster-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.erasePermission, FEATURES.groupPermissions],
     audit: true,
   },
   listUsers: {
@@ -1269,7 +1186,6 @@ export const OPERATIONS = {
     confirmsLeadership: true,
     effect: 'write',
     precedesBaseline: true,
-    requires: [FEATURES.webhookAccounts],
     audit: true,
   },
   /** `changePassword` and `createToken` also accept a user's password instead of a credential. */
@@ -1285,7 +1201,6 @@ export const OPERATIONS = {
     permission: 'any',
     runsOn: 'local',
     effect: 'idempotent',
-    requires: [FEATURES.erasePermission, FEATURES.groupPermissions],
     audit: true,
   },
 

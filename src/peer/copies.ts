@@ -32,7 +32,7 @@ export interface CopyDetectorOptions {
  */
 export class CopyDetector {
   private readonly options: CopyDetectorOptions;
-  /** The pending checks and the refusals, by instance and boot id. A copy must stay refused while its original restarts. */
+  /** Pending checks and refusals, by instance and boot id. A copy stays refused while its original restarts. */
   private readonly checks = new Map<string, Promise<void>>();
 
   constructor(options: CopyDetectorOptions) {

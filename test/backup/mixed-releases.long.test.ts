@@ -8,7 +8,7 @@ import { DAY_MS, MINUTE_MS, Site } from './fixture.js';
 
 const released = await import(pathToFileURL(join(await releaseBuild(LAST_RELEASE), 'dist/src/backup/index.js')).href);
 
-/** A cluster whose uploader alternates between this version and the last release, as in a rolling upgrade or a rollback. */
+/** A cluster whose uploader alternates between this version and the last release, as in a rolling upgrade. */
 function setUp() {
   const site = new Site();
   const cluster = site.start();

@@ -17,8 +17,8 @@ import { until } from '../support/until.js';
 
 const FAST_ELECTIONS = { 'election-timeout': '400ms', 'heartbeat-interval': '40ms' };
 
-/** Starts three nodes in this process. Actor 3 supports only `versions`. */
-async function startCluster(context: TestContext, versions = SUPPORTED_VERSIONS) {
+/** Starts three nodes in this process. */
+async function startCluster(context: TestContext) {
   const dataDir = await mkdtemp(join(tmpdir(), 'flotilla-quarantine-'));
   const ports = await freePorts(3);
   const hosts = ports.map((port) => `127.0.0.1:${port}`);
@@ -30,7 +30,7 @@ async function startCluster(context: TestContext, versions = SUPPORTED_VERSIONS)
     assert.ok('config' in resolved, JSON.stringify(resolved));
     const { logLevels: levels, logDestination: destination } = resolved.config;
     const logging = createLogging({ levels, destination, actor, onDrop: () => undefined });
-    nodes.set(actor, await startNode(resolved.config, logging, createMetrics(), actor === 3 ? { versions } : {}));
+    nodes.set(actor, await startNode(resolved.config, logging, createMetrics()));
   };
   const client = new FlotillaClient({ hosts });
   context.after(async () => {

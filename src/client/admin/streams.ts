@@ -58,8 +58,7 @@ export interface StreamChanges {
   readonly maxAgeMs?: number | null | undefined;
   /**
    * Makes `maxEvents` and `maxAgeMs` stop at the oldest event that a consumer group or webhook has not finished, so
-   * `maxAgeMs` no longer limits how long personal data stays. `maxBytes` still deletes unfinished jobs. Needs cluster
-   * version 8.
+   * `maxAgeMs` no longer limits how long personal data stays. `maxBytes` still deletes unfinished jobs.
    */
   readonly keepUnfinished?: boolean | undefined;
   /** Schemas by glob. Null removes a glob's schema; unlisted globs are unchanged. */

@@ -39,7 +39,7 @@ export interface ClusterState extends Accounts {
   readonly streams: readonly CatalogueEntry[];
   /** The Raft group id of the next stream. Lower ids are never reused. */
   readonly nextGroup: GroupId;
-  /** The members that ever had a replica of the last deleted streams. Requires cluster version 7. */
+  /** The members that ever had a replica of the last deleted streams. */
   readonly deleted?: readonly { readonly incarnation: string; readonly holders: readonly ActorId[] }[];
   /** Unreachable members that limited the last rebalancing, which runs again when one of them returns. */
   readonly awaited?: readonly ActorId[];

@@ -4,7 +4,7 @@ import { decodeContent, encodeContent, unknownContent } from '../content.js';
 
 /**
  * An event filter as stored in the stream state. The fields match `FilterTerms` in src/wire. The optional ones
- * require cluster version 5, and are stored only if they are not empty.
+ * are stored only if they are not empty.
  */
 export interface StoredFilter extends QueryTerms {
   readonly globs: readonly string[];
@@ -16,7 +16,7 @@ export interface StoredFilter extends QueryTerms {
 
 /** Describes the caller that set the filter of a consumer group or projection. */
 export interface FilterOrigin {
-  /** The namespaces to which that caller was restricted, if any. Requires cluster version 5. */
+  /** The namespaces to which that caller was restricted, if any. */
   readonly limitedTo?: readonly string[];
   /**
    * Whether callers without `manage` may add namespaces. Stored from cluster version 6. Earlier releases ignore it and

@@ -42,7 +42,7 @@ export interface StreamSettings {
   readonly maxBytes?: number;
   /** Measured in log time. See src/wire/batch/record.ts. */
   readonly maxAgeMs?: number;
-  /** Stops max-age and max-events at the oldest unfinished event of any consumer group. Requires cluster version 8. */
+  /** Stops max-age and max-events at the oldest unfinished event of any consumer group. */
   readonly keepUnfinished?: boolean;
 }
 
@@ -154,7 +154,7 @@ interface SettingsContent extends StreamSettings {
 export interface LogBeginContent extends LogBegin {
   /** The number of pending scheduled events that this record removes. Only release 0.2.0 writes this field. */
   readonly scheduled?: number;
-  /** No removed event before this counter is unfinished in any consumer group. Requires cluster version 8. */
+  /** No removed event before this counter is unfinished in any consumer group. */
   readonly finishedBefore?: number | undefined;
 }
 

@@ -15,7 +15,8 @@ export type KeyState = Pick<StreamMachine, 'producers'> & Partial<Pick<StreamMac
  * state's recent keys, or in an older record, which the command's lookup has searched.
  *
  * Before cluster version 5, the key of an HTTP request was stored as a producer with one batch, and a node of 0.7.0
- * sends that form until it has learned the active version. A key that was stored in either form is recognized in the other.
+ * sends that form until it has learned the active version. A key that was stored in either form is recognized in
+ * the other.
  */
 export class KeyAdmission {
   /** The unapplied records that hold a key or a producer's first batch, by producer id and in log order. */

@@ -6,7 +6,7 @@ import type { NamespaceCursor } from './namespace-cursors.js';
 
 /**
  * Records what happened to events under earlier filters and orders, which a position cannot express. An event starts
- * as open, and the entries apply to it in order. Only open events are delivered. Requires cluster version 6.
+ * as open, and the entries apply to it in order. Only open events are delivered.
  */
 export interface FilterLedger {
   readonly entries: readonly LedgerEntry[];
@@ -29,7 +29,7 @@ export interface LedgerSpan {
   readonly orderBy?: readonly OrderRule[];
 }
 
-/** What the typed workers of a consumer group or projection have defined. Requires cluster version 6. */
+/** What the typed workers of a consumer group or projection have defined. */
 export interface KnownDefinitions {
   /** The stream's last counter when the first of them started. */
   readonly since: number;

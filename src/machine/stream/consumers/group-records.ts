@@ -46,7 +46,7 @@ export interface GroupProgress {
   readonly countedBefore?: number;
   readonly rateUsage?: RateUsage;
   readonly unparking?: Unparking;
-  /** Adds to the state's field of this name. Requires cluster version 8, as does `discarded`. */
+  /** Adds to the state's field of this name. */
   readonly cancelled?: readonly CounterRange[];
   /** The cancelled jobs that this update settles. */
   readonly discarded?: readonly CounterRange[];
@@ -110,7 +110,7 @@ export type GroupChange =
   | { readonly action: 'delete'; readonly name: string };
 
 /**
- * The erasures after this record also remove the errors of webhook attempts. Requires cluster version 7. It changes no
+ * The erasures after this record also remove the errors of webhook attempts. It changes no
  * consumer group, so the backup command of an earlier release skips it, whereas it would reject a new erasure field.
  */
 export const ERROR_ERASURE_MARK: GroupChange = { action: 'set', name: '', erasesErrors: true };

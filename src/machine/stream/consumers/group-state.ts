@@ -14,12 +14,12 @@ export interface GroupSettings extends Readonly<Record<GroupSettingName, number>
   readonly order: GroupOrder;
   /**
    * Rules that derive an ordering key other than the namespace. Only used if `order` is `namespace`, and never empty.
-   * Requires cluster version 5.
+   *
    */
   readonly orderBy?: readonly OrderRule[];
   /** Set if a client derived `orderBy` from its event definitions, so that new definitions may add to it. */
   readonly derivedOrder?: true;
-  /** Requires cluster version 6, as does `holdOnPark`. */
+  /** */
   readonly rateLimit?: GroupRateLimit;
   readonly holdOnPark?: true;
 }
@@ -31,7 +31,7 @@ export interface GroupSettings extends Readonly<Record<GroupSettingName, number>
  */
 export type FailedEvent = readonly [counter: number, attempts: number, retryMs: number, pauseMs: number];
 
-/** Parked events whose copies retention has deleted. Requires cluster version 8. */
+/** Parked events whose copies retention has deleted. */
 export interface ParkedLoss {
   readonly count: number;
   /** The number of ordering keys that they held. The keys are event content, so they are not stored. */
@@ -45,7 +45,7 @@ export interface PlannedLoss extends ParkedLoss {
   readonly firstKept: number;
 }
 
-/** A worker whose leases outlast its connection and its leader. Requires cluster version 8. */
+/** A worker whose leases outlast its connection and its leader. */
 export interface RecordedWorker {
   /** The id that the worker chose, qualified by its account. */
   readonly id: string;
@@ -68,9 +68,9 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly position: number;
   /** Settled ranges after `position`, sorted and disjoint. */
   readonly settled: readonly CounterRange[];
-  /** Ordering keys with unsettled events before `position`, each with its own cursor. Requires cluster version 4. */
+  /** Ordering keys with unsettled events before `position`, each with its own cursor. */
   readonly deferred?: readonly NamespaceCursor[];
-  /** While set, nothing is delivered, but consumers keep their leases. Requires cluster version 4. */
+  /** While set, nothing is delivered, but consumers keep their leases. */
   readonly isPaused?: boolean;
   /** The position at the creation or the last reset. Absent if it was 0, or before cluster version 6. */
   readonly start?: number;
@@ -88,7 +88,7 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly replaying: number;
   /**
    * The counters of replayed copies that retention has removed or is about to, ascending. Each stays until
-   * its event is settled or counted as skipped. Requires cluster version 7.
+   * its event is settled or counted as skipped.
    */
   readonly expiring?: readonly number[];
   /** The number of failed attempts that were followed by a redelivery. */
@@ -97,17 +97,17 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly skipped: number;
   /**
    * `skipped` includes the removed events of deferred keys before this counter. One number replaces moving
-   * thousands of cursors with each removal. Requires cluster version 7.
+   * thousands of cursors with each removal.
    */
   readonly countedBefore?: number;
-  /** When `skipped` last grew, in UTC milliseconds. Requires cluster version 7, as does `rateUsage`. */
+  /** When `skipped` last grew, in UTC milliseconds. */
   readonly skippedMs?: number;
   readonly rateUsage?: RateUsage;
   readonly parkedLoss?: ParkedLoss;
   readonly plannedLoss?: PlannedLoss;
   /**
    * The counters of cancelled events and copies that are still unsettled, being replayed or missed. None of them may be
-   * delivered. Requires cluster version 8.
+   * delivered.
    */
   readonly cancelled?: readonly CounterRange[];
   readonly workers?: readonly RecordedWorker[];

@@ -27,13 +27,13 @@ export interface Webhook {
   /** The maximum request rate, or 0 for no limit. Requests are evenly spaced. */
   readonly maxPerMinute: number;
   readonly onUndeliverable: Undeliverable;
-  /** Custom request headers. Their values are secrets. Requires cluster version 4. */
+  /** Custom request headers. Their values are secrets. */
   readonly headers?: Readonly<Record<string, string>>;
-  /** Whether `webhook-id` includes the stream's incarnation. Requires cluster version 4. */
+  /** Whether `webhook-id` includes the stream's incarnation. */
   readonly uniqueIds?: boolean;
-  /** The account that created the webhook. Requires cluster version 5. */
+  /** The account that created the webhook. */
   readonly createdBy?: string;
-  /** The account that last changed the webhook's URL. Requires cluster version 5. */
+  /** The account that last changed the webhook's URL. */
   readonly urlChangedBy?: string;
   /** The reason why the webhook is paused, or empty if it is active. */
   readonly pausedFor: string;

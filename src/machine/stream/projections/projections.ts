@@ -26,13 +26,13 @@ export interface Projection extends FilterOrigin, Tracking {
   /** The instance that holds the lease, or empty if none does. */
   readonly instance: string;
   readonly leaseMs: number;
-  /** The account that holds the lease. Absent in an unsecured cluster. Requires cluster version 5. */
+  /** The account that holds the lease. Absent in an unsecured cluster. */
   readonly owner?: string;
   readonly known?: KnownDefinitions;
   readonly coverage?: Coverage;
 }
 
-/** Which events before its checkpoint a read model has. Requires cluster version 6. */
+/** Which events before its checkpoint a read model has. */
 export interface Coverage {
   /** A change with a coverage has no effect unless it raises this by one. */
   readonly revision: number;
@@ -114,7 +114,6 @@ export type ProjectionChange = Pick<Projection, 'name' | 'epoch'> & {
         readonly isRepeat?: true;
       } & Pick<Projection, 'checkpoint' | 'missed'>)
     | { readonly action: 'delete' }
-    // The remaining actions require cluster version 5.
     /** Records the owner of a lease that has none, without starting a new epoch. */
     | { readonly action: 'claim'; readonly owner: string }
     /** Sets status fields without starting a new epoch. */

@@ -24,7 +24,7 @@ export interface RecurringSchedule {
   readonly eventIndex: number;
   /** An account reference. */
   readonly owner: string;
-  /** Set if the cluster had no key, so that anybody could have been the owner. Requires cluster version 7. */
+  /** Set if the cluster had no key, so that anybody could have been the owner. */
   readonly isAnonymous?: true | undefined;
   /** The schedule runs only in this incarnation of the stream, so a restore pauses it. */
   readonly incarnation: string;

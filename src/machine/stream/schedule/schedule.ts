@@ -22,7 +22,7 @@ export interface ScheduleState {
   readonly addedIndex: number;
   /** The index of the last record that took events off the schedule. */
   readonly updatedIndex: number;
-  /** The due copies from this counter on have their original as their parent. Requires cluster version 8. */
+  /** The due copies from this counter on have their original as their parent. */
   readonly linkedFrom?: number;
 }
 
