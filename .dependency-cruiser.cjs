@@ -40,7 +40,6 @@ const LAYERS = [
 /** The layers inside a folder, from highest to lowest. The files directly in the folder are above all of them. */
 const INNER_LAYERS = {
   'src/client': [
-    'compat',
     'typed',
     'admin',
     'aggregates',
@@ -66,6 +65,7 @@ const INNER_LAYERS = {
     'event-index',
     'base',
   ],
+  'src/stream/consumers': ['running', 'reading', 'dispatch', 'backlog', 'base'],
 };
 
 /** Folders in the same layer, which must not import each other. */
@@ -128,14 +128,14 @@ const upward = LAYERS.slice(1).map((layer, position) => {
 
 const inner = Object.entries(INNER_LAYERS).flatMap(([folder, layers]) => [
   ...layers.map((layer, position) => ({
-    name: `no-upward-import-in-${folder.replace('/', '-')}-from-${layer}`,
+    name: `no-upward-import-in-${folder.replaceAll('/', '-')}-from-${layer}`,
     comment: `${folder}/${layer} may import only from the lower layers of ${folder}`,
     severity: 'error',
     from: { path: `^${folder}/${layer}/` },
     to: { path: `^${folder}/`, pathNot: `^${folder}/(${layers.slice(position).join('|')})/` },
   })),
   {
-    name: `known-layers-in-${folder.replace('/', '-')}`,
+    name: `known-layers-in-${folder.replaceAll('/', '-')}`,
     comment: `add a new subfolder of ${folder} to INNER_LAYERS`,
     severity: 'error',
     from: {},
@@ -145,7 +145,7 @@ const inner = Object.entries(INNER_LAYERS).flatMap(([folder, layers]) => [
 
 const sideways = SIBLINGS.flatMap((layer) =>
   layer.map((folder) => ({
-    name: `no-sideways-import-from-${folder.replace('/', '-')}`,
+    name: `no-sideways-import-from-${folder.replaceAll('/', '-')}`,
     comment: 'folders in the same layer must not import each other; src/node wires them together',
     severity: 'error',
     from: { path: `^${folder}/` },
@@ -154,7 +154,7 @@ const sideways = SIBLINGS.flatMap((layer) =>
 );
 
 const owners = Object.entries(OWNERS).map(([name, folder]) => ({
-  name: `only-${folder.replace('/', '-')}-imports-${name.replace(/[^a-z-]/g, '-')}`,
+  name: `only-${folder.replaceAll('/', '-')}-imports-${name.replace(/[^a-z-]/g, '-')}`,
   comment: `only ${folder} may import ${name}`,
   severity: 'error',
   from: { path: PRODUCTION, pathNot: `^${folder}/` },

@@ -11,7 +11,7 @@ import { environmentHelp } from '../cli/io/environment.js';
 import { addFilterOptions } from '../cli/io/filter-options.js';
 import { addDirectoryOptions, addPageOptions, COMMON_OPTIONS } from '../cli/io/options.js';
 import { serveCommand } from '../cli/server/serve.js';
-import { TRANSITIONS } from '../src/stream/consumers/delivery-state.js';
+import { TRANSITIONS } from '../src/stream/consumers/base/delivery-state.js';
 import { escaped, table, withTable } from './markdown.js';
 import { codeRows, propertyRows } from './member-docs.js';
 import { metricTable } from './metric-docs.js';

@@ -18,7 +18,7 @@ import {
 import { type RecoveredGroup, systemClock } from '../../src/raft-group/index.js';
 import { hashOfKey } from '../../src/service/produce/hashed-key.js';
 import { type LevelStorage, openNodeDirectory, openStorage } from '../../src/storage/index.js';
-import { parkedCopy } from '../../src/stream/consumers/parked.js';
+import { parkedCopy } from '../../src/stream/consumers/base/parked.js';
 import { DEFAULT_GROUP } from '../../src/stream/index.js';
 import {
   batchesOf,

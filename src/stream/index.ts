@@ -11,15 +11,22 @@ export {
   retryIfOvertaken,
   type StreamGroup,
 } from './base/stream-group.js';
-export type { BacklogStats } from './consumers/backlog.js';
-export type { ConsumerHandle, ConsumerPort, Delivery, Nack, Settlement, WorkerJoined } from './consumers/consumer.js';
-export { ExpiredDeliveries } from './consumers/consumer.js';
+export type { BacklogStats } from './consumers/backlog/backlog.js';
+export type { NewKinds } from './consumers/backlog/passed-events.js';
+export type {
+  ConsumerHandle,
+  ConsumerPort,
+  Delivery,
+  Nack,
+  Settlement,
+  WorkerJoined,
+} from './consumers/base/consumer.js';
+export { ExpiredDeliveries } from './consumers/base/consumer.js';
+export type { Job, JobInfo } from './consumers/base/jobs.js';
+export { outcomesIn } from './consumers/base/ledger-filter.js';
 export type { ConsumerGroupStats } from './consumers/consumers.js';
-export type { Job, JobInfo } from './consumers/jobs.js';
-export { outcomesIn } from './consumers/ledger-filter.js';
-export { unknownGroup } from './consumers/local-group.js';
-export type { NewKinds } from './consumers/passed-events.js';
-export type { PullLimits } from './consumers/pull-consumer.js';
+export { unknownGroup } from './consumers/running/local-group.js';
+export type { PullLimits } from './consumers/running/pull-consumer.js';
 export type { StreamObserver } from './context/observers.js';
 export type { BackupHold } from './context/stream-options.js';
 export type { StreamLog, StreamStorage } from './context/stream-storage.js';

@@ -13,7 +13,7 @@ import {
 import type { Deadline } from '../raft-group/index.js';
 import type { LogRecord } from '../wire/index.js';
 import { firstOf, indexFrom } from './base/stream-group.js';
-import type { UnfinishedEvent, UnfinishedEvents } from './consumers/unfinished-events.js';
+import type { UnfinishedEvent, UnfinishedEvents } from './consumers/backlog/unfinished-events.js';
 import type { BackupHold, StreamOptions } from './context/stream-options.js';
 
 /** The applied position at the start of a check. */

@@ -15,7 +15,7 @@ const ADAPTERS: Readonly<Record<string, string>> = {
   'src/wire/json/syntax-problem.ts': 'JSON.parse',
 
   'src/base/released-wording.ts': 'nodes of earlier releases',
-  'src/stream/consumers/reported-errors.ts': 'consumers, whose protocols carry no error code',
+  'src/stream/consumers/base/reported-errors.ts': 'consumers, whose protocols carry no error code',
   'src/upgrade/false-quarantine.ts': 'a message that release 0.1.0b stored',
 
   'src/base/control-characters.ts': 'prints any message on one line',

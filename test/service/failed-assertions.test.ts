@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { AssertionFailure } from '../../src/base/index.js';
 import { pulled } from '../../src/service/read/read-request.js';
-import { GroupFeed } from '../../src/stream/consumers/feed.js';
+import { GroupFeed } from '../../src/stream/consumers/reading/feed.js';
 import { jobs, TestGroup } from '../stream/consumers/test-group.js';
 
 const failure = new AssertionFailure('planted');

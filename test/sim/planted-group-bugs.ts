@@ -1,6 +1,6 @@
 import { decodeProgress, encodeProgress } from '../../src/machine/stream/index.js';
 import type { PlantedBug } from '../../src/sim/index.js';
-import type { Runner } from '../../src/stream/consumers/runner.js';
+import type { Runner } from '../../src/stream/consumers/running/runner.js';
 import type { Planted } from './planted-bug.js';
 
 /** Bugs in consumer group delivery. */

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { checkRecurring } from '../../src/node/diagnostics/recurring-checks.js';
-import { isRecentLoss } from '../../src/stream/consumers/loss-notices.js';
+import { isRecentLoss } from '../../src/stream/consumers/dispatch/loss-notices.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const HOUR = 3_600_000;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
-import { GroupShare } from '../../src/stream/consumers/group-share.js';
+import { GroupShare } from '../../src/stream/consumers/base/group-share.js';
 import { GroupMemory } from '../../src/stream/context/group-memory.js';
 
 test('wakes only as many waiting consumer groups as the released memory allows', async () => {

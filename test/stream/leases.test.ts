@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConsumerState } from '../../src/stream/consumers/consumer.js';
-import { Lanes } from '../../src/stream/consumers/lanes.js';
-import { DeliveryLeases } from '../../src/stream/consumers/leases.js';
-import type { OpenEvent } from '../../src/stream/consumers/open-event.js';
+import { ConsumerState } from '../../src/stream/consumers/base/consumer.js';
+import type { OpenEvent } from '../../src/stream/consumers/base/open-event.js';
+import { Lanes } from '../../src/stream/consumers/dispatch/lanes.js';
+import { DeliveryLeases } from '../../src/stream/consumers/dispatch/leases.js';
 import { openEvent } from '../support/fakes/consumer-group.js';
 import { fc } from '../support/fast-check.js';
 

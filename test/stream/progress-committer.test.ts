@@ -4,8 +4,8 @@ import { actorId, counter, FlotillaError, logIndex, term } from '../../src/base/
 import { decodeProgress, type GroupProgress, type Progress } from '../../src/machine/stream/index.js';
 import { systemClock } from '../../src/raft-group/index.js';
 import { DeferredProgress } from '../../src/stream/base/deferred-progress.js';
-import type { OpenEvent } from '../../src/stream/consumers/open-event.js';
-import { ProgressCommitter } from '../../src/stream/consumers/progress-committer.js';
+import type { OpenEvent } from '../../src/stream/consumers/base/open-event.js';
+import { ProgressCommitter } from '../../src/stream/consumers/base/progress-committer.js';
 import { packBody } from '../../src/wire/index.js';
 import { groupAt, openEvent } from '../support/fakes/consumer-group.js';
 

@@ -11,7 +11,7 @@ import {
   formatEventId,
 } from '../../src/event/index.js';
 import { eventAt, startPosition } from '../../src/service/read/read-position.js';
-import { GroupFeed } from '../../src/stream/consumers/feed.js';
+import { GroupFeed } from '../../src/stream/consumers/reading/feed.js';
 import { type Stream, UNSLICED } from '../../src/stream/index.js';
 import { packBody } from '../../src/wire/index.js';
 import { readWith } from '../service/read-fixture.js';

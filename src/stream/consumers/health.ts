@@ -1,9 +1,9 @@
 import { LIMITS } from '../../base/index.js';
 import { type ConsumerGroup, failingCountOf, pauseOf } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
-import type { CountedStats } from './backlog.js';
-import { isRecentLoss } from './loss-notices.js';
-import type { RunnerStats, Waits } from './runner.js';
+import type { CountedStats } from './backlog/backlog.js';
+import { isRecentLoss } from './dispatch/loss-notices.js';
+import type { RunnerStats, Waits } from './running/runner.js';
 
 /** The one assessment of a consumer group that `doctor` and the metrics for alerts both report. */
 export interface GroupHealth {

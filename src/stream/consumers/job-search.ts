@@ -18,15 +18,15 @@ import type { EventLookup } from '../lookup/event-lookup.js';
 import type { ScannedLog } from '../lookup/log-scan.js';
 import { findUnlinkedCopy } from '../schedule/find-due-copy.js';
 import { PendingEvents } from '../schedule/pending-events.js';
-import { cancelledNamespace, generationOf } from './cancel-marker.js';
-import { DeliveryHistory } from './delivery-history.js';
-import { groupFilter } from './group-filters.js';
-import type { Status } from './job-list.js';
-import type { JobInfo } from './jobs.js';
-import { outcomesIn } from './ledger-filter.js';
-import { unknownGroup } from './local-group.js';
-import { parkedNamespaces } from './parked.js';
-import { eventAt, isUnsettled } from './single-event.js';
+import { cancelledNamespace, generationOf } from './base/cancel-marker.js';
+import { DeliveryHistory } from './base/delivery-history.js';
+import { groupFilter } from './base/group-filters.js';
+import type { JobInfo } from './base/jobs.js';
+import { outcomesIn } from './base/ledger-filter.js';
+import { parkedNamespaces } from './base/parked.js';
+import { eventAt, isUnsettled } from './base/single-event.js';
+import type { Status } from './running/job-list.js';
+import { unknownGroup } from './running/local-group.js';
 
 export interface JobSource {
   readonly log: ScannedLog;

@@ -14,14 +14,14 @@ import type { SubmittedBatch } from '../base/ports.js';
 import { firstOf } from '../base/stream-group.js';
 import { RETRIED } from '../event-index/index.js';
 import type { QueuedEvent } from '../lookup/due-copies.js';
-import { cancelMarkers } from './cancel-marker.js';
-import { openFilter } from './group-filters.js';
-import type { Status } from './job-list.js';
+import { cancelMarkers } from './base/cancel-marker.js';
+import { openFilter } from './base/group-filters.js';
+import type { JobInfo } from './base/jobs.js';
+import { parkedCopies } from './base/parked.js';
+import { type CountedLog, EventSet, overlap, rangeOf, scanToCount } from './base/tally.js';
 import { type FoundJob, findJob, infoOf, type JobSource } from './job-search.js';
-import type { JobInfo } from './jobs.js';
-import { type LocalGroup, unknownGroup } from './local-group.js';
-import { parkedCopies } from './parked.js';
-import { type CountedLog, EventSet, overlap, rangeOf, scanToCount } from './tally.js';
+import type { Status } from './running/job-list.js';
+import { type LocalGroup, unknownGroup } from './running/local-group.js';
 
 interface SingleJobsOptions extends JobSource {
   readonly log: CountedLog;

@@ -3,7 +3,7 @@ import type { AttemptReport, WebhookAttempt, WebhookGroup } from '../../machine/
 import type { Clock } from '../../raft-group/index.js';
 import { eventToJson } from '../../wire/index.js';
 import type { WebhookRequest, WebhookResponse, WebhookTransport } from '../base/ports.js';
-import type { ConsumerHandle, Delivery, Nack, Settlement } from './consumer.js';
+import type { ConsumerHandle, Delivery, Nack, Settlement } from './base/consumer.js';
 import type { Consumers } from './consumers.js';
 
 export interface WebhookConsumerOptions {

@@ -1,12 +1,12 @@
 import { ignoreFailure } from '../../base/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
 import type { ScannedLog } from '../lookup/log-scan.js';
-import { type ClaimedJob, isUnfinished, parseClaim, readClaimed } from './claims.js';
-import type { ConsumerHandle, ConsumerPort, WorkerJoin } from './consumer.js';
-import type { LocalGroup } from './local-group.js';
-import { changedGroup, type Runner } from './runner.js';
+import type { ConsumerHandle, ConsumerPort, WorkerJoin } from './base/consumer.js';
+import { workerLeaseMsOf } from './base/worker-records.js';
+import { type ClaimedJob, isUnfinished, parseClaim, readClaimed } from './dispatch/claims.js';
+import type { LocalGroup } from './running/local-group.js';
+import { changedGroup, type Runner } from './running/runner.js';
 import type { SingleJobs } from './single-jobs.js';
-import { workerLeaseMsOf } from './worker-records.js';
 
 export interface JoinedGroup {
   readonly state: ConsumerGroup;

@@ -1,7 +1,7 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { checkpointProgress, type Projection } from '../../machine/stream/index.js';
 import type { DeferredProgress, WriteProgress } from '../base/deferred-progress.js';
-import type { AppendProgress } from '../consumers/progress-committer.js';
+import type { AppendProgress } from '../consumers/base/progress-committer.js';
 import type { StreamOptions } from '../context/stream-options.js';
 import type { CommitMatcher } from '../matching/commit-matcher.js';
 import type { Projections } from './projections.js';

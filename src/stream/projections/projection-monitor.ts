@@ -12,7 +12,7 @@ import {
 } from '../../machine/stream/index.js';
 import { compileStoredFilter } from '../../wire/index.js';
 import { firstOf } from '../base/stream-group.js';
-import { type CountedLog, scanToCount } from '../consumers/tally.js';
+import { type CountedLog, scanToCount } from '../consumers/base/tally.js';
 import type { StreamOptions } from '../context/stream-options.js';
 import type { EventIndex } from '../event-index/index.js';
 import type { CheckpointCommitter } from './checkpoint-committer.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GroupShare } from '../../../src/stream/consumers/group-share.js';
-import { OpenEvent } from '../../../src/stream/consumers/open-event.js';
+import { GroupShare } from '../../../src/stream/consumers/base/group-share.js';
+import { OpenEvent } from '../../../src/stream/consumers/base/open-event.js';
 import { reaches, startWorker } from '../../cluster/workers/jobs.js';
 import { sharedCluster } from '../../support/processes/shared-cluster.js';
 import { until } from '../../support/until.js';

@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test';
 import { seededRandom } from '../../../src/base/index.js';
 import { KindSurvey } from '../../../src/client/typed/migration/kind-survey.js';
 import { TagWatch } from '../../../src/client/typed/migration/tag-watch.js';
-import { PassedEvents } from '../../../src/stream/consumers/passed-events.js';
+import { PassedEvents } from '../../../src/stream/consumers/backlog/passed-events.js';
 import { startTestCluster } from '../../support/in-memory.js';
 import { scaled } from '../../support/scale.js';
 import { DEADLINE_MS } from '../../support/until.js';

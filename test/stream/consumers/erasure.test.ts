@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { consecutive, LIMITS, logIndex } from '../../../src/base/index.js';
 import { StreamMachine } from '../../../src/machine/stream/index.js';
-import { EventSet } from '../../../src/stream/consumers/tally.js';
+import { EventSet } from '../../../src/stream/consumers/base/tally.js';
 import type { Delivery } from '../../../src/stream/index.js';
 import { type LogRecord, sha256Hex } from '../../../src/wire/index.js';
 import { TestGroup } from './test-group.js';

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
-import { DeferredKeys } from '../../../src/stream/consumers/deferred-keys.js';
-import { SkipCount } from '../../../src/stream/consumers/skip-count.js';
+import { SkipCount } from '../../../src/stream/consumers/backlog/skip-count.js';
+import { DeferredKeys } from '../../../src/stream/consumers/reading/deferred-keys.js';
 import type { Delivery } from '../../../src/stream/index.js';
 import { TestGroup } from './test-group.js';
 

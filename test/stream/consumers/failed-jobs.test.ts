@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
-import { GroupFeed, type GroupFeedOptions } from '../../../src/stream/consumers/feed.js';
+import { GroupFeed, type GroupFeedOptions } from '../../../src/stream/consumers/reading/feed.js';
 import { jobs, TestGroup } from './test-group.js';
 
 const all = (): boolean => true;

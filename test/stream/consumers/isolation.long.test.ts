@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { consecutive, LIMITS, seededRandom } from '../../../src/base/index.js';
-import { SkipCount } from '../../../src/stream/consumers/skip-count.js';
+import { SkipCount } from '../../../src/stream/consumers/backlog/skip-count.js';
 import type { Delivery, WebhookTransport } from '../../../src/stream/index.js';
 import { RequestSlots } from '../../../src/webhook/request-slots.js';
 import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { ProgressCommitter } from '../../../src/stream/consumers/progress-committer.js';
-import { RateWindow } from '../../../src/stream/consumers/rate-window.js';
+import { ProgressCommitter } from '../../../src/stream/consumers/base/progress-committer.js';
+import { RateWindow } from '../../../src/stream/consumers/dispatch/rate-window.js';
 import { jobs, TestGroup } from './test-group.js';
 
 test('a prefetched event keeps its slot until one period after its handler starts', async () => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type DeliveryState, TRANSITIONS } from '../../../src/stream/consumers/delivery-state.js';
-import { OpenEvent } from '../../../src/stream/consumers/open-event.js';
+import { type DeliveryState, TRANSITIONS } from '../../../src/stream/consumers/base/delivery-state.js';
+import { OpenEvent } from '../../../src/stream/consumers/base/open-event.js';
 import { scaled } from '../../support/scale.js';
 import { randomDeliveries } from './random-deliveries.js';
 import type { TestGroup } from './test-group.js';

@@ -8,8 +8,8 @@ import {
   isIn,
   mergeRanges,
 } from '../../../src/machine/stream/index.js';
-import type { WorkerJoin } from '../../../src/stream/consumers/consumer.js';
-import { parkedCopies } from '../../../src/stream/consumers/parked.js';
+import type { WorkerJoin } from '../../../src/stream/consumers/base/consumer.js';
+import { parkedCopies } from '../../../src/stream/consumers/base/parked.js';
 import type {
   ConsumerGroupStats,
   ConsumerHandle,

@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { LIMITS, present } from '../../../src/base/index.js';
 import { parseEventId } from '../../../src/event/index.js';
 import { checkConsumers } from '../../../src/node/diagnostics/consumer-checks.js';
-import { ProgressCommitter } from '../../../src/stream/consumers/progress-committer.js';
+import { ProgressCommitter } from '../../../src/stream/consumers/base/progress-committer.js';
 import type { Delivery } from '../../../src/stream/index.js';
 import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
 import { jobs, type TestConsumer, TestGroup } from './test-group.js';

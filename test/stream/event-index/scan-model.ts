@@ -8,7 +8,7 @@ import {
   type Event,
   formatEventId,
 } from '../../../src/event/index.js';
-import { groupFilter } from '../../../src/stream/consumers/group-filters.js';
+import { groupFilter } from '../../../src/stream/consumers/base/group-filters.js';
 import { IndexNotReady } from '../../../src/stream/event-index/index.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
 import { dueCopiesOf, type GroupFilter } from '../../../src/stream/lookup/due-copies.js';

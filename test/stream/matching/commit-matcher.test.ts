@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 import { consecutive, LIMITS } from '../../../src/base/index.js';
-import { GroupFeed } from '../../../src/stream/consumers/feed.js';
-import { LocalGroup } from '../../../src/stream/consumers/local-group.js';
+import { GroupFeed } from '../../../src/stream/consumers/reading/feed.js';
+import { LocalGroup } from '../../../src/stream/consumers/running/local-group.js';
 import { Subscription } from '../../../src/stream/matching/subscription.js';
 import { compileErasureSelector, compileFilter, packBody } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';

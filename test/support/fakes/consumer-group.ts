@@ -5,7 +5,7 @@ import {
   type GroupSettings,
   type Webhook,
 } from '../../../src/machine/stream/index.js';
-import { EventCopier, type OpenEvent } from '../../../src/stream/consumers/open-event.js';
+import { EventCopier, type OpenEvent } from '../../../src/stream/consumers/base/open-event.js';
 
 export const GROUP_SETTINGS: GroupSettings = {
   filter: { globs: [], exclude: [], types: [], where: [], ignoreCase: false },

@@ -1,0 +1,134 @@
+import { withTimeout } from '../../../async/index.js';
+import type { CounterSet } from '../../../base/index.js';
+import {
+  type ConsumerGroup,
+  lagOf,
+  mergeRanges,
+  missedSpansOf,
+  type StoredFilter,
+  without,
+} from '../../../machine/stream/index.js';
+import type { Clock } from '../../../raft-group/index.js';
+import { firstOf } from '../../base/stream-group.js';
+import { missedFilter, openFilter } from '../base/group-filters.js';
+import { parkedNamespaces } from '../base/parked.js';
+import { type Count, type CountedLog, EventSet, EventTally, rangeOf, sumOf } from '../base/tally.js';
+
+export interface BacklogStats {
+  /** Matching events that are retained and not settled, including replays. */
+  readonly backlog: number;
+  /** The age of the oldest event in the backlog, or 0. */
+  readonly backlogAgeMs: number;
+  /** If false, `backlog` is a lower bound. */
+  readonly backlogComplete: boolean;
+  /** The counter of the last event that `backlog` covers. */
+  readonly backlogCountedThrough: number;
+}
+
+/** The statistics that depend on which events the stream retains. */
+export interface CountedStats extends BacklogStats {
+  /** Retained events after the group's position, matching or not, plus replays. */
+  readonly lag: number;
+  readonly parked: number;
+  /** Retained events that were passed before the filter matched them. Absent if there are none. */
+  readonly missed?: number;
+}
+
+const PARTS = ['unsettled', 'replays', 'parked', 'missed'] as const;
+type Part = (typeof PARTS)[number];
+
+/** Counts a consumer group's events on demand, so an unmonitored consumer group costs nothing. */
+export class Backlog {
+  readonly filter: StoredFilter;
+  readonly ledger: ConsumerGroup['ledger'];
+  private readonly group: ConsumerGroup;
+  private readonly log: CountedLog;
+  private readonly clock: Clock;
+  private readonly tallies: Readonly<Record<Part, EventTally>>;
+
+  constructor(log: CountedLog, clock: Clock, group: ConsumerGroup) {
+    const { name, settings, ledger } = group;
+    this.ledger = ledger;
+    this.group = group;
+    this.log = log;
+    this.clock = clock;
+    this.filter = settings.filter;
+    const copies = { namespaces: parkedNamespaces(name) };
+    this.tallies = {
+      unsettled: new EventTally(log, openFilter(group)),
+      missed: new EventTally(log, missedFilter(group)),
+      replays: new EventTally(log, copies),
+      parked: new EventTally(log, copies),
+    };
+  }
+
+  /** Returns the backlog to use after an erasure. It recounts only the ranges that had erased events. */
+  without(erased: CounterSet): Backlog {
+    const next = new Backlog(this.log, this.clock, this.group);
+    for (const part of PARTS) next.tallies[part].inherit(this.tallies[part], erased);
+    return next;
+  }
+
+  /** Returns the counts so far, without waiting. */
+  known(group: ConsumerGroup): CountedStats {
+    return this.snapshot(group).stats({});
+  }
+
+  /** Waits up to `waitMs` for the counts. Counting then continues in the background. */
+  async count(group: ConsumerGroup, waitMs: number): Promise<CountedStats> {
+    const { sets, stats } = this.snapshot(group);
+    const counts: Partial<Record<Part, Count>> = {};
+    const counting = PARTS.map(async (part) => {
+      if (sets[part].extent.length > 0) counts[part] = await this.tallies[part].count(sets[part]);
+    });
+    await withTimeout(waitMs, Promise.all(counting), this.clock);
+    return stats(counts);
+  }
+
+  private snapshot(group: ConsumerGroup): {
+    readonly sets: Readonly<Record<Part, EventSet>>;
+    readonly stats: (counts: Partial<Record<Part, Count>>) => CountedStats;
+  } {
+    const { firstCounter } = firstOf(this.log.group);
+    const { lastCounter: end, erasureIndex, ancestry } = this.log.group.state.machine;
+    // The replicated number of parked events includes copies that were erased, or that retention has removed. A
+    // restored stream has no record of an erasure that was made only in its backup.
+    const recountsParked =
+      group.parked > 0 && (firstCounter > 1 || erasureIndex > 0 || ancestry.counterGaps.length > 0);
+    const sets = {
+      unsettled: EventSet.unsettled(group, firstCounter, end),
+      missed: missedEvents(group, firstCounter, end),
+      replays: new EventSet(group.replays, end, group.cancelled),
+      parked: recountsParked ? parkedEvents(group, firstCounter, end) : new EventSet([], end),
+    };
+    const stats = (counts: Partial<Record<Part, Count>>): CountedStats => {
+      const countOf = (part: Part): Count => counts[part] ?? this.tallies[part].known(sets[part]);
+      const [unsettled, replays, parked] = [countOf('unsettled'), countOf('replays'), countOf('parked')];
+      const { count, oldestMs } = sumOf([unsettled, replays]);
+      const through = Math.min(unsettled.through, replays.through);
+      const replaying = replays.through >= end ? replays.count : group.replaying;
+      const missed = countOf('missed').count;
+      return {
+        lag: lagOf({ ...group, replaying }, ancestry, [firstCounter, end]),
+        parked: recountsParked && parked.through >= end ? parked.count : group.parked,
+        backlog: count,
+        backlogAgeMs: Math.max(0, Math.round(this.clock.utcMs() - oldestMs)),
+        backlogComplete: through >= end,
+        backlogCountedThrough: through,
+        ...(missed > 0 && { missed }),
+      };
+    };
+    return { sets, stats };
+  }
+}
+
+/** The counters from `first` to `end` at which a copy is still parked. */
+export function parkedEvents({ parked, unparked }: ConsumerGroup, first: number, end: number): EventSet {
+  return new EventSet(parked > 0 ? without(rangeOf(first, end), unparked) : [], end);
+}
+
+/** The counters from `first` on at which an event can be missed. */
+export function missedEvents({ ledger, cancelled }: ConsumerGroup, first: number, end: number): EventSet {
+  const ranges = mergeRanges(missedSpansOf(ledger).flatMap((span) => span.ranges));
+  return new EventSet(without(ranges, [[0, first - 1]]), end, cancelled);
+}

@@ -1,0 +1,156 @@
+import { LIMITS, type UnfinishedState } from '../../../base/index.js';
+import { type Event, type EventId, parkedEventOf } from '../../../event/index.js';
+import { type ConsumerGroup, groupKey } from '../../../machine/stream/index.js';
+import type { Clock } from '../../../raft-group/index.js';
+import { firstOf } from '../../base/stream-group.js';
+import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
+import { missedFilter, openFilter } from '../base/group-filters.js';
+import { parkedNamespaces } from '../base/parked.js';
+import { type CountedLog, EventSet, overlap, scanToCount } from '../base/tally.js';
+import { missedEvents, parkedEvents } from './backlog.js';
+
+export interface UnfinishedEvent {
+  readonly group: string;
+  readonly state: UnfinishedState;
+  /** The id that the job's producer received. */
+  readonly id: EventId;
+  /** Where the job is stored, which can be a due or parked copy. */
+  readonly counter: number;
+}
+
+export interface UnfinishedResult {
+  /** No retained event before this counter is unfinished. */
+  readonly finishedBefore: number;
+  /** The event at that counter. Absent if the search reached its end, or ran out of time. */
+  readonly oldest?: UnfinishedEvent | undefined;
+}
+
+/** After a search without a result, the next one covers this many times as many counters. */
+const WINDOW_GROWTH = 8;
+
+/**
+ * Finds the oldest event that any consumer group has not finished, on the leader. Progress never makes an event
+ * unfinished, so each search continues where the last one ended. The consumer groups take turns with growing windows,
+ * so that none searches far beyond the event that another one holds.
+ */
+export class UnfinishedEvents {
+  private readonly log: CountedLog;
+  private readonly clock: Clock;
+  private searches = new Map<string, GroupSearch>();
+
+  constructor(log: CountedLog, clock: Clock) {
+    this.log = log;
+    this.clock = clock;
+  }
+
+  /** Searches the events before `before`, which must be applied. Rejects if the log cannot be searched. */
+  async find(before: number, limitMs: number = LIMITS.unfinishedSearchMs): Promise<UnfinishedResult> {
+    const untilMs = this.clock.nowMs() + limitMs;
+    const hasTime = (): boolean => this.clock.nowMs() < untilMs && this.log.group.role === 'leader';
+    let end = before;
+    let oldest: UnfinishedEvent | undefined;
+    let open = this.currentSearches().filter(({ next }) => next < end);
+    do {
+      for (const search of open) {
+        oldest = (await search.step(end, hasTime)) ?? oldest;
+        end = oldest?.counter ?? end;
+      }
+      open = open.filter(({ next }) => next < end);
+    } while (open.length > 0 && hasTime());
+    if (open.length === 0) return { finishedBefore: end, oldest };
+    return { finishedBefore: Math.min(...open.map(({ next }) => next)) };
+  }
+
+  /** The search that found the last result comes first, because it usually ends all others. */
+  private currentSearches(): GroupSearch[] {
+    const searches = this.log.group.state.machine.groups.all().map((state) => {
+      const known = this.searches.get(groupKey(state.name));
+      return known?.isValidFor(state) ? known : new GroupSearch(this.log, state);
+    });
+    this.searches = new Map(searches.map((search) => [groupKey(search.name), search]));
+    return searches.sort((one, other) => one.next - other.next || one.window - other.window);
+  }
+}
+
+/** The search in one consumer group, for as long as it selects the same events. */
+class GroupSearch {
+  readonly name: string;
+  /** No retained event before this counter is unfinished. */
+  next: number;
+  window = 1;
+  private readonly log: CountedLog;
+  private readonly selection: Pick<ConsumerGroup, 'generation' | 'settings'> & { readonly ledger: unknown };
+  private readonly filters: Readonly<Record<UnfinishedState, GroupFilter>>;
+
+  constructor(log: CountedLog, state: ConsumerGroup) {
+    const { name, generation, ledger, settings } = state;
+    this.name = name;
+    this.next = firstOf(log.group).firstCounter;
+    this.log = log;
+    this.selection = { generation, ledger, settings };
+    const copies = { namespaces: parkedNamespaces(name) };
+    this.filters = { unsettled: openFilter(state), parked: copies, replaying: copies, missed: missedFilter(state) };
+  }
+
+  isValidFor({ generation, ledger, settings }: ConsumerGroup): boolean {
+    const { selection } = this;
+    return generation === selection.generation && ledger === selection.ledger && settings === selection.settings;
+  }
+
+  /** Searches the next window before `end`, and returns its first unfinished event. */
+  async step(end: number, hasTime: () => boolean): Promise<UnfinishedEvent | undefined> {
+    const { groups, ancestry } = this.log.group.state.machine;
+    const state = groups.get(this.name);
+    const first = Math.max(this.next, firstOf(this.log.group).firstCounter);
+    if (first >= end || state === undefined) {
+      this.next = Math.max(first, end);
+      return undefined;
+    }
+    const sets = unfinishedSets(state, first, end - 1);
+    const start = Math.min(end, ...sets.map(([, { extent }]) => overlap(extent, [first, end - 1])?.[0] ?? end));
+    let last = Math.min(end, ancestry.firstFrom(start) + this.window) - 1;
+    let found: UnfinishedEvent | undefined;
+    for (const [kind, set] of sets) {
+      const range = start <= last ? overlap(set.extent, [start, last]) : undefined;
+      if (range === undefined) continue;
+      const { event, through } = await this.scan(kind, set, range, hasTime);
+      if (through >= range[1]) continue;
+      last = through;
+      found = event && { group: state.name, state: kind, id: jobIdOf(kind, event), counter: event.id.counter };
+    }
+    // A concurrent search may have come further.
+    this.next = Math.max(this.next, last + 1);
+    this.window = found === undefined ? Math.min(this.window * WINDOW_GROWTH, Number.MAX_SAFE_INTEGER) : 1;
+    return found;
+  }
+
+  /** The set has no event in the range up to `through`, and `event` is the one after that, if it was reached. */
+  private async scan(
+    kind: UnfinishedState,
+    set: EventSet,
+    range: readonly [number, number],
+    hasTime: () => boolean,
+  ): Promise<{ readonly event: Event | undefined; readonly through: number }> {
+    let event: Event | undefined;
+    let through = range[0] - 1;
+    await scanToCount(this.log, this.filters[kind], range, (step) => {
+      event = step.events.find((each) => set.has(each));
+      through = event === undefined ? step.through : event.id.counter - 1;
+      return event === undefined && hasTime();
+    });
+    return { event, through };
+  }
+}
+
+function unfinishedSets(state: ConsumerGroup, first: number, last: number): [UnfinishedState, EventSet][] {
+  return [
+    ['unsettled', EventSet.unsettled(state, first, last)],
+    ['parked', parkedEvents(state, first, last)],
+    ['replaying', new EventSet(state.replays, last, state.cancelled)],
+    ['missed', missedEvents(state, first, last)],
+  ];
+}
+
+function jobIdOf(kind: UnfinishedState, event: QueuedEvent): EventId {
+  return kind === 'parked' || kind === 'replaying' ? parkedEventOf(event).event.id : (event.original ?? event).id;
+}

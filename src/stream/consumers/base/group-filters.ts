@@ -1,0 +1,51 @@
+import {
+  ANY_NAMESPACE,
+  canonicalTags,
+  type Event,
+  NAME_END,
+  type NamespaceFilter,
+  narrowed,
+  type Ordering,
+  tagOfKey,
+} from '../../../event/index.js';
+import type { ConsumerGroup } from '../../../machine/stream/index.js';
+import { compileStoredFilter, type FilterTerms } from '../../../wire/index.js';
+import { type GroupFilter, type QueuedEvent, withDueCopies } from '../../lookup/due-copies.js';
+import { viewed } from '../../lookup/selected.js';
+import { withOutcome } from './ledger-filter.js';
+
+export function groupFilter(terms: FilterTerms): GroupFilter {
+  return withDueCopies(compileStoredFilter(terms));
+}
+
+/** The events that a consumer group delivers, unless its progress has settled them. */
+export function openFilter({ settings, ledger }: ConsumerGroup): GroupFilter {
+  return withOutcome(groupFilter(settings.filter), ledger, 'open');
+}
+
+/** The events that a consumer group passed before its filter matched them. */
+export function missedFilter({ settings, ledger }: ConsumerGroup): GroupFilter {
+  return withOutcome(groupFilter(settings.filter), ledger, 'missed');
+}
+
+/** Narrows a consumer group's filter to the events of one ordering key. */
+export function keyFilter({ settings, ledger }: ConsumerGroup, ordering: Ordering, key: string): GroupFilter {
+  const filter = compileStoredFilter(settings.filter);
+  const tag = tagOfKey(key);
+  const { items = [{ namespaces: ANY_NAMESPACE, types: [], tags: [] }] } = filter;
+  const candidates = withDueCopies(
+    tag === undefined
+      ? { ...filter, namespaces: narrowed(filter.namespaces, namespacesOfKey(key, ordering)) }
+      : { ...filter, items: items.map((item) => ({ ...item, tags: canonicalTags([...item.tags, tag]) })) },
+  );
+  const view = (stored: Event): QueuedEvent | undefined => {
+    const event = viewed(stored, candidates);
+    return event !== undefined && ordering.keyOf(event) === key ? event : undefined;
+  };
+  return withOutcome({ ...candidates, view }, ledger, 'open');
+}
+
+function namespacesOfKey(key: string, { hasRules }: Ordering): NamespaceFilter {
+  if (!hasRules) return { prefixes: [key + NAME_END], names: [key], matches: (name) => name === key };
+  return { prefixes: [key + NAME_END, `${key}/`], matches: (name) => name === key || name.startsWith(`${key}/`) };
+}

@@ -1,0 +1,50 @@
+import type { JobReason, JobState, LISTED_JOB_STATES } from '../../../base/index.js';
+import { type EventId, formatEventId } from '../../../event/index.js';
+import type { OpenEvent } from './open-event.js';
+
+/**
+ * A `retrying` job has failed, and waits for its backoff or for a consumer. A job is `declined` if no connected
+ * consumer recognizes it. A `waiting` job is postponed or throttled, or is a parked event that holds its key.
+ */
+type ListedState = (typeof LISTED_JOB_STATES)[number];
+
+/** An event that a consumer group has delivered and not yet settled. */
+export interface Job {
+  readonly id: string;
+  readonly namespace: string;
+  readonly type: string;
+  readonly state: ListedState;
+  /** The number of the running attempt, or of the next one. */
+  readonly attempt: number;
+  /**
+   * The error of the last attempt. Errors are not replicated, because they can contain personal data, so after a
+   * failover or an erasure there is none until the next attempt.
+   */
+  readonly lastError: string;
+  /** The end of the backoff in Unix milliseconds, or 0. */
+  readonly nextTryMs: number;
+  /** The name or address of the consumer that holds the event. */
+  readonly consumer: string;
+  /** Absent while the job runs. */
+  readonly reason?: JobReason | undefined;
+  /** A namespace or a tag. Empty with the orders `all` and `none`. */
+  readonly key?: string;
+  /** The number of unsettled events that wait for this job. */
+  readonly behind?: number;
+  /** If false, `behind` is a lower bound. */
+  readonly behindComplete?: boolean;
+}
+
+/** Any job of a consumer group. `attempt` is 0 once it is cancelled or finished. */
+export interface JobInfo extends Omit<Job, 'state' | 'key' | 'behind' | 'behindComplete'> {
+  readonly state: JobState;
+  /** The id of a parked job's copy. */
+  readonly copyId?: string;
+}
+
+/** Returns a predicate that selects jobs by event id. If `ids` is undefined, it selects all jobs. */
+export function selecting(ids: readonly EventId[] | undefined): (open: OpenEvent) => boolean {
+  if (ids === undefined) return () => true;
+  const wanted = new Set(ids.map(formatEventId));
+  return (open) => wanted.has(formatEventId(open.event.id));
+}

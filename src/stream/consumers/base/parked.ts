@@ -1,0 +1,49 @@
+import { type Event, NAME_END, type NamespaceFilter, PARKED_ROOT, parkedMetadata } from '../../../event/index.js';
+import type { CounterRange } from '../../../machine/stream/index.js';
+import { type PackedBody, packBody } from '../../../wire/index.js';
+import { namespaceBelow, shortReason } from '../../base/system-copy.js';
+import { type ScannedLog, scanLog } from '../../lookup/log-scan.js';
+import type { OpenEvent } from './open-event.js';
+
+/** The parent namespace of a consumer group's parked copies. Each copy's original namespace is appended to it. */
+function parkedNamespace(group: string): string {
+  return `${PARKED_ROOT}/${group}`;
+}
+
+/** Matches all parked copies of a consumer group. A glob would miss namespace components that start with a dot. */
+export function parkedNamespaces(group: string): NamespaceFilter {
+  const parent = parkedNamespace(group);
+  return {
+    prefixes: [parent + NAME_END, `${parent}/`],
+    matches: (name) => name === parent || name.startsWith(`${parent}/`),
+  };
+}
+
+/**
+ * Builds the parked copy of an event, with the reason for parking. The copy contains all fields of the event, so it can
+ * be replayed after retention has removed the original.
+ */
+export function parkedCopy(group: string, { event, history }: OpenEvent, reason: string): PackedBody {
+  const { id, namespace, data, type, contentType, tags } = event;
+  return packBody([
+    {
+      namespace: namespaceBelow(parkedNamespace(group), namespace),
+      parentId: id,
+      data,
+      type,
+      contentType,
+      tags,
+      occurredAt: event.occurredAt,
+      metadata: parkedMetadata(event, history?.failures ?? 0, shortReason(reason)),
+    },
+  ]);
+}
+
+/** Yields the copies of a consumer group's parked events in a range of counters, one read at a time. */
+export async function* parkedCopies(
+  log: ScannedLog,
+  name: string,
+  range: CounterRange,
+): AsyncGenerator<readonly Event[], void, undefined> {
+  for await (const { events } of scanLog(log, { namespaces: parkedNamespaces(name) }, range)) yield events;
+}

@@ -1,0 +1,398 @@
+import { ignoreFailure, LIMITS, type Term } from '../../../base/index.js';
+import type { Proposed } from '../../../machine/index.js';
+import {
+  type AttemptReport,
+  type ConsumerGroup,
+  type CounterRange,
+  encodeProgress,
+  type FailedEvent,
+  firstEntryOf,
+  hashedCursors,
+  mergeRanges,
+  type NamespaceCursor,
+  type Progress,
+  purgedReport,
+  type RangeTree,
+  type RateUsage,
+  withoutRange,
+  withRange,
+} from '../../../machine/stream/index.js';
+import { sha256Hex } from '../../../wire/index.js';
+import type { DeferredProgress } from '../../base/deferred-progress.js';
+import type { SubmittedBatch } from '../../base/ports.js';
+import type { OpenEvent } from './open-event.js';
+
+/** Appends a progress entry, optionally together with a batch. */
+export type AppendProgress = (progress: Progress, batch?: SubmittedBatch) => Promise<Proposed>;
+
+/** The outcomes of deliveries. */
+interface Changes {
+  readonly settled: readonly OpenEvent[];
+  readonly failed: readonly FailedEvent[];
+  /** The event that `failed` refers to. */
+  readonly retried?: OpenEvent;
+  readonly isPostponed?: boolean;
+  readonly acknowledged: number;
+  readonly parked: number;
+  readonly report?: AttemptReport | undefined;
+  /** Only one change with this field may be uncommitted at a time. */
+  readonly rateUsage?: RateUsage;
+}
+
+export const NO_CHANGES: Changes = { settled: [], failed: [], acknowledged: 0, parked: 0 };
+
+/** Progress that a consumer group makes without a settlement from a consumer. */
+interface Pass {
+  /** Events that leave memory because they are deferred or skipped. */
+  readonly events?: readonly OpenEvent[];
+  /** Counter ranges that contain no event for the feed to deliver. */
+  readonly gaps?: readonly CounterRange[];
+  readonly cursors?: readonly NamespaceCursor[];
+  /** Ranges of parked copies that will not be replayed. */
+  readonly replayed?: readonly CounterRange[];
+  /** The counters of the replayed copies that `skipped` includes. */
+  readonly expired?: readonly number[];
+  /** The keys of the cancelled events among `events`. */
+  readonly discarded?: readonly CounterRange[];
+  readonly skipped?: number;
+  /** See `ConsumerGroup.countedBefore`. */
+  readonly countedBefore?: number;
+}
+
+type Passed = Required<Omit<Pass, 'events'>>;
+
+const NOTHING_PASSED: Passed = {
+  gaps: [],
+  cursors: [],
+  replayed: [],
+  expired: [],
+  discarded: [],
+  skipped: 0,
+  countedBefore: 0,
+};
+const PASSES_MAX = 256;
+/**
+ * Once an event had to wait for a deferred acknowledgement, this many writes join the very next append. If that append
+ * has the key's next event, both commit together, and the event does not wait.
+ */
+const EAGER_WRITES = 32;
+
+/** Changes that are waiting to be appended to the log. */
+interface Waiting {
+  readonly changes: Changes;
+  resolve(): void;
+  reject(error: unknown): void;
+}
+
+/**
+ * Commits a consumer group's progress. All changes that arrive while one entry is in flight are merged into the next,
+ * so a busy consumer group writes only a few entries per second.
+ */
+export class ProgressCommitter {
+  private readonly group: Pick<ConsumerGroup, 'name' | 'generation'>;
+  private readonly term: Term;
+  private readonly append: AppendProgress;
+  /** Ranges that have been read but are neither settled nor being settled. */
+  private open: RangeTree = undefined;
+  /** The number of unsettled events, including replays. */
+  openCount = 0;
+  /** All matching events up to this counter have been read. */
+  private known: number;
+  /** The last position that this instance committed. */
+  private committed: number;
+  /** The total number of skipped events, including skips that are not committed yet. */
+  totalSkipped: number;
+  /** Progress from {@link pass} that is not committed yet. Every entry that has a position includes all of it. */
+  private readonly passes: Passed[] = [];
+  private waiting: Waiting[] = [];
+  /** The result of the last change in `waiting`, unless they are to be written as soon as possible. */
+  private lastDeferred: Promise<void> | undefined;
+  private readonly deferred: DeferredProgress;
+  private eagerWrites = EAGER_WRITES;
+  private isWriting = false;
+  /** The in-flight entries that carry a batch. */
+  private readonly batches = new Set<Promise<Proposed>>();
+  /**
+   * Set once the stream has an erasure. Cursors are then stored under the hashes of their keys instead of the names.
+   */
+  hidesNames = false;
+  /** Called when events are skipped. */
+  onSkipped: (() => void) | undefined = undefined;
+  /** The time to record with skipped events, in UTC milliseconds. */
+  skippedMs: number | undefined = undefined;
+
+  constructor(group: ConsumerGroup, term: Term, append: AppendProgress, deferred: DeferredProgress) {
+    this.deferred = deferred;
+    this.group = group;
+    this.term = term;
+    this.append = append;
+    this.known = group.position;
+    this.committed = group.position;
+    this.totalSkipped = group.skipped;
+  }
+
+  /** Whether an entry is in flight. */
+  get isBusy(): boolean {
+    return this.isWriting || this.batches.size > 0;
+  }
+
+  /**
+   * Resolves when all earlier changes have been committed or have failed. Rejects if the progress from {@link pass}
+   * could not be committed.
+   */
+  async drain(): Promise<void> {
+    await Promise.allSettled(this.batches);
+    await this.flush();
+  }
+
+  /**
+   * Forgets what the feed has read. Call this after {@link drain}, once all unsettled deliveries are marked as carried
+   * (see `OpenEvent.isCarried`).
+   */
+  rewind(position: number): void {
+    this.open = undefined;
+    this.openCount = 0;
+    this.known = position;
+    this.committed = position;
+  }
+
+  /** Whether the position has advanced over non-matching events, with no pending settlement that would commit it. */
+  get isAheadOfLog(): boolean {
+    return this.openCount === 0 && this.known > this.committed;
+  }
+
+  /** Records the events that the feed has read. */
+  read(events: readonly OpenEvent[], through: number, skipped: number): void {
+    this.open = rangesOf(events).reduce(withRange, this.open);
+    this.openCount += events.length;
+    this.known = through;
+    if (skipped > 0) this.pass({ skipped });
+  }
+
+  /** Adds progress to the next entry. */
+  pass({
+    events = [],
+    gaps = [],
+    cursors = [],
+    replayed = [],
+    expired = [],
+    discarded = [],
+    skipped = 0,
+    countedBefore = 0,
+  }: Pass): void {
+    const ranges = rangesOf(events);
+    this.closed(ranges, events.length);
+    if (ranges.length + gaps.length + cursors.length + replayed.length + skipped + countedBefore === 0) return;
+    this.totalSkipped += skipped;
+    if (skipped > 0) this.onSkipped?.();
+    this.passes.push({ gaps: [...gaps, ...ranges], cursors, replayed, expired, discarded, skipped, countedBefore });
+    if (this.passes.length >= PASSES_MAX && !this.isWriting) this.flush().catch(ignoreFailure);
+  }
+
+  get hasUncommittedPasses(): boolean {
+    return this.passes.length > 0;
+  }
+
+  /** Commits the position and all progress that was added with {@link pass}. */
+  flush(): Promise<void> {
+    return this.commit(NO_CHANGES);
+  }
+
+  /** Resolves when the changes are committed. Rejects if leadership was lost or the consumer group was reset. */
+  commit(changes: Changes): Promise<void> {
+    const committed = this.enqueue(changes);
+    void this.write();
+    return committed;
+  }
+
+  /** Like {@link commit}, but waits for another change, an append, {@link hurry} or a time limit. */
+  defer(changes: Changes): Promise<void> {
+    if (this.isDue) return this.commit(changes);
+    const minMs = this.eagerWrites > 0 ? 0 : LIMITS.acknowledgementDelayMsMin;
+    this.deferred.add(this.hurry, minMs, LIMITS.acknowledgementDelayMsMax);
+    this.lastDeferred = this.enqueue(changes);
+    return this.lastDeferred;
+  }
+
+  /** Writes the deferred changes now, if any. Resolves when they are committed or have failed. */
+  readonly hurry = (): Promise<void> => {
+    const { lastDeferred } = this;
+    if (lastDeferred === undefined) return Promise.resolve();
+    void this.write();
+    return lastDeferred.catch(ignoreFailure);
+  };
+
+  /** Call when an event may be waiting for the deferred changes. */
+  unblock(): void {
+    if (this.lastDeferred === undefined) return;
+    this.eagerWrites = EAGER_WRITES;
+    void this.write();
+  }
+
+  private get isDue(): boolean {
+    return this.waiting.length > 0 && this.lastDeferred === undefined;
+  }
+
+  private enqueue(changes: Changes): Promise<void> {
+    return new Promise((resolve, reject) => {
+      this.waiting.push({ changes, resolve, reject });
+    });
+  }
+
+  /** Like {@link commit}, but commits the changes atomically with a batch. */
+  async commitWithBatch(changes: Changes, batch: SubmittedBatch): Promise<Proposed> {
+    // The events remain unsettled until the commit, so that concurrent progress records cannot move past them.
+    const { ranges, count, settled } = settlementOf([changes]);
+    const appended = this.append(this.encoded([changes], settled, 0, NOTHING_PASSED), batch);
+    this.batches.add(appended);
+    try {
+      const place = await appended;
+      this.closed(ranges, count);
+      return place;
+    } finally {
+      this.batches.delete(appended);
+    }
+  }
+
+  /** Never rejects. */
+  private async write(): Promise<void> {
+    this.lastDeferred = undefined;
+    this.deferred.remove(this.hurry);
+    if (this.isWriting) return;
+    this.isWriting = true;
+    while (this.isDue) {
+      if (this.eagerWrites > 0) this.eagerWrites--;
+      const written = this.waiting;
+      this.waiting = [];
+      const changes = written.map((each) => each.changes);
+      const passed = merged(this.passes);
+      const passes = this.passes.length;
+      const { ranges, count, settled } = settlementOf(changes);
+      this.closed(ranges, count);
+      const { position } = this;
+      try {
+        await this.append(this.encoded(changes, settled, position, passed));
+        if (passes > 0) this.passes.splice(0, passes);
+        this.committed = position;
+        for (const { resolve } of written) resolve();
+      } catch (error) {
+        // The append failed. Reopen the events so that the next entry does not advance the position past them.
+        this.open = ranges.reduce(withRange, this.open);
+        this.openCount += count;
+        if (passes > 1) this.passes.splice(0, passes, passed);
+        for (const { reject } of written) reject(error);
+      }
+    }
+    this.isWriting = false;
+  }
+
+  /** Everything up to this counter is settled. */
+  private get position(): number {
+    return (firstEntryOf(this.open)?.[0] ?? this.known + 1) - 1;
+  }
+
+  private closed(ranges: readonly CounterRange[], count: number): void {
+    this.open = ranges.reduce(withoutRange, this.open);
+    this.openCount -= count;
+  }
+
+  private encoded(changes: readonly Changes[], settled: CounterRange[], position: number, passed: Passed): Progress {
+    const { name, generation } = this.group;
+    const replayed = [...passed.replayed];
+    const deferred: NamespaceCursor[] = [];
+    const detached: CounterRange[] = [];
+    const failed: FailedEvent[] = [];
+    const reports: AttemptReport[] = [];
+    let rateUsage: RateUsage | undefined;
+    let acknowledged = 0;
+    let parked = 0;
+    let postponed = 0;
+    for (const change of changes) {
+      const { settled: events, retried, report } = change;
+      failed.push(...change.failed);
+      if (report !== undefined) reports.push(quotesErased(change) ? purgedReport(report, true) : report);
+      rateUsage ??= change.rateUsage;
+      acknowledged += change.acknowledged;
+      parked += change.parked;
+      if (change.isPostponed === true) postponed++;
+      for (const { copies, reloadedFor, counter, isDetached } of events) {
+        if (copies !== undefined) replayed.push(copies);
+        else if (isDetached) detached.push([counter, counter]);
+        else if (reloadedFor !== undefined) deferred.push([reloadedFor, counter + 1]);
+      }
+      // The replicated state keeps the failed attempts of a deferred event only while its key's cursor points at the
+      // event.
+      if (retried?.reloadedFor !== undefined) deferred.push([retried.reloadedFor, retried.counter]);
+    }
+    deferred.push(...passed.cursors);
+    const payload = encodeProgress({
+      group: name,
+      generation,
+      position,
+      // Ranges up to the position are implicitly settled.
+      settled: (passed.gaps.length === 0 ? settled : mergeRanges([...settled, ...passed.gaps])).filter(
+        ([, last]) => last > position,
+      ),
+      ...(replayed.length > 0 && { replayed }),
+      ...(passed.expired.length > 0 && { expired: passed.expired }),
+      ...(passed.discarded.length > 0 && { discarded: passed.discarded }),
+      failed,
+      acknowledged,
+      parked,
+      skipped: passed.skipped,
+      ...(passed.skipped > 0 && this.skippedMs !== undefined && { skippedMs: this.skippedMs }),
+      ...(passed.countedBefore > 0 && { countedBefore: passed.countedBefore }),
+      ...(rateUsage && { rateUsage }),
+      ...(deferred.length > 0 && { deferred: this.hidesNames ? hashedCursors(deferred, sha256Hex) : deferred }),
+      ...(detached.length > 0 && { detached: mergeRanges(detached) }),
+      ...(postponed > 0 && { postponed }),
+      ...(reports.length > 0 && { reports }),
+    });
+    return { term: this.term, group: name, generation, payload };
+  }
+}
+
+function quotesErased({ settled, retried }: Changes): boolean {
+  return retried?.isErased === true || settled.some((open) => open.isErased);
+}
+
+function merged(passes: readonly Passed[]): Passed {
+  if (passes.length === 0) return NOTHING_PASSED;
+  return {
+    gaps: mergeRanges(passes.flatMap(({ gaps }) => gaps)),
+    cursors: passes.flatMap(({ cursors }) => cursors),
+    replayed: passes.flatMap(({ replayed }) => replayed),
+    expired: passes.flatMap(({ expired }) => expired),
+    discarded: mergeRanges(passes.flatMap(({ discarded }) => discarded)),
+    skipped: passes.reduce((sum, { skipped }) => sum + skipped, 0),
+    countedBefore: passes.reduce((most, { countedBefore }) => Math.max(most, countedBefore), 0),
+  };
+}
+
+/**
+ * Summarizes the settled events of some changes. `settled` is the ranges to commit. `ranges` and `count` are what to
+ * remove from the unsettled events in memory. They exclude carried events, whose duplicates stay unsettled until the
+ * runner drops them.
+ */
+function settlementOf(changes: readonly Changes[]): { ranges: CounterRange[]; count: number; settled: CounterRange[] } {
+  const events = changes.flatMap(({ settled }) => settled);
+  const settled = rangesOf(events);
+  if (!events.some(({ isCarried }) => isCarried)) return { ranges: settled, count: events.length, settled };
+  const open = events.filter(({ isCarried }) => !isCarried);
+  return { ranges: rangesOf(open), count: open.length, settled };
+}
+
+/**
+ * Returns the counter ranges that these events settle, ascending and disjoint. Replayed, reloaded and detached
+ * events settle no range.
+ */
+function rangesOf(events: readonly OpenEvent[]): CounterRange[] {
+  const ranges: [number, number][] = [];
+  for (const { first, counter, copies, reloadedFor, isDetached } of events) {
+    if (copies !== undefined || reloadedFor !== undefined || isDetached) continue;
+    const before = ranges.at(-1);
+    if (before?.[1] === first - 1) before[1] = counter;
+    else ranges.push([first, counter]);
+  }
+  return ranges.length > 1 ? mergeRanges(ranges) : ranges;
+}

@@ -1,0 +1,65 @@
+import type { StreamGroup } from '../../base/stream-group.js';
+import type { OpenEvent } from './open-event.js';
+
+type Need = 'events' | 'progress';
+
+/** Pauses a consumer group while the disks have no space for its outcomes, so that no handler runs in vain. */
+export class SpacePause {
+  private readonly group: StreamGroup;
+  private readonly onChange: (reason: string | undefined) => void;
+  /** The jobs whose outcomes append events and were refused. No delivery adds to them during a pause. */
+  private readonly refused = new Set<OpenEvent>();
+  private readonly waiters: Record<Need, (() => void)[]> = { events: [], progress: [] };
+  private current: string | undefined;
+
+  constructor(group: StreamGroup, onChange: SpacePause['onChange']) {
+    this.group = group;
+    this.onChange = onChange;
+    this.current = group.diskShortage('progress');
+  }
+
+  /** Undefined if the consumer group may deliver. */
+  get reason(): string | undefined {
+    return this.current;
+  }
+
+  /** If events are refused, pauses until they are accepted again or the job has ended in another way. */
+  add(open: OpenEvent): void {
+    this.refused.add(open);
+    this.update();
+  }
+
+  /** Resolves when there is space, or on {@link stop}. */
+  async wait(need: Need): Promise<void> {
+    this.update();
+    if (this.group.diskShortage(need) !== undefined)
+      await new Promise<void>((resolve) => this.waiters[need].push(resolve));
+  }
+
+  /** Call after each turn of the Raft group, and when jobs have ended. */
+  update(): void {
+    const { group, refused } = this;
+    const shortage = group.diskShortage('events');
+    if (shortage === undefined && this.current === undefined && refused.size === 0) return;
+    for (const open of refused) {
+      if (shortage !== undefined && open.state !== 'closed') break;
+      refused.delete(open);
+    }
+    const forProgress = group.diskShortage('progress');
+    if (forProgress === undefined) this.wake('progress');
+    if (shortage === undefined) this.wake('events');
+    const reason = refused.size > 0 ? shortage : forProgress;
+    if (reason === this.current) return;
+    this.current = reason;
+    this.onChange(reason);
+  }
+
+  stop(): void {
+    this.wake('progress');
+    this.wake('events');
+  }
+
+  private wake(need: Need): void {
+    for (const resolve of this.waiters[need].splice(0)) resolve();
+  }
+}

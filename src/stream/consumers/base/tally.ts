@@ -1,0 +1,246 @@
+import type { Semaphore } from '../../../async/index.js';
+import { type CounterSet, FlotillaError, firstWhere } from '../../../base/index.js';
+import { type Event, Ordering } from '../../../event/index.js';
+import {
+  type ConsumerGroup,
+  type CounterRange,
+  hashedName,
+  isHashed,
+  isIn,
+  mergeRanges,
+  without,
+} from '../../../machine/stream/index.js';
+import { sha256Hex } from '../../../wire/index.js';
+import type { GroupFilter } from '../../lookup/due-copies.js';
+import { type ScannedLog, type ScanStep, scanLog } from '../../lookup/log-scan.js';
+
+/**
+ * A set of events. It contains the events in some counter ranges and, for each ordering key with a cursor, that key's
+ * events from the cursor up to `end`.
+ */
+export class EventSet {
+  readonly ranges: readonly CounterRange[];
+  readonly cursors: ReadonlyMap<string, number>;
+  readonly ordering: Ordering;
+  readonly end: number;
+  /** Counters that are not in the set, whatever the ranges and cursors say. */
+  readonly except: readonly CounterRange[];
+  /** The counter ranges that may contain events of the set. */
+  readonly extent: readonly CounterRange[];
+  private readonly usesHashes: boolean;
+
+  constructor(
+    ranges: readonly CounterRange[],
+    end: number,
+    except: readonly CounterRange[] = [],
+    cursors: ReadonlyMap<string, number> = new Map(),
+    ordering = new Ordering(),
+  ) {
+    this.ordering = ordering;
+    this.ranges = without(ranges, except);
+    this.except = except;
+    this.cursors = cursors;
+    this.usesHashes = [...cursors.keys()].some(isHashed);
+    this.end = end;
+    this.extent = mergeRanges([...this.ranges, ...rangeOf(Math.min(...cursors.values()), end)]);
+  }
+
+  /** The events from `first` to `end` that a consumer group has neither settled nor cancelled. */
+  static unsettled(
+    { position, settled, settings, deferred = [], cancelled }: ConsumerGroup,
+    first: number,
+    end: number,
+  ): EventSet {
+    const cursors = new Map(deferred.map(([key, next]) => [key, Math.max(first, next)]));
+    const ordering = new Ordering(cursors.size === 0 ? [] : settings.orderBy);
+    const ranges = without(rangeOf(Math.max(first, position + 1), end), settled);
+    return new EventSet(ranges, end, cancelled, cursors, ordering);
+  }
+
+  has(event: Event): boolean {
+    const { counter } = event.id;
+    return isIn(this.ranges, counter) || (this.deferredKeyOf(event) !== undefined && !isIn(this.except, counter));
+  }
+
+  /** Returns the event's ordering key if the event is in the set because of that key's cursor. */
+  deferredKeyOf(event: Event): string | undefined {
+    const key = this.ordering.keyOf(event);
+    const next = this.cursors.get(this.usesHashes ? hashedName(key, sha256Hex) : key);
+    return event.id.counter >= (next ?? Number.POSITIVE_INFINITY) ? key : undefined;
+  }
+
+  /** The counters at which the two sets may differ. */
+  difference(other: EventSet): CounterRange[] {
+    const moves = [...new Set([...this.cursors.keys(), ...other.cursors.keys()])].flatMap((key) => {
+      const both = [this, other].map(({ cursors }) => cursors.get(key) ?? this.end + 1);
+      return rangeOf(Math.min(...both), Math.max(...both) - 1);
+    });
+    const changes = (['ranges', 'except'] as const).flatMap((part) => [
+      ...without(this[part], other[part]),
+      ...without(other[part], this[part]),
+    ]);
+    return mergeRanges([...changes, ...moves]);
+  }
+}
+
+/** Returns a list with one range, or an empty list if `first > last`. */
+export function rangeOf(first: number, last: number): CounterRange[] {
+  return first <= last ? [[first, last]] : [];
+}
+
+export interface CountedLog extends ScannedLog {
+  /** Limits a node's concurrent event-counting reads, to cap their memory use. */
+  readonly countingReads: Semaphore;
+}
+
+/** Calls `onStep` for each read of a scan until it returns false. */
+export async function scanToCount(
+  log: CountedLog,
+  filter: GroupFilter,
+  range: CounterRange,
+  onStep: (step: ScanStep) => boolean,
+): Promise<void> {
+  const steps = scanLog(log, filter, range);
+  const read = async (): Promise<boolean> => {
+    if (log.slices.isDue) await log.slices.next();
+    const step = await steps.next();
+    return step.done !== true && onStep(step.value) && step.value.through < range[1];
+  };
+  for (let hasMore = true; hasMore && log.group.role === 'leader'; ) {
+    // Other streams share the slots, so none may be held during a build.
+    if (log.index.actionFor('background') === 'wait') await log.index.admit(log.slices);
+    hasMore = await log.countingReads.run(read);
+  }
+}
+
+export interface Count {
+  readonly count: number;
+  /** The earliest timestamp, or infinity. */
+  readonly oldestMs: number;
+  /** The count covers the events up to this counter. */
+  readonly through: number;
+}
+
+interface Bucket extends Count {
+  readonly first: number;
+}
+
+const BUCKETS_MAX = 1024;
+
+/**
+ * Counts the matching events of a changing set. It keeps a subtotal for each range that it has read, and rereads only
+ * the ranges that changed.
+ */
+export class EventTally {
+  private readonly log: CountedLog;
+  private readonly filter: GroupFilter;
+  private set = new EventSet([], 0);
+  /** Ascending and disjoint. */
+  private buckets: Bucket[] = [];
+  private running: Promise<unknown> = Promise.resolve();
+  private queued: { set: EventSet; readonly result: Promise<Count> } | undefined;
+
+  constructor(log: CountedLog, filter: GroupFilter) {
+    this.log = log;
+    this.filter = filter;
+  }
+
+  /** Returns the count that is available from cached subtotals, without reading the log. */
+  known(set: EventSet): Count {
+    const buckets = this.validFor(set);
+    const [[uncounted] = [set.end + 1]] = without(set.extent, rangesOf(buckets));
+    const counted = buckets.filter(({ first }) => first < uncounted);
+    return { ...sumOf(counted), through: uncounted - 1 };
+  }
+
+  /** Counts a set. Queued requests are coalesced into the newest. The result is partial if the log cannot be read. */
+  count(set: EventSet): Promise<Count> {
+    if (this.queued === undefined) {
+      const result = this.running.then(() => this.recount(this.queued?.set ?? set));
+      this.queued = { set, result };
+      this.running = result;
+    }
+    this.queued.set = set;
+    return this.queued.result;
+  }
+
+  /**
+   * Takes over the subtotals that an erasure leaves valid. The other tally must be discarded, because a count in flight
+   * may still add erased events to it.
+   */
+  inherit({ set, buckets }: EventTally, erased: CounterSet): void {
+    this.set = set;
+    this.buckets = buckets.filter(({ first, through }) => !erased.overlaps(first, through));
+  }
+
+  private validFor(set: EventSet): Bucket[] {
+    const changed = set.difference(this.set);
+    return this.buckets.filter(({ first, through }) => overlap(changed, [first, through]) === undefined);
+  }
+
+  private async recount(set: EventSet): Promise<Count> {
+    this.queued = undefined;
+    const [[start] = [set.end + 1]] = set.extent;
+    this.buckets = this.validFor(set).filter(({ through }) => through >= start);
+    this.set = set;
+    try {
+      for (const gap of without(rangeOf(start, set.end), rangesOf(this.buckets))) await this.fill(gap);
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+    }
+    return this.known(set);
+  }
+
+  private async fill([start, last]: CounterRange): Promise<void> {
+    let first = start;
+    // A scan restarts after a long run of counters that are not in the set.
+    while (first <= last && this.log.group.role === 'leader') {
+      const wanted = overlap(this.set.extent, [first, last]);
+      if (wanted === undefined) return this.add({ first, through: last, ...sumOf([]) });
+      await scanToCount(this.log, this.filter, wanted, ({ events, through }) => {
+        const members = events.filter((event) => this.set.has(event));
+        const oldestMs = members[0]?.timestampMs ?? Number.POSITIVE_INFINITY;
+        if (through < first) return true;
+        this.add({ first, through, count: members.length, oldestMs });
+        first = through + 1;
+        return isIn(this.set.extent, first);
+      });
+    }
+  }
+
+  private add(bucket: Bucket): void {
+    const { buckets } = this;
+    const place = firstWhere(buckets, ({ first }) => first > bucket.first);
+    buckets.splice(place, 0, bucket);
+    if (buckets.length <= BUCKETS_MAX) return;
+    let smallest: { readonly at: number; readonly first: number; readonly through: number } | undefined;
+    for (const [at, { first, through }] of buckets.entries()) {
+      const next = buckets[at + 1];
+      if (next?.first !== through + 1) continue;
+      if (smallest === undefined || next.through - first < smallest.through - smallest.first)
+        smallest = { at, first, through: next.through };
+    }
+    if (smallest === undefined) return;
+    const { at, first, through } = smallest;
+    buckets.splice(at, 2, { first, through, ...sumOf(buckets.slice(at, at + 2)) });
+  }
+}
+
+function rangesOf(buckets: readonly Bucket[]): CounterRange[] {
+  return mergeRanges(buckets.map(({ first, through }) => [first, through]));
+}
+
+export function sumOf(counts: readonly Count[]): Omit<Count, 'through'> {
+  return {
+    count: counts.reduce((sum, { count }) => sum + count, 0),
+    oldestMs: Math.min(...counts.map(({ oldestMs }) => oldestMs)),
+  };
+}
+
+/** Trims a range to its first and last counters that are in `ranges`. Returns undefined if they do not overlap. */
+export function overlap(ranges: readonly CounterRange[], [first, last]: CounterRange): CounterRange | undefined {
+  const lowest = ranges[firstWhere(ranges, (range) => range[1] >= first)];
+  const highest = ranges[firstWhere(ranges, (range) => range[0] > last) - 1];
+  if (lowest === undefined || highest === undefined || lowest[0] > last) return undefined;
+  return [Math.max(first, lowest[0]), Math.min(last, highest[1])];
+}

@@ -1,0 +1,321 @@
+import { BoundedQueue, LIMITS, present } from '../../../base/index.js';
+import type { GroupSettings } from '../../../machine/stream/index.js';
+import type { Clock, Timer } from '../../../raft-group/index.js';
+import type { ConsumerState, Delivery, Lease } from '../base/consumer.js';
+import type { OpenEvent } from '../base/open-event.js';
+import { DeclinedEvents } from './declined.js';
+import { type Lanes, takeFrom } from './lanes.js';
+import type { DeliveryLeases } from './leases.js';
+import type { RateLimiter } from './rate-limiter.js';
+
+export interface DeliveryDispatcherOptions {
+  readonly clock: Clock;
+  readonly leases: DeliveryLeases;
+  /** Schedules another call of `dispatch`. */
+  readonly plan: () => void;
+}
+
+/**
+ * Assigns ready events to consumers. Isolated events (suspected of crashing a consumer) and declined events go first,
+ * then other redeliveries, then new events.
+ */
+export class DeliveryDispatcher {
+  readonly members = new Set<ConsumerState>();
+  settings: GroupSettings;
+  lanes: Lanes;
+  limiter: RateLimiter | undefined = undefined;
+  /** Under a rate limit, new events and redeliveries take turns, or a few failing events could use the whole rate. */
+  private prefersNew = false;
+  private readonly options: DeliveryDispatcherOptions;
+  private readonly isolated = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
+  private readonly returned = new BoundedQueue<OpenEvent>(Number.POSITIVE_INFINITY);
+  private readonly declined = new DeclinedEvents();
+  /**
+   * `batches` holds the events assigned to each consumer in the current round. `left` is the number of further events
+   * that `maxInFlight` and the rate limit allow.
+   */
+  private readonly batches = new Map<ConsumerState, OpenEvent[]>();
+  private left = 0;
+  /** A consumer that gets no more events until it holds few enough to take an isolated event. */
+  private draining: ConsumerState | undefined;
+  /**
+   * Limits the time for which a consumer stays `draining`. One long job would otherwise keep that consumer's other
+   * handlers idle.
+   */
+  private drainTimer: Timer | 'expired' | undefined;
+
+  constructor(options: DeliveryDispatcherOptions, settings: GroupSettings, lanes: Lanes) {
+    this.options = options;
+    this.lanes = lanes;
+    this.settings = settings;
+  }
+
+  get readyCount(): number {
+    return this.returned.length + this.lanes.readyCount;
+  }
+
+  /** Whether redeliveries are waiting for a consumer with room. */
+  get hasRetries(): boolean {
+    return this.returned.length + this.isolated.length > 0;
+  }
+
+  /** Whether events are waiting for a consumer with room. */
+  get hasQueued(): boolean {
+    return this.readyCount + this.isolated.length > 0;
+  }
+
+  /**
+   * Whether acknowledgements are committed at once for the sake of queued events. A pause under load collects more
+   * events than a worker has credit for. If all of them fit the limits, no commit would deliver them sooner.
+   */
+  get wantsCommits(): boolean {
+    if (!this.hasQueued) return false;
+    const { clock, leases } = this.options;
+    if (this.hasRetries || this.limiter !== undefined || clock.isBusy?.() !== true) return true;
+    let slots = Math.min(this.settings.maxInFlight, this.settings.maxInFlightPerMember);
+    for (const { limit } of this.members) slots = Math.min(slots, limit);
+    return leases.size + this.readyCount > slots;
+  }
+
+  /** The number of ready events that the rate limit keeps back. */
+  get throttledCount(): number {
+    return this.limiter?.room === 0 ? this.readyCount + this.isolated.length : 0;
+  }
+
+  get isEmpty(): boolean {
+    return !this.hasQueued && this.declined.isEmpty;
+  }
+
+  /** Whether a consumer could take an event, but no event is ready. */
+  get isStarved(): boolean {
+    return (
+      this.readyCount === 0 && this.options.leases.size < this.settings.maxInFlight && this.leastLoaded() !== undefined
+    );
+  }
+
+  /** Queues an event for redelivery. */
+  requeue(open: OpenEvent): void {
+    open.moveTo('queued');
+    const { history } = open;
+    if (history?.declinedBy !== undefined) this.declined.add(open, history.declinedBy);
+    else (history?.isIsolated === true ? this.isolated : this.returned).push(open);
+  }
+
+  /** Lets every consumer receive the matching declined events again. Returns their number. */
+  offerAgain(matches: (open: OpenEvent) => boolean): number {
+    const events = this.declined.take(matches);
+    for (const open of events) {
+      const history = open.requireHistory();
+      history.declinedBy = undefined;
+      (history.isIsolated ? this.isolated : this.returned).push(open);
+    }
+    return events.length;
+  }
+
+  /** The events that are queued for redelivery. */
+  queued(): OpenEvent[] {
+    const events: OpenEvent[] = [];
+    this.takeReturned((open) => events.push(open) === 0);
+    return events;
+  }
+
+  /** The events that are queued for any delivery. */
+  ready(): OpenEvent[] {
+    const events: OpenEvent[] = [];
+    this.takeReady((open) => events.push(open) === 0);
+    return events;
+  }
+
+  /** The number of events that every connected consumer has declined. */
+  get declinedCount(): number {
+    let count = 0;
+    for (const { by, events } of this.declined.all()) if (this.areAll(by)) count += events.length;
+    return count;
+  }
+
+  /** Whether a list includes every connected consumer. */
+  areAll(consumers: readonly ConsumerState[]): boolean {
+    return [...this.members].every((member) => consumers.includes(member));
+  }
+
+  /** Removes matching events from the queues for redelivery. */
+  takeReturned(matches: (open: OpenEvent) => boolean): OpenEvent[] {
+    return [this.isolated, this.returned]
+      .flatMap((queue) => takeFrom(queue, matches))
+      .concat(this.declined.take(matches));
+  }
+
+  /** Removes matching events from all ready queues. */
+  takeReady(matches: (open: OpenEvent) => boolean): OpenEvent[] {
+    return this.takeReturned(matches).concat(this.lanes.takeReady(matches));
+  }
+
+  newLease(member: ConsumerState, isStarted: boolean): Lease {
+    const graceMs = member.port.kind === 'tracking' ? LIMITS.leaseGraceMs : 0;
+    const leaseMs = member.worker?.leaseMs ?? this.settings.ackTimeoutMs;
+    return { member, untilMs: this.options.clock.nowMs() + leaseMs + graceMs, isStarted };
+  }
+
+  dispatch(): void {
+    this.left = this.settings.maxInFlight - this.options.leases.size;
+    if (this.limiter === undefined) this.assignAndSend(false);
+    else this.dispatchWithin(this.limiter);
+  }
+
+  private dispatchWithin(limiter: RateLimiter): void {
+    const { room, reservations } = limiter;
+    const possible = Math.min(this.left, room);
+    const allowed = Math.min(possible, reservations?.available() ?? possible);
+    this.left = allowed;
+    this.assignAndSend(this.prefersNew);
+    const sent = allowed - this.left;
+    if (sent > 0) this.prefersNew = !this.prefersNew;
+    if (sent < room) limiter.endThrottling();
+    else if (!this.isEmpty && this.members.size > 0) limiter.awaitRoom();
+    reservations?.want(Math.max(0, Math.min(possible - sent, this.demand)));
+  }
+
+  /** The number of queued events that the consumers could take now. */
+  private get demand(): number {
+    let [events, credit] = [this.readyCount + this.isolated.length, 0];
+    for (const declined of this.declined.all())
+      if (this.leastLoaded(declined.by) !== undefined) events += declined.events.length;
+    for (const member of this.members)
+      if (this.hasRoom(member)) credit += Math.min(member.credit, this.settings.maxInFlightPerMember - member.inFlight);
+    return Math.min(events, credit);
+  }
+
+  private assignAndSend(prefersNew: boolean): void {
+    this.assignIsolated();
+    if (prefersNew) this.assignNew();
+    if (!this.declined.isEmpty) this.assignDeclined();
+    this.assignReturned();
+    this.assignNew();
+    if (this.batches.size === 0) return;
+    this.batches.forEach(this.send);
+    this.batches.clear();
+  }
+
+  stopDraining(): void {
+    if (this.drainTimer !== 'expired') this.drainTimer?.cancel();
+    this.drainTimer = undefined;
+  }
+
+  private assignIsolated(): void {
+    this.draining = undefined;
+    for (let open = this.isolated.peek(); open !== undefined && this.left > 0; open = this.isolated.peek()) {
+      const member = this.consumerFor(open);
+      if (member === undefined) return;
+      const unrelated = member.port.kind === 'pool' ? member.inFlight - (this.batches.get(member)?.length ?? 0) : 0;
+      const limit = unrelated + present(open.history?.batchLimit, 'an isolated event has no batch limit');
+      if (member.inFlight >= limit && this.drainTimer !== 'expired') {
+        this.drain(member);
+        return;
+      }
+      this.stopDraining();
+      this.isolated.shift();
+      member.limit = Math.min(member.limit, limit);
+      this.assign(open, member);
+    }
+  }
+
+  private drain(member: ConsumerState): void {
+    this.draining = member;
+    this.drainTimer ??= this.options.clock.after(this.settings.ackTimeoutMs, () => {
+      this.drainTimer = 'expired';
+      this.options.plan();
+    });
+  }
+
+  private assignDeclined(): void {
+    for (const { by, events } of this.declined.all())
+      for (let open = events.peek(); open !== undefined && this.left > 0; open = events.peek()) {
+        const member = this.leastLoaded(by);
+        if (member === undefined) break;
+        events.shift();
+        this.assign(open, member);
+      }
+  }
+
+  private assignReturned(): void {
+    for (let open = this.returned.peek(); open !== undefined && this.left > 0; open = this.returned.peek()) {
+      const member = this.consumerFor(open);
+      if (member === undefined) return;
+      this.returned.shift();
+      this.assign(open, member);
+    }
+  }
+
+  private assignNew(): void {
+    const { lanes } = this;
+    const spare = Math.max(0, this.left - lanes.readyCount);
+    // Adjacent events go to the same consumer, so that their acknowledgements form one range.
+    const share = Math.ceil((this.left - spare) / this.members.size);
+    while (this.left > spare) {
+      const member = this.leastLoaded();
+      if (member === undefined) return;
+      for (let taken = 0; taken < share && this.left > spare && this.hasRoom(member); taken++)
+        this.assign(present(lanes.next(), 'too few events are ready'), member);
+    }
+  }
+
+  private assign(open: OpenEvent, member: ConsumerState): void {
+    this.left--;
+    member.credit--;
+    member.inFlight++;
+    member.unsentBytes += open.size;
+    if (open.history?.isIsolated === true) member.isolated++;
+    const batch = this.batches.get(member) ?? [];
+    batch.push(open);
+    this.batches.set(member, batch);
+  }
+
+  private consumerFor({ history }: OpenEvent): ConsumerState | undefined {
+    return (history?.lastMember && this.leastLoaded([history.lastMember])) ?? this.leastLoaded();
+  }
+
+  /** Returns the least loaded consumer that can accept another event. */
+  private leastLoaded(except?: readonly ConsumerState[]): ConsumerState | undefined {
+    let idlest: ConsumerState | undefined;
+    for (const member of this.members)
+      if (
+        except?.includes(member) !== true &&
+        this.hasRoom(member) &&
+        (idlest === undefined || member.load < idlest.load)
+      )
+        idlest = member;
+    return idlest;
+  }
+
+  private hasRoom(member: ConsumerState): boolean {
+    const { credit, inFlight, limit, isWaiting, unsentBytes, lostInSilence } = member;
+    if (isWaiting || lostInSilence > 0 || unsentBytes >= LIMITS.readResponseBytes) return false;
+    return credit > 0 && inFlight < Math.min(limit, this.settings.maxInFlightPerMember) && member !== this.draining;
+  }
+
+  /** The events of a batch get consecutive ids in stream order. */
+  private readonly send = (events: OpenEvent[], member: ConsumerState): void => {
+    const { leases } = this.options;
+    if (member.port.kind === 'pool') member.limit = Number.POSITIVE_INFINITY;
+    const lease = this.newLease(member, false);
+    const deliveries = events.sort(byCounter).map((open): Delivery => {
+      const delivery = { id: leases.grant(open, lease), attempt: open.attempt, event: open.event };
+      return member.worker ? { claim: member.worker.claimFor(delivery.id), ...delivery } : delivery;
+    });
+    this.limiter?.sent(events, member);
+    const taken = member.port.deliver(deliveries);
+    member.isWaiting = taken !== undefined;
+    if (taken === undefined) this.resume(member);
+    else void taken.then(() => this.resume(member));
+  };
+
+  private resume(member: ConsumerState): void {
+    member.isWaiting = false;
+    member.unsentBytes = 0;
+    this.options.plan();
+  }
+}
+
+function byCounter(left: OpenEvent, right: OpenEvent): number {
+  return left.counter - right.counter;
+}

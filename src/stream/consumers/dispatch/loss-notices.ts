@@ -1,0 +1,46 @@
+import { CoalescedTask } from '../../../async/index.js';
+import { LIMITS } from '../../../base/index.js';
+import type { Clock } from '../../../raft-group/index.js';
+import type { ConsumerState } from '../base/consumer.js';
+import type { ProgressCommitter } from '../base/progress-committer.js';
+import type { DeliveryDispatcher } from './dispatcher.js';
+
+/** A consumer group that cannot keep up loses events at every check of retention. */
+const NOTICE_INTERVAL_MS = 3_600_000;
+
+/** A time far in the future comes from a wrong clock, and must not stay recent until it is reached. */
+export function isRecentLoss(skippedMs: number | undefined, clock: Clock): boolean {
+  return skippedMs !== undefined && Math.abs(clock.utcMs() - skippedMs) < LIMITS.recentLossMs;
+}
+
+/** Notifies consumers that retention has deleted unsettled events. */
+export class LossNotices {
+  /** The time of the last loss, in UTC milliseconds. */
+  skippedMs: number | undefined;
+  private readonly clock: Clock;
+  private readonly notifiedMs = new WeakMap<ConsumerState, number>();
+  /** Runs after all events of one removal are counted, and after a join is confirmed. */
+  private readonly task: CoalescedTask;
+
+  constructor(clock: Clock, dispatcher: DeliveryDispatcher, progress: ProgressCommitter, skippedMs?: number) {
+    this.clock = clock;
+    this.skippedMs = skippedMs;
+    this.task = new CoalescedTask(() => {
+      for (const member of dispatcher.members) {
+        const lastMs = this.notifiedMs.get(member);
+        if (lastMs !== undefined && Math.abs((this.skippedMs ?? 0) - lastMs) < NOTICE_INTERVAL_MS) continue;
+        this.notifiedMs.set(member, this.skippedMs ?? 0);
+        member.port.skipped?.(dispatcher.settings.ackTimeoutMs, progress.totalSkipped);
+      }
+    }, clock);
+  }
+
+  lost(): void {
+    this.skippedMs = this.clock.utcMs();
+    this.task.schedule();
+  }
+
+  joined(): void {
+    if (isRecentLoss(this.skippedMs, this.clock)) this.task.schedule();
+  }
+}

@@ -1,0 +1,88 @@
+import { BoundedQueue, type GroupRateLimit, LIMITS } from '../../../base/index.js';
+import { type ConsumerGroup, rateLimitOf } from '../../../machine/stream/index.js';
+import type { Clock } from '../../../raft-group/index.js';
+
+/** The starts within one such fraction of the period share an entry, which limits the number of entries. */
+const ENTRIES_PER_PERIOD = 1024;
+
+interface Entry {
+  readonly firstMs: number;
+  lastMs: number;
+  count: number;
+}
+
+/** Where and when a start was counted. */
+export interface Slot {
+  readonly entry: Entry;
+  readonly startMs: number;
+}
+
+/** The deliveries that started within the last period. A token bucket would allow twice the limit in one period. */
+export class RateWindow {
+  private readonly entries = new BoundedQueue<Entry>(Number.POSITIVE_INFINITY);
+  private newest: Entry | undefined;
+  private count = 0;
+  /** The number of the newest starts that the replicated state lacks. */
+  unsaved = 0;
+  /** The times of the starts that were taken back since the last write. */
+  freed: number[] = [];
+  /** The number of reserved slots in the replicated state. */
+  reserved = 0;
+  /** Nothing may start before this time. */
+  opensMs = Number.NEGATIVE_INFINITY;
+
+  /** Returns the window that earlier leaders have recorded. Their reservations count as starts. */
+  static restored(group: ConsumerGroup, clock: Clock): RateWindow {
+    const [{ rateUsage, settings }, limit] = [group, rateLimitOf(group)];
+    const window = new RateWindow();
+    if (rateUsage === undefined || limit === undefined) return window;
+    const [{ starts, reserved, atMs }, { perMs }] = [rateUsage, limit];
+    // The clock of an earlier leader may have been ahead.
+    const localMs = (utcMs: number): number => clock.nowMs() + Math.min(0, utcMs - clock.utcMs());
+    for (const [lastMs, count] of starts) window.add(count, perMs, localMs(lastMs));
+    if (reserved > 0) window.add(reserved, perMs, localMs(atMs + LIMITS.rateReservationMs + settings.ackTimeoutMs));
+    window.unsaved = reserved;
+    window.reserved = reserved;
+    return window;
+  }
+
+  get lastStartMs(): number {
+    return this.newest?.lastMs ?? 0;
+  }
+
+  /** The number of deliveries that may start now. It is negative for a while after the limit was lowered. */
+  room({ max, perMs }: GroupRateLimit, nowMs: number): number {
+    while (this.nextExpiryMs(perMs) <= nowMs) this.count -= this.entries.shift()?.count ?? 0;
+    this.unsaved = Math.min(this.unsaved, this.count + this.freed.length);
+    return nowMs < this.opensMs ? 0 : max - this.count;
+  }
+
+  /** When the oldest start leaves the window, or infinity if it is empty. */
+  nextExpiryMs(perMs: number): number {
+    return (this.entries.peek()?.lastMs ?? Number.POSITIVE_INFINITY) + perMs;
+  }
+
+  add(count: number, perMs: number, nowMs: number): Slot {
+    if (
+      this.newest === undefined ||
+      this.entries.length === 0 ||
+      nowMs - this.newest.firstMs >= perMs / ENTRIES_PER_PERIOD
+    ) {
+      this.newest = { firstMs: nowMs, lastMs: nowMs, count: 0 };
+      this.entries.push(this.newest);
+    }
+    this.newest.lastMs = nowMs;
+    this.newest.count += count;
+    this.count += count;
+    this.unsaved += count;
+    return { entry: this.newest, startMs: nowMs };
+  }
+
+  /** Takes back one start, unless it has left the window. */
+  free({ entry, startMs }: Slot, isReplicated: boolean): void {
+    if (entry.firstMs < (this.entries.peek()?.firstMs ?? Number.POSITIVE_INFINITY)) return;
+    entry.count--;
+    this.count--;
+    if (isReplicated) this.freed.push(startMs);
+  }
+}

@@ -1,0 +1,105 @@
+import type { Event } from '../../../event/index.js';
+import type { Clock, Timer } from '../../../raft-group/index.js';
+import type { GroupShare } from '../base/group-share.js';
+import type { OpenEvent } from '../base/open-event.js';
+
+/**
+ * The events in the state `backoff`, and their timers. If memory is short, they are *unloaded*: their data and metadata
+ * are left in the log, and the rest is charged to a separate budget.
+ */
+export class Backoffs {
+  private readonly clock: Clock;
+  private readonly memory: GroupShare;
+  private readonly onDue: (open: OpenEvent) => void;
+  private readonly timers = new Map<OpenEvent, Timer>();
+  private readonly loaded = new Set<OpenEvent>();
+  /** The bytes charged for each unloaded event. */
+  private readonly unloaded = new Map<OpenEvent, number>();
+  /** Unloaded events whose delay has ended. They stay here until they are loaded. */
+  readonly due = new Set<OpenEvent>();
+  private readonly onLoadNeeded: () => void;
+
+  constructor(clock: Clock, memory: GroupShare, onDue: (open: OpenEvent) => void, onLoadNeeded: () => void) {
+    this.clock = clock;
+    this.memory = memory;
+    this.onDue = onDue;
+    this.onLoadNeeded = onLoadNeeded;
+  }
+
+  get size(): number {
+    return this.timers.size;
+  }
+
+  get unloadedCount(): number {
+    return this.unloaded.size;
+  }
+
+  all(): OpenEvent[] {
+    return [...this.timers.keys()];
+  }
+
+  add(open: OpenEvent, delayMs: number): void {
+    open.moveTo('backoff');
+    this.loaded.add(open);
+    this.timers.set(
+      open,
+      this.clock.after(delayMs, () => this.end(open)),
+    );
+  }
+
+  /** Ends the delay of an event. */
+  end(open: OpenEvent): void {
+    if (open.isUnloaded) {
+      this.due.add(open);
+      this.onLoadNeeded();
+    } else {
+      this.remove(open);
+      this.onDue(open);
+    }
+  }
+
+  /** Unloads as many events as the budget allows. */
+  unload(): void {
+    let freed = 0;
+    for (const open of this.loaded) {
+      const bytes = open.unloadedWeight;
+      if (!this.memory.chargeUnloaded(bytes)) break;
+      freed += open.weight;
+      open.unload();
+      this.loaded.delete(open);
+      this.unloaded.set(open, bytes);
+    }
+    this.memory.changed(-freed);
+  }
+
+  isUnloaded(open: OpenEvent): boolean {
+    return this.unloaded.has(open);
+  }
+
+  /** Restores the content of an unloaded event and removes it. The caller must move it to another state. */
+  takeLoaded(open: OpenEvent, event: Event): void {
+    this.remove(open);
+    open.load(event);
+    this.memory.changed(open.weight);
+  }
+
+  /** Removes the matching events. The caller must move them to another state, and can only close unloaded ones. */
+  take(matches: (open: OpenEvent) => boolean): OpenEvent[] {
+    const taken = this.all().filter(matches);
+    for (const open of taken) this.remove(open);
+    return taken;
+  }
+
+  stop(): void {
+    this.take(() => true);
+  }
+
+  private remove(open: OpenEvent): void {
+    this.timers.get(open)?.cancel();
+    this.timers.delete(open);
+    if (this.loaded.delete(open)) return;
+    this.memory.chargeUnloaded(-(this.unloaded.get(open) ?? 0));
+    this.unloaded.delete(open);
+    this.due.delete(open);
+  }
+}

@@ -1,0 +1,179 @@
+import { runSliced } from '../../../async/index.js';
+import { advanced, type LogIndex, logIndex } from '../../../base/index.js';
+import type { Event } from '../../../event/index.js';
+import { type ConsumerGroup, type CounterRange, isIn } from '../../../machine/stream/index.js';
+import { firstOf, indexFrom, isOvertaken } from '../../base/stream-group.js';
+import { Search } from '../../event-index/index.js';
+import type { GroupFilter } from '../../lookup/due-copies.js';
+import { lastCounterOf, type ScannedLog } from '../../lookup/log-scan.js';
+import { selectedAs, viewed } from '../../lookup/selected.js';
+import type { CommitMatcher } from '../../matching/commit-matcher.js';
+import type { Match, MatchStep } from '../../matching/matches.js';
+import type { Subscription } from '../../matching/subscription.js';
+import { openFilter } from '../base/group-filters.js';
+import { EventCopier, type OpenEvent } from '../base/open-event.js';
+
+export interface GroupFeedOptions {
+  /**
+   * Returns how many bytes of events to keep from a read. Called after the read, since other consumer groups may have
+   * used memory meanwhile.
+   */
+  quota(): number;
+  isDeferred(event: Event): boolean;
+  /** Called for matching events that were settled before this feed started. */
+  onSettled(event: Event): void;
+}
+
+export interface FeedWaking {
+  readonly matcher: Pick<CommitMatcher, 'subscribe'>;
+  /** Called when {@link GroupFeed.hasMore} becomes true. */
+  readonly onWake: () => void;
+  /** Whether an earlier job with the event's ordering key is unsettled. */
+  readonly isAwaited: (event: Event) => boolean;
+}
+
+/** Reads a consumer group's unsettled events once, in stream order. */
+export class GroupFeed {
+  /** Every event up to this counter has been read or skipped. */
+  through: number;
+  private readonly log: ScannedLog;
+  private readonly settled: readonly CounterRange[];
+  private readonly filter: GroupFilter;
+  private readonly matching: Search;
+  private readonly subscription: Subscription;
+  private readonly copier = new EventCopier();
+  /** Whether the subscription has the record of the first unread event, instead of an earlier one. */
+  private isLocated = false;
+  /** Ends the subscription. */
+  readonly close: () => void;
+
+  constructor(log: ScannedLog, group: ConsumerGroup, { matcher, onWake, isAwaited }: FeedWaking) {
+    this.log = log;
+    this.settled = group.settled;
+    const filter = openFilter(group);
+    this.filter = filter;
+    this.matching = new Search(log.index, filter, { slices: log.slices });
+    this.through = group.position;
+    const isUrgent = ({ events }: Match): boolean =>
+      events.some((stored) => {
+        const event = viewed(stored, filter);
+        return event !== undefined && isAwaited(event);
+      });
+    // The ledger and the progress apply after the matching, so they are not part of the key.
+    const key = `group ${JSON.stringify(group.settings.filter)}`;
+    const terms = { key, filter, next: logIndex(0), follows: 'applied', onWake, isUrgent } as const;
+    ({ subscription: this.subscription, unsubscribe: this.close } = matcher.subscribe(terms));
+  }
+
+  /** False while the feed sleeps until a record matches. */
+  get hasMore(): boolean {
+    return this.subscription.isAwake;
+  }
+
+  get isAtEnd(): boolean {
+    return this.through >= this.log.group.state.machine.lastCounter;
+  }
+
+  /** Moves {@link through} past the events that did not match while the feed slept. Do not call it during a read. */
+  skipUnmatched(): void {
+    const { group } = this.log;
+    const { next, last } = this.subscription;
+    const { lastCounter, ancestry } = group.state.machine;
+    const unread = next > last ? lastCounter + 1 : group.cachedRecordAt(next)?.firstCounter;
+    if (unread !== undefined) this.through = Math.max(this.through, ancestry.lastThrough(unread - 1));
+  }
+
+  /** Whether the feed passes new events that do not match, without a read. */
+  get isFollowing(): boolean {
+    return !this.subscription.isBehind;
+  }
+
+  /** Keeps the position until the next read. Do not call it during a read. */
+  stopFollowing(): void {
+    this.skipUnmatched();
+    this.subscription.fallBehind();
+  }
+
+  /** Whether some unread events are already settled. */
+  get isCatchingUp(): boolean {
+    return this.through < (this.settled.at(-1)?.[1] ?? 0);
+  }
+
+  /** Continues with the first retained event. */
+  skipRemoved(): void {
+    this.through = Math.max(this.through, firstOf(this.log.group).firstCounter - 1);
+  }
+
+  /**
+   * Performs one read. Returns no events if retention has overtaken the feed. In that case, call {@link skipRemoved}.
+   */
+  async read(terms: GroupFeedOptions): Promise<OpenEvent[]> {
+    const { subscription } = this;
+    const { group } = this.log;
+    const { firstCounter, index } = firstOf(group);
+    this.skipUnmatched();
+    if (this.isAtEnd) {
+      this.isLocated = true;
+      subscription.passed(logIndex(subscription.last + 1));
+      return [];
+    }
+    try {
+      const isLocated = this.isLocated && subscription.next > index;
+      const from = isLocated ? subscription.next : await indexFrom(group, this.through + 1);
+      if (from === undefined || firstOf(group).firstCounter > this.through + 1) return [];
+      return await this.readFrom(logIndex(Math.max(from, subscription.next)), terms);
+    } catch (error) {
+      if (!isOvertaken(error, group, firstCounter)) throw error;
+      return [];
+    }
+  }
+
+  private async readFrom(from: LogIndex, terms: GroupFeedOptions): Promise<OpenEvent[]> {
+    const events: OpenEvent[] = [];
+    let bytes = 0;
+    let firstLeft: number | undefined;
+    const keep = (event: Event): void => {
+      if (firstLeft !== undefined || terms.isDeferred(event)) return;
+      if (isIn(this.settled, event.id.counter)) terms.onSettled(event);
+      else if (bytes >= terms.quota()) firstLeft = event.id.counter;
+      else {
+        const open = this.copier.copy(event);
+        bytes += open.weight;
+        events.push(open);
+      }
+    };
+    const step = from === this.subscription.next ? this.subscription.peek() : undefined;
+    const { next, through } = step === undefined ? await this.search(from, keep) : this.select(step, keep);
+    this.isLocated = firstLeft === undefined;
+    this.through = firstLeft === undefined ? Math.max(this.through, through) : firstLeft - 1;
+    if (this.isLocated) this.subscription.passed(next);
+    this.skipUnmatched();
+    return events;
+  }
+
+  private async search(from: LogIndex, keep: (event: Event) => void): Promise<ReadEnd> {
+    const { appliedIndex, machine } = this.log.group.state;
+    const end = machine.lastCounter;
+    const found = await this.matching.next(from, appliedIndex);
+    await runSliced(this.log.slices, selectedAs(keep, found, this.filter, this.through));
+    return {
+      next: advanced(from, logIndex(found.through + 1), 'feeding a group'),
+      through: found.through === appliedIndex ? end : lastCounterOf(found, machine.ancestry),
+    };
+  }
+
+  private select(step: MatchStep, keep: (event: Event) => void): ReadEnd {
+    const { events } = step.decode();
+    for (const stored of events) {
+      const event = stored.id.counter > this.through ? viewed(stored, this.filter) : undefined;
+      if (event !== undefined) keep(event);
+    }
+    return { next: step.next, through: events.at(-1)?.id.counter ?? 0 };
+  }
+}
+
+/** The record after a read, and the counter up to which the read has returned every match. */
+interface ReadEnd {
+  readonly next: LogIndex;
+  readonly through: number;
+}

@@ -1,0 +1,425 @@
+import { Wakeup } from '../../../async/index.js';
+import { FlotillaError, LIMITS } from '../../../base/index.js';
+import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../../../machine/stream/index.js';
+import type { Clock, Timer } from '../../../raft-group/index.js';
+import { firstOf } from '../../base/stream-group.js';
+import type { ScannedLog } from '../../lookup/log-scan.js';
+import type { SkipCount } from '../backlog/skip-count.js';
+import type { Demand, GroupShare } from '../base/group-share.js';
+import { EventCopier, type OpenEvent, weightOf } from '../base/open-event.js';
+import type { ProgressCommitter } from '../base/progress-committer.js';
+import { rangeOf } from '../base/tally.js';
+import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
+import type { Lanes } from '../dispatch/lanes.js';
+import type { Backoffs } from './backoffs.js';
+import { DeferredKeys } from './deferred-keys.js';
+import { type FeedWaking, GroupFeed } from './feed.js';
+import { Replays } from './replays.js';
+import { loadEvents, nextToLoad } from './unloaded-events.js';
+
+export interface GroupReadAheadOptions {
+  /** The consumer group's state when reading started. */
+  readonly group: ConsumerGroup;
+  readonly log: ScannedLog;
+  readonly matcher: FeedWaking['matcher'];
+  readonly clock: Clock;
+  readonly memory: GroupShare;
+  readonly skips: SkipCount;
+  readonly lanes: Lanes;
+  readonly backoffs: Backoffs;
+  readonly progress: ProgressCommitter;
+  readonly dispatcher: Pick<DeliveryDispatcher, 'members' | 'readyCount' | 'hasRetries' | 'isStarved'>;
+  /** The counter of the newest event that was in flight when reading started, or 0. */
+  readonly carriedThrough: () => number;
+  /** Nothing is read until all workers have claimed their jobs, which must block their keys first. */
+  readonly workers: { readonly isIncomplete: boolean };
+  readonly signal: AbortSignal;
+  /** Called with the events that were read. It must add them to the lanes (the per-key delivery queues). */
+  readonly onRead: (events: readonly OpenEvent[]) => void;
+  /** Called with an unloaded event that is due and has its content again. It must queue the event. */
+  readonly onLoaded: (open: OpenEvent) => void;
+  /** Called repeatedly while waiting jobs leave no room for new events. */
+  readonly onFull: () => void;
+  /** Called when retention has removed the events before `firstCounter`. */
+  readonly onRemoved: (firstCounter: number) => void;
+  /** Called when the holds of parked events have been read. */
+  readonly onHoldsRead: () => void;
+}
+
+/** A consumer group whose memory is filled by fewer events than this may read beyond its limit. */
+const FEW_EVENTS = 16;
+const RELOADS_AT_ONCE = 64;
+/** Blocked events can fill the memory, so the replays and retries that they await may use this multiple of it. */
+const REPLAY_ALLOWANCE = 4;
+
+/** Decides which events of a consumer group are in memory. One loop serializes reads, evictions and retention. */
+export class GroupReadAhead {
+  private readonly options: GroupReadAheadOptions;
+  private readonly feed: GroupFeed;
+  private readonly replays: Replays;
+  private readonly deferred: DeferredKeys;
+  /** The next event's range (see `OpenEvent.first`) starts after this counter. */
+  private covered: number;
+  /** The first retained counter when removed events were last counted. */
+  firstCounter = 1;
+  /** A timer that runs while consumers are idle because memory is full. */
+  private starving: Timer | 'expired' | undefined;
+  /** Whether consumers have been idle for a while, because waiting jobs leave no room for new events. */
+  isFull = false;
+  private fullTimer: Timer | undefined;
+  /** Due retries take turns with other reads, so that neither starves. */
+  private hasJustLoaded = false;
+  private readonly sleep = new Wakeup();
+  /** The callers of {@link fill} that are waiting. */
+  private readonly filling: (() => void)[] = [];
+  /** Whether a call of {@link fill} has completed. */
+  private wasFilled = false;
+  /** The counter of the newest failed event when reading started, or 0. */
+  private readonly lastFailed: number;
+
+  constructor(options: GroupReadAheadOptions) {
+    const { log, group, lanes, matcher } = options;
+    this.options = options;
+    const isAwaited: FeedWaking['isAwaited'] = (event) => lanes.get(lanes.keyOf(event))?.first !== undefined;
+    this.feed = new GroupFeed(log, group, { matcher, onWake: this.wake, isAwaited });
+    this.replays = new Replays(log, group.name);
+    this.deferred = new DeferredKeys(log, lanes, group);
+    this.covered = group.position;
+    this.lastFailed = group.failed.at(-1)?.[0] ?? 0;
+  }
+
+  /** Call when the log, the consumers or the free memory may have changed. */
+  readonly wake = (): void => {
+    if (this.sleep.isAwaited && this.hasWork) this.sleep.wake();
+  };
+
+  /** Reads ahead even without consumers. Resolves when there is nothing more to read or no room for it. */
+  fill(): Promise<void> {
+    if (this.options.signal.aborted) return Promise.resolve();
+    return new Promise((resolve) => {
+      this.filling.push(resolve);
+      this.wake();
+    });
+  }
+
+  /** Whether events that failed or were parked before reading started may still be unread. */
+  get lacksFailed(): boolean {
+    const { group, lanes } = this.options;
+    if (this.feed.through < this.lastFailed || lanes.parkedHolds?.wantsRead === true) return true;
+    // The feed does not read replayed or deferred events.
+    return this.lastFailed > 0 && !this.wasFilled && (group.deferred !== undefined || group.replays.length > 0);
+  }
+
+  private get seeksFailed(): boolean {
+    return this.filling.length > 0 && this.lacksFailed;
+  }
+
+  get isAtEnd(): boolean {
+    return !this.feed.hasMore && this.deferred.size === 0;
+  }
+
+  get lacksRoom(): boolean {
+    return (this.wantsEvents || this.wantsDue) && !this.hasRoom;
+  }
+
+  /** Whether later events of an ordering key were left in the log. */
+  isDeferred(key: string): boolean {
+    return this.deferred.size > 0 && this.deferred.nextOf(key) !== undefined;
+  }
+
+  /** The counter ranges that may contain unsettled events of an ordering key that are not in memory. */
+  unreadOf(key: string): readonly CounterRange[] {
+    const { log, group } = this.options;
+    const [cursor, end] = [this.deferred.nextOf(key), log.group.state.machine.lastCounter];
+    const unread = without(rangeOf(this.feed.through + 1, end), group.settled);
+    return cursor === undefined ? unread : mergeRanges([...unread, ...rangeOf(cursor, end)]);
+  }
+
+  /** Passes the events that did not match. Returns false during a read, which does that itself. */
+  passUnmatched(): boolean {
+    if (!this.sleep.isAwaited) return false;
+    this.feed.skipUnmatched();
+    // Removed events must first be counted, which the loop does.
+    if (firstOf(this.options.log.group).firstCounter === this.firstCounter)
+      this.options.progress.read([], this.feed.through, 0);
+    return true;
+  }
+
+  holdsEnded(): void {
+    this.deferred.reconsider();
+    this.wake();
+  }
+
+  /** Records that these events have been settled or skipped. */
+  closed(events: readonly OpenEvent[]): void {
+    this.deferred.closed(events);
+    this.options.memory.changed(-weightOf(events));
+  }
+
+  /** Resolves after the signal is aborted, and rejects if the log cannot be read. */
+  async run(): Promise<void> {
+    try {
+      await this.readUntilAborted();
+    } finally {
+      this.feed.close();
+    }
+    this.endStarving();
+    this.endFull();
+    this.filled();
+  }
+
+  private async readUntilAborted(): Promise<void> {
+    const { signal, log, lanes } = this.options;
+    while (!signal.aborted) {
+      this.skipRemoved();
+      if (this.mayUnload && this.lacksRoom) this.options.backoffs.unload();
+      const { wantsEvents } = this;
+      const mayRead = wantsEvents && (this.hasRoom || this.needsReplays);
+      if (lanes.parkedHolds?.wantsRead === true) {
+        await lanes.parkedHolds.read(signal);
+        this.options.onHoldsRead();
+      } else if (this.mayLoadDue && !(mayRead && this.hasJustLoaded)) {
+        this.hasJustLoaded = true;
+        await this.loadDue();
+      } else if (mayRead) {
+        this.hasJustLoaded = false;
+        this.endStarving();
+        this.endFull();
+        await this.read();
+        if (log.slices.isDue) await log.slices.next();
+      } else if (!wantsEvents || !this.makeRoom()) {
+        if (wantsEvents) this.options.progress.unblock();
+        if (this.isBlocked) this.watchFull();
+        if (this.followsAlone) this.feed.stopFollowing();
+        this.filled();
+        await this.sleep.wait();
+      } else await this.commit();
+    }
+  }
+
+  private get mayUnload(): boolean {
+    const { backoffs, group } = this.options;
+    if (backoffs.size === backoffs.unloadedCount) return false;
+    return group.settings.order !== 'all';
+  }
+
+  /** Retries precede new events, so they do not wait for the memory that those have filled. */
+  private get wantsDue(): boolean {
+    const { backoffs, dispatcher } = this.options;
+    return backoffs.due.size > 0 && dispatcher.members.size > 0 && !dispatcher.hasRetries;
+  }
+
+  private get mayLoadDue(): boolean {
+    return this.wantsDue && this.options.memory.bytes < REPLAY_ALLOWANCE * LIMITS.groupBytes;
+  }
+
+  private async loadDue(): Promise<void> {
+    const { log, backoffs, memory, onLoaded } = this.options;
+    const maxBytes = Math.min(memory.quota(this.demand), LIMITS.readChunkBytes);
+    await loadEvents(log, backoffs, nextToLoad(backoffs.due, maxBytes), onLoaded);
+  }
+
+  private get isBlocked(): boolean {
+    const { backoffs, group, dispatcher } = this.options;
+    if (backoffs.size === 0 || group.settings.order === 'all') return false;
+    return this.wantsEvents && dispatcher.isStarved && !this.hasRoom;
+  }
+
+  private watchFull(): void {
+    this.fullTimer ??= this.options.clock.after(LIMITS.groupFullMs, () => {
+      this.fullTimer = undefined;
+      this.isFull = this.isBlocked;
+      if (this.isFull) this.options.onFull();
+    });
+  }
+
+  private endFull(): void {
+    this.fullTimer?.cancel();
+    this.fullTimer = undefined;
+    this.isFull = false;
+  }
+
+  private filled(): void {
+    this.wasFilled ||= this.filling.length > 0;
+    while (this.filling.length > 0) this.filling.pop()?.();
+  }
+
+  /** Without consumers, the position must not move, because the next one may have a wider filter. */
+  private get followsAlone(): boolean {
+    return this.options.dispatcher.members.size === 0 && this.feed.isFollowing;
+  }
+
+  private get hasWork(): boolean {
+    const { signal, log } = this.options;
+    if (this.followsAlone) return true;
+    if (this.filling.length > 0 || firstOf(log.group).firstCounter !== this.firstCounter) return true;
+    return signal.aborted || this.wantsEvents || this.wantsDue || this.options.lanes.parkedHolds?.wantsRead === true;
+  }
+
+  private get wantsEvents(): boolean {
+    const { members, readyCount } = this.options.dispatcher;
+    if (members.size + this.filling.length === 0 || this.options.workers.isIncomplete) return false;
+    if (readyCount >= LIMITS.groupReadyEvents && !this.seeksFailed) return false;
+    // A feed that has stopped following is always awake, so `fill` compares its position instead.
+    const hasUnread = (members.size > 0 && this.feed.hasMore) || (this.filling.length > 0 && !this.feed.isAtEnd);
+    return hasUnread || this.replays.hasMore || this.deferred.due(this.feed) !== undefined;
+  }
+
+  private get demand(): Demand {
+    const { group, dispatcher } = this.options;
+    if (group.settings.order === 'all') return 'reserve';
+    if (!dispatcher.isStarved) return group.webhook === undefined ? 'ahead' : 'reserve';
+    return this.loadedCount < FEW_EVENTS || this.isCatchingUp ? 'urgent' : 'ahead';
+  }
+
+  private get isCatchingUp(): boolean {
+    return this.feed.isCatchingUp || this.feed.through < this.options.carriedThrough();
+  }
+
+  private get loadedCount(): number {
+    return this.options.progress.openCount - this.options.backoffs.unloadedCount;
+  }
+
+  private get hasRoom(): boolean {
+    return this.loadedCount < LIMITS.groupEvents && this.options.memory.allows(this.demand, this.wake);
+  }
+
+  private get needsReplays(): boolean {
+    const { lanes, dispatcher, memory } = this.options;
+    if (lanes.stopped.size === 0 || !dispatcher.isStarved) return false;
+    return this.replays.hasMore && memory.bytes < REPLAY_ALLOWANCE * LIMITS.groupBytes;
+  }
+
+  private async read(): Promise<void> {
+    if (this.replays.hasMore) await this.readReplays();
+    else if (this.deferred.due(this.feed) === undefined) await this.readFeed();
+    else {
+      await this.reload();
+      if (this.feed.hasMore && !this.options.signal.aborted && this.hasRoom) await this.readFeed();
+    }
+  }
+
+  private async readReplays(): Promise<void> {
+    const copier = new EventCopier();
+    const read = async (): Promise<OpenEvent[]> =>
+      (await this.replays.next()).map(({ event, range, parkedMs }) =>
+        Object.assign(copier.copy(event), { copies: range, parkedMs }),
+      );
+    this.add(await this.options.memory.reading(read));
+    const replayed = this.replays.takeErased();
+    if (replayed.length === 0) return;
+    this.options.progress.pass({ replayed });
+    await this.commit();
+  }
+
+  private async readFeed(): Promise<void> {
+    const { memory, lanes } = this.options;
+    const { demand, feed, deferred } = this;
+    const settled = new Map<string, number>();
+    const events = await memory.reading(() =>
+      feed.read({
+        quota: () => memory.quota(demand),
+        isDeferred: (event) => deferred.includes(event),
+        onSettled: (event) => void settled.set(lanes.ordering.keyOf(event), event.id.counter),
+      }),
+    );
+    this.cover(events);
+    this.add(events);
+    for (const [key, counter] of settled) lanes.overtaken(key, counter);
+  }
+
+  /** Assigns the counters that the feed has passed to the ranges of its events, or to gaps. */
+  private cover(events: readonly OpenEvent[]): void {
+    const { feed, deferred } = this;
+    if (deferred.size === 0)
+      for (const event of events) {
+        event.first = this.covered + 1;
+        this.covered = event.counter;
+      }
+    else if (this.covered < feed.through) {
+      // The gaps between these events contain deferred events. A gap must be settled before the cursors of its deferred
+      // events advance or are deleted.
+      const own = mergeRanges(events.map(({ counter }) => [counter, counter]));
+      this.options.progress.pass({ gaps: without([[this.covered + 1, feed.through]], own) });
+      this.covered = feed.through;
+    }
+  }
+
+  private async reload(): Promise<void> {
+    const { memory, progress, signal } = this.options;
+    const read = { through: this.feed.through, isCatchingUp: this.feed.isCatchingUp };
+    await this.commit();
+    for (let count = 0; count < RELOADS_AT_ONCE && !signal.aborted && this.hasRoom; count++) {
+      this.skipRemoved();
+      const due = this.deferred.due(read);
+      if (due === undefined) break;
+      const events = await memory.reading(() => this.deferred.reload(due, read, this.firstCounter));
+      if (this.deferred.nextOf(due.key) === undefined) progress.pass({ cursors: [[due.key, 0]] });
+      this.add(events);
+    }
+    await this.commit();
+  }
+
+  private add(events: readonly OpenEvent[]): void {
+    const { progress, signal, onRead } = this.options;
+    progress.read(events, this.feed.through, 0);
+    if (!signal.aborted) onRead(events);
+  }
+
+  /** Defers ordering keys if consumers have been idle for a while. Returns whether that freed memory. */
+  private makeRoom(): boolean {
+    const { group, dispatcher, clock, memory, progress } = this.options;
+    if (group.settings.order !== 'namespace') return false;
+    // Until the feed has caught up, it is unknown whether a key has settled events after its waiting events.
+    if (!dispatcher.isStarved || this.isCatchingUp) return false;
+    this.starving ??= clock.after(LIMITS.groupDeferMs, () => {
+      this.starving = 'expired';
+      this.wake();
+    });
+    if (this.starving !== 'expired') return false;
+    this.endStarving();
+    const { events, cursors } = this.deferred.evict(memory.bytes / 2);
+    if (events.length === 0) return false;
+    for (const open of events) open.moveTo('closed');
+    progress.pass({ events, cursors });
+    memory.changed(-weightOf(events));
+    return true;
+  }
+
+  private endStarving(): void {
+    if (this.starving !== 'expired') this.starving?.cancel();
+    this.starving = undefined;
+  }
+
+  /** Waits until gaps and cursors are committed. Consumers keep their leases while the log rejects writes. */
+  private async commit(): Promise<void> {
+    const { progress, signal, clock } = this.options;
+    while (progress.hasUncommittedPasses && !signal.aborted)
+      try {
+        await progress.flush();
+      } catch (error) {
+        if (!(error instanceof FlotillaError)) throw error;
+        await new Promise<void>((resolve) => clock.after(LIMITS.groupPositionMs, resolve));
+      }
+  }
+
+  private skipRemoved(): void {
+    const { log, skips, progress, onRemoved } = this.options;
+    const { firstCounter } = firstOf(log.group);
+    if (firstCounter === this.firstCounter) return;
+    this.firstCounter = firstCounter;
+    this.feed.skipUnmatched();
+    const skipped = skips.take(this.feed.through, (key) => this.deferred.nextOf(key));
+    // Settle the removed range in the same entry as its count of skipped events, so that the next leader does not count
+    // it again.
+    if (this.feed.through < firstCounter - 1) {
+      progress.pass({ gaps: [[this.covered + 1, firstCounter - 1]] });
+      this.covered = firstCounter - 1;
+    }
+    this.feed.skipRemoved();
+    progress.read([], this.feed.through, skipped);
+    const expired = this.replays.takeExpired();
+    progress.pass({ expired, skipped: expired.length });
+    onRemoved(firstCounter);
+  }
+}

@@ -1,0 +1,101 @@
+import type { Event } from '../../../event/index.js';
+import { parkedEventOf } from '../../../event/index.js';
+import { type CounterRange, expiredReplaysOf, isIn, mergeRanges, without } from '../../../machine/stream/index.js';
+import { firstOf } from '../../base/stream-group.js';
+import type { ScannedLog } from '../../lookup/log-scan.js';
+import { parkedCopies } from '../base/parked.js';
+
+/** A parked event to redeliver, and the counter range of parked copies that is settled with it. */
+export interface Replay {
+  readonly event: Event;
+  readonly range: CounterRange;
+  readonly parkedMs: number;
+}
+
+/** Finds the parked events that are marked for replay, and returns each one once. */
+export class Replays {
+  private readonly log: ScannedLog;
+  private readonly name: string;
+  /** The counter ranges that have been scanned. */
+  private seen: readonly CounterRange[] = [];
+  private walk: { readonly range: CounterRange; readonly pages: ReturnType<typeof parkedCopies> } | undefined;
+  /**
+   * The ends of replay ranges whose last parked copies were erased. They must be settled separately, because no
+   * replayed event covers them.
+   */
+  private readonly erased: CounterRange[] = [];
+  private readonly expired: number[] = [];
+
+  constructor(log: ScannedLog, name: string) {
+    this.log = log;
+    this.name = name;
+  }
+
+  get hasMore(): boolean {
+    return this.walk !== undefined || this.unseen() !== undefined;
+  }
+
+  /** Returns the next page of replays, or an empty array if there are currently none. */
+  async next(): Promise<readonly Replay[]> {
+    for (;;) {
+      this.walk ??= this.begin();
+      if (this.walk === undefined) return [];
+      const { range, pages } = this.walk;
+      const page = await pages.next();
+      // Otherwise the range of the next replay would settle the copies that were removed during the read.
+      this.noteExpired();
+      if (page.done === true) {
+        // A restored log can hold erased copies without an erasure record.
+        if (range[1] >= firstOf(this.log.group).firstCounter) this.erased.push(...without([range], this.seen));
+        this.note(range);
+        this.walk = undefined;
+        continue;
+      }
+      const unseen = page.value.filter(({ id }) => !isIn(this.seen, id.counter));
+      const replays = this.replaysIn(unseen, range);
+      if (replays.length > 0) return replays;
+    }
+  }
+
+  takeErased(): CounterRange[] {
+    return this.erased.splice(0);
+  }
+
+  /** Returns the counters of the copies that retention removed before they were read, each one once. */
+  takeExpired(): number[] {
+    this.noteExpired();
+    return this.expired.splice(0);
+  }
+
+  private noteExpired(): void {
+    const group = this.log.group.state.machine.groups.get(this.name);
+    if (group?.expiring === undefined) return;
+    const { firstCounter } = firstOf(this.log.group);
+    for (const copy of expiredReplaysOf(group, firstCounter)) if (!isIn(this.seen, copy)) this.expired.push(copy);
+    this.note([0, firstCounter - 1]);
+  }
+
+  private unseen(): CounterRange | undefined {
+    return without(this.log.group.state.machine.groups.get(this.name)?.replays ?? [], this.seen)[0];
+  }
+
+  private begin(): Replays['walk'] {
+    const range = this.unseen();
+    return range && { range, pages: parkedCopies(this.log, this.name, range) };
+  }
+
+  private replaysIn(copies: readonly Event[], [first]: CounterRange): Replay[] {
+    return copies.map((copy) => {
+      const last = copy.id.counter;
+      // Start right after the previous range, so that the remaining replay ranges do not fragment.
+      const before = this.seen.findLast(([, end]) => end < last)?.[1] ?? 0;
+      const range = [Math.max(first, before + 1), last] as const;
+      this.note(range);
+      return { event: parkedEventOf(copy).event, range, parkedMs: copy.timestampMs };
+    });
+  }
+
+  private note(range: CounterRange): void {
+    this.seen = mergeRanges([...this.seen, range]);
+  }
+}

@@ -1,0 +1,70 @@
+import { runSliced } from '../../../async/index.js';
+import { counter, FlotillaError, LIMITS, type Work } from '../../../base/index.js';
+import { ERASED_NAMESPACE, type Event, parkedEventOf } from '../../../event/index.js';
+import { batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../../../wire/index.js';
+import { firstOf, retryIfOvertaken } from '../../base/stream-group.js';
+import { queued } from '../../lookup/due-copies.js';
+import type { ScannedLog } from '../../lookup/log-scan.js';
+import type { OpenEvent } from '../base/open-event.js';
+import type { Backoffs } from './backoffs.js';
+
+const EVENTS_AT_ONCE = 256;
+
+/** Returns as many of the first events as one step may load, at least one. */
+export function nextToLoad(events: Iterable<OpenEvent>, maxBytes: number = LIMITS.readChunkBytes): OpenEvent[] {
+  const chosen: OpenEvent[] = [];
+  let bytes = 0;
+  for (const open of events) {
+    bytes += open.size;
+    if (chosen.push(open) === EVENTS_AT_ONCE || bytes >= maxBytes) break;
+  }
+  return chosen;
+}
+
+/**
+ * Reads the content of unloaded events, and hands each one from `backoffs` to `onLoaded`. Skips those that retention
+ * or another caller removes meanwhile.
+ */
+export async function loadEvents(
+  { group, slices }: ScannedLog,
+  backoffs: Backoffs,
+  events: readonly OpenEvent[],
+  onLoaded: (open: OpenEvent) => void,
+): Promise<void> {
+  const isWanted = (open: OpenEvent): boolean => backoffs.isUnloaded(open) && open.key >= firstOf(group).firstCounter;
+  for (const first of events) {
+    if (!isWanted(first)) continue;
+    const records = await retryIfOvertaken(group, async () => {
+      const index = await group.indexOfCounter(counter(first.key));
+      return index === undefined || !isWanted(first) ? [] : await group.read(index, index, LIMITS.readChunkBytes);
+    });
+    const found = await runSliced(slices, contentsIn(records, events));
+    // An erasure may be ahead of its notice. Only a new runner, which reads the log again, can tell.
+    if (isWanted(first) && !found.has(first))
+      throw new FlotillaError('NOT_READY', `the event with the counter ${first.key} has just been removed; try again`);
+    for (const [open, event] of found) {
+      if (!isWanted(open)) continue;
+      backoffs.takeLoaded(open, event);
+      onLoaded(open);
+    }
+  }
+}
+
+/** Decodes only the given events, because a record can hold thousands that are due at other times. */
+function* contentsIn(records: readonly LogRecord[], events: readonly OpenEvent[]): Work<Map<OpenEvent, Event>> {
+  const found = new Map<OpenEvent, Event>();
+  for (const batch of records.flatMap((record) => (record.kind === 'events' ? batchesOf(record) : []))) {
+    const { baseCounter, count } = batch.header;
+    const inBatch = events.filter(({ key }) => key >= baseCounter && key < baseCounter + count);
+    if (inBatch.length === 0) continue;
+    const body = yield* openingStoredBatch(batch);
+    for (const open of inBatch) {
+      const stored = eventIn(batch, body, open.key - baseCounter);
+      if (stored.namespace === ERASED_NAMESPACE) continue;
+      const event = open.copies === undefined ? queued(stored) : parkedEventOf(stored).event;
+      if (event !== undefined) found.set(open, event);
+    }
+    yield;
+  }
+  return found;
+}

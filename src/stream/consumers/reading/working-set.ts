@@ -1,0 +1,485 @@
+import { withTimeout } from '../../../async/index.js';
+import { CounterSet, ignoreFailure, LIMITS } from '../../../base/index.js';
+import {
+  type ConsumerGroup,
+  type CounterRange,
+  firstUncountedOf,
+  isIn,
+  jobExpiryMsOf,
+  mergeRanges,
+  without,
+} from '../../../machine/stream/index.js';
+import { firstOf } from '../../base/stream-group.js';
+import { DeliveryHistory } from '../base/delivery-history.js';
+import type { OpenEvent } from '../base/open-event.js';
+import type { ProgressCommitter } from '../base/progress-committer.js';
+import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
+import { Lanes } from '../dispatch/lanes.js';
+import { ParkedHolds } from '../dispatch/parked-holds.js';
+import { Backoffs } from './backoffs.js';
+import { CarriedEvents } from './carried-events.js';
+import { GroupReadAhead, type GroupReadAheadOptions } from './read-ahead.js';
+
+export type SourceOptions = Pick<
+  GroupReadAheadOptions,
+  'group' | 'log' | 'matcher' | 'clock' | 'memory' | 'skips' | 'workers'
+> & {
+  /** Schedules a call of {@link WorkingSet.commitPosition} for all of the stream's consumer groups. */
+  readonly onAhead: () => void;
+};
+
+export interface WorkingSetOptions {
+  readonly source: SourceOptions;
+  readonly progress: ProgressCommitter;
+  readonly dispatcher: DeliveryDispatcher;
+  /** Aborted when the runner stops. */
+  readonly signal: AbortSignal;
+  /** Schedules a dispatch. */
+  readonly plan: () => void;
+  readonly dispatch: () => void;
+  readonly onReadFailed: (error: unknown) => void;
+}
+
+/** One pass over the log, with one filter and order. */
+interface ReadPass {
+  readonly readAhead: GroupReadAhead;
+  readonly ending: AbortController;
+  ended: Promise<void>;
+}
+
+/** Admits a consumer group's events to memory, queues them for each delivery, and closes them. */
+export class WorkingSet {
+  readonly backoffs: Backoffs;
+  /** Returns the events whose outcome is pending. Set it before {@link start}. */
+  held: () => readonly OpenEvent[] = () => [];
+  private readonly options: WorkingSetOptions;
+  private readonly source: SourceOptions;
+  private readonly progress: ProgressCommitter;
+  private readonly dispatcher: DeliveryDispatcher;
+  private readonly carried = new CarriedEvents();
+  private readPass: ReadPass;
+  /** The histories of events that were delivered before reading started, by event key. */
+  private histories = new Map<number, DeliveryHistory>();
+  /**
+   * The events that were erased since the last read finished. The next read may have started before their erasure, and
+   * may still return them.
+   */
+  private erased = CounterSet.EMPTY;
+  /** The state's cancellations when the last read finished, and later ones. The state may forget them during a read. */
+  private cancelled: readonly CounterRange[];
+  /** The cancelled events that {@link discard} is working through. */
+  private readonly discarding: OpenEvent[] = [];
+  /** The events that were parked during a suspension, by the counters of their copies, which may not be applied yet. */
+  private readonly parkedMeanwhile = new Map<number, OpenEvent>();
+
+  constructor(options: WorkingSetOptions) {
+    this.options = options;
+    this.source = options.source;
+    this.progress = options.progress;
+    this.dispatcher = options.dispatcher;
+    this.cancelled = options.source.group.cancelled ?? [];
+    this.backoffs = new Backoffs(
+      this.source.clock,
+      this.source.memory,
+      (open) => this.requeue(open),
+      () => this.wake(),
+    );
+    this.readPass = this.newReadPass(options.source.group);
+  }
+
+  get isSuspended(): boolean {
+    return this.readPass.ending.signal.aborted;
+  }
+
+  get isFull(): boolean {
+    return this.readAhead.isFull;
+  }
+
+  private get state(): ConsumerGroup {
+    const { log, group } = this.source;
+    return log.group.state.machine.groups.get(group.name) ?? group;
+  }
+
+  private get lanes(): Lanes {
+    return this.dispatcher.lanes;
+  }
+
+  private get readAhead(): GroupReadAhead {
+    return this.readPass.readAhead;
+  }
+
+  start(): void {
+    this.readPass.ended = this.readAhead.run().catch(this.options.onReadFailed);
+  }
+
+  /** Call when the log or the consumers may have changed. */
+  wake(): void {
+    this.readAhead.wake();
+  }
+
+  /** Call after records were applied. */
+  update(group: ConsumerGroup): void {
+    if (this.lanes.parkedHolds?.update(group) === true) this.releaseUnheld();
+    this.wake();
+  }
+
+  /** Call when the parked copy of an event is committed, before the event is closed. */
+  parked(open: OpenEvent, copy: number): void {
+    if (this.isSuspended) this.parkedMeanwhile.set(copy, open);
+    else this.lanes.parkedHolds?.add(open.event, copy);
+  }
+
+  /** Whether later events of an event's key were left in the log. */
+  hasDeferred({ lane }: OpenEvent): boolean {
+    return lane !== undefined && this.readAhead.isDeferred(lane.name);
+  }
+
+  unreadOf(key: string): readonly CounterRange[] {
+    return this.readAhead.unreadOf(key);
+  }
+
+  /** Carries the `held` events and drops all others. Resolves when all progress so far is committed. */
+  async suspend(held: readonly OpenEvent[]): Promise<void> {
+    const { readPass, dispatcher, carried, source } = this;
+    this.endReadPass();
+    carried.carry(held, readPass.readAhead.firstCounter);
+    const dropped = [...this.backoffs.take(() => true), ...dispatcher.takeReady(() => true)];
+    for (const open of dropped) open.moveTo('closed');
+    this.histories = new Map(
+      [...dropped, ...carried.all()].flatMap(({ key, history }) => (history === undefined ? [] : [[key, history]])),
+    );
+    await readPass.ended;
+    await this.progress.drain();
+    source.memory.changed(-source.memory.bytes);
+  }
+
+  /** Until {@link resume}, commits neither a position nor cursors, which would undo a rewind. */
+  detach(): void {
+    this.carried.detach();
+    this.progress.rewind(0);
+  }
+
+  /** Reads the unsettled events again. The key of a carried event stays blocked until that event's delivery ends. */
+  resume(group: ConsumerGroup): void {
+    this.dispatcher.lanes = new Lanes(group.settings);
+    for (const open of this.carried.all()) this.lanes.hold(open);
+    this.progress.rewind(group.position);
+    this.readPass = this.newReadPass(group);
+    for (const [copy, open] of this.parkedMeanwhile) this.parked(open, copy);
+    this.parkedMeanwhile.clear();
+    this.start();
+  }
+
+  /**
+   * Queues a job of an earlier runner, which the caller must lease at once. No event may have been read yet. Returns
+   * false if the delivery has ended since, or has failed more than `failures` times.
+   */
+  adopt(open: OpenEvent, failures: number): boolean {
+    const history = this.histories.get(open.key) ?? new DeliveryHistory();
+    if (this.carried.isSettled(open) || this.erased.has(open.key) || history.failures > failures) return false;
+    this.histories.set(open.key, history);
+    open.history = history;
+    this.carried.add(open);
+    this.lanes.hold(open);
+    open.moveTo('queued');
+    return true;
+  }
+
+  /**
+   * Waits briefly until the events with earlier failures are in memory, as far as there is room, and returns whether
+   * they are. Loading continues in the background.
+   */
+  async loadFailed(): Promise<boolean> {
+    const { readAhead, ended, ending } = this.readPass;
+    const filled = Promise.race([readAhead.fill(), ended]).then(() => true);
+    const isFilled = await withTimeout(LIMITS.backlogWaitMs, filled, this.source.clock);
+    return !ending.signal.aborted && (isFilled ?? !readAhead.lacksFailed);
+  }
+
+  /** Drops erased events. Those that are `held` are only marked, and are dropped when their deliveries end. */
+  erase(counters: CounterSet, held: readonly OpenEvent[]): void {
+    this.progress.hidesNames = true;
+    this.erased = CounterSet.union([this.erased, counters]);
+    for (const open of held) open.isErased ||= counters.has(open.key);
+    // The error of any event may quote an erased one, and would be stored if that event were parked.
+    const failed = [...held, ...this.backoffs.all(), ...this.dispatcher.queued()].flatMap(
+      ({ history }) => history ?? [],
+    );
+    for (const history of [...failed, ...this.histories.values()]) history.lastError = undefined;
+    if (!this.isSuspended) this.drop(({ key }) => counters.has(key), false);
+    for (const copy of this.parkedMeanwhile.keys()) if (counters.has(copy)) this.parkedMeanwhile.delete(copy);
+    if (this.lanes.parkedHolds?.erase(counters) === true) this.releaseUnheld();
+  }
+
+  /** Marks cancelled events, and discards those whose turn has come. The caller must end the leases of others. */
+  cancel(keys: readonly CounterRange[]): void {
+    this.cancelled = mergeRanges([...this.cancelled, ...keys]);
+    if (this.isSuspended) return;
+    const matches = ({ key }: OpenEvent): boolean => isIn(keys, key);
+    for (const { first } of this.lanes.all())
+      for (let open = first; open !== undefined; open = open.behind) open.isCancelled ||= matches(open);
+    for (const open of this.backoffs.take(matches).concat(this.dispatcher.takeReady(matches))) this.discard(open);
+  }
+
+  /** Queues an event after a delay, or closes it if this object must not be delivered again. */
+  redeliverAfter(delayMs: number, open: OpenEvent): void {
+    if (this.options.signal.aborted) {
+      open.moveTo('closed');
+      return;
+    }
+    if (open.history !== undefined) open.history.retryAtMs = this.source.clock.nowMs() + delayMs;
+    if (open.isCarried) {
+      open.moveTo('closed');
+      this.endCarried(open, false);
+    } else if (open.isCancelled) this.discard(open);
+    else if (open.isErased || open.key < firstOf(this.source.log.group).firstCounter)
+      this.skip([open], [], !open.isErased);
+    else if (delayMs <= 0) this.requeue(open);
+    else this.backoffs.add(open, delayMs);
+  }
+
+  /** Whether the stream's max-age will delete an event before its backoff ends. */
+  expiresInBackoff({ history, storedMs }: OpenEvent): boolean {
+    const { log, clock } = this.source;
+    const maxAgeMs = jobExpiryMsOf(log.group.state.machine.settings);
+    if (maxAgeMs === undefined || history === undefined) return false;
+    const leftMs = history.retryAtMs - clock.nowMs();
+    return leftMs > 0 && clock.utcMs() + leftMs > storedMs + maxAgeMs;
+  }
+
+  /** Ends the backoff of the matching events, and returns their number. */
+  retryNow(matches: (open: OpenEvent) => boolean): number {
+    const { backoffs } = this;
+    const loaded = backoffs.take((open) => !open.isUnloaded && matches(open));
+    for (const open of loaded) this.redeliverAfter(0, open);
+    const unloaded = backoffs.all().filter((open) => !backoffs.due.has(open) && matches(open));
+    for (const open of unloaded) {
+      open.requireHistory().retryAtMs = this.source.clock.nowMs();
+      backoffs.end(open);
+    }
+    return loaded.length + unloaded.length;
+  }
+
+  /** Whether a delivery may be waiting until these events are closed: for their keys, a slot or memory. */
+  waitsFor(events: readonly OpenEvent[]): boolean {
+    const { readAhead } = this;
+    if (this.options.signal.aborted || this.dispatcher.wantsCommits || readAhead.lacksRoom) return true;
+    return events.some(
+      ({ behind, isCarried, lane }) => behind !== undefined || isCarried || (lane && readAhead.isDeferred(lane.name)),
+    );
+  }
+
+  /** Closes events that were acknowledged, parked or skipped, and unblocks their lanes. */
+  close(settled: readonly OpenEvent[]): void {
+    const hasCarried = this.carried.size > 0;
+    for (const open of settled) {
+      open.moveTo('closed');
+      if (open.isCarried) this.endCarried(open, true);
+      else this.advanceLane(open);
+    }
+    this.readAhead.closed(hasCarried ? settled.filter(({ isCarried }) => !isCarried) : settled);
+    if (settled.some(this.isRemovedBacklog)) this.passCounted();
+    this.options.plan();
+    this.schedulePositionCommit();
+  }
+
+  /** Commits a position that has passed non-matching events. Otherwise, the lag would include them until a match. */
+  commitPosition(): void {
+    if (this.isSuspended) return;
+    if (!this.readAhead.passUnmatched()) this.source.onAhead();
+    if (!this.progress.isAheadOfLog) return;
+    void this.progress
+      .flush()
+      .catch(ignoreFailure)
+      .then(() => this.schedulePositionCommit());
+  }
+
+  stop(): void {
+    this.backoffs.stop();
+    this.source.memory.close();
+    this.endReadPass();
+  }
+
+  private newReadPass(group: ConsumerGroup): ReadPass {
+    const { lanes, progress, dispatcher, source } = this;
+    const stored = group.failed.map((failure) => [failure[0], DeliveryHistory.from(failure, source.clock)] as const);
+    this.histories = new Map([...stored, ...this.histories]);
+    if (group.settings.holdOnPark)
+      lanes.parkedHolds = new ParkedHolds(source.log, group, (event) => lanes.keyOf(event));
+    const ending = new AbortController();
+    const readAhead = new GroupReadAhead({
+      ...source,
+      ...{ group, lanes, progress, dispatcher, signal: ending.signal },
+      carriedThrough: () => this.carried.lastKey,
+      onRead: (events) => this.add(events),
+      backoffs: this.backoffs,
+      onLoaded: (open) => this.requeue(open),
+      onFull: () => {
+        for (const { port } of dispatcher.members) port.full?.(dispatcher.settings.ackTimeoutMs);
+      },
+      onRemoved: (firstCounter) => {
+        this.drop(({ key }) => key < firstCounter, true);
+        this.passRemoved(firstCounter);
+        this.passCounted();
+        if (lanes.parkedHolds?.remove((copy) => copy < firstCounter) === true) this.releaseUnheld();
+      },
+      onHoldsRead: () => this.releaseUnheld(),
+    });
+    return { readAhead, ending, ended: Promise.resolve() };
+  }
+
+  private endReadPass(): void {
+    this.readPass.ending.abort();
+    this.readAhead.wake();
+  }
+
+  private add(events: readonly OpenEvent[]): void {
+    const { histories, carried, lanes, cancelled } = this;
+    if (cancelled.length > 0) this.cancelled = this.state.cancelled ?? [];
+    for (const open of events) {
+      if (histories.size > 0) open.history = histories.get(open.key);
+      if (cancelled.length > 0) open.isCancelled = isIn(cancelled, open.key);
+      if (carried.isSettled(open)) this.dropDuplicate(open);
+      else if (lanes.add(open)) this.redeliverWhenDue(open);
+      else if (open.lane?.first?.state === 'settling') this.progress.unblock();
+    }
+    const { erased } = this;
+    this.erased = CounterSet.EMPTY;
+    if (erased !== CounterSet.EMPTY) this.drop(({ key }) => erased.has(key), false);
+    // Without a delay, new events share a message with the other results of their commit.
+    if (this.readAhead.isAtEnd) this.options.dispatch();
+    else this.options.plan();
+    this.schedulePositionCommit();
+  }
+
+  private releaseUnheld(): void {
+    if (this.isSuspended) return;
+    for (const open of this.lanes.takeUnheld()) this.redeliverWhenDue(open);
+    this.readAhead.holdsEnded();
+  }
+
+  /** A delayed event can be behind another one if the order has changed, or if a new runner has read a replay first. */
+  private advanceLane(settled: OpenEvent): void {
+    const next = this.lanes.settled(settled, this.isDelayed);
+    if (next === undefined || this.options.signal.aborted) return;
+    if (next.isCancelled) this.discard(next);
+    else this.backoffs.add(next, Math.max(0, this.delayOf(next)));
+  }
+
+  /** Settles a cancelled event that is first in its lane. A long run of them must not recurse. */
+  private discard(first: OpenEvent): void {
+    if (this.discarding.push(first) > 1) return;
+    for (const open of this.discarding) {
+      const { key, counter, copies, reloadedFor } = open;
+      const cursors = reloadedFor === undefined ? [] : [[reloadedFor, counter + 1] as const];
+      this.progress.pass({ events: [open], cursors, replayed: copies ? [copies] : [], discarded: [[key, key]] });
+      this.close([open]);
+    }
+    this.discarding.length = 0;
+    this.progress.flush().catch(ignoreFailure);
+  }
+
+  private readonly isDelayed = (open: OpenEvent): boolean => open.isCancelled || this.delayOf(open) > 0;
+
+  private delayOf({ history }: OpenEvent): number {
+    return history === undefined ? 0 : history.retryAtMs - this.source.clock.nowMs();
+  }
+
+  private redeliverWhenDue(open: OpenEvent): void {
+    this.redeliverAfter(this.delayOf(open), open);
+  }
+
+  private requeue(open: OpenEvent): void {
+    this.dispatcher.requeue(open);
+    this.options.plan();
+  }
+
+  /**
+   * Ends the delivery of a carried event (see {@link suspend}). Unless the event is settled, the duplicate that the new
+   * feed reads takes its place.
+   */
+  private endCarried(open: OpenEvent, isSettled: boolean): void {
+    // The new feed counts a removed replay, which the state lists.
+    const isListed = open.copies !== undefined;
+    if (this.carried.end(open, isSettled).isLost && !isListed) {
+      this.progress.pass({ gaps: [[open.key, open.key]], skipped: 1 });
+      this.commitSkips();
+    }
+    if (this.isSuspended) return;
+    const { duplicate, first } = this.lanes.release(open, isSettled);
+    if (duplicate !== undefined) this.dropDuplicate(duplicate);
+    if (first !== undefined) this.redeliverWhenDue(first);
+  }
+
+  private dropDuplicate(open: OpenEvent): void {
+    open.moveTo('closed');
+    this.lanes.overtaken(this.lanes.ordering.keyOf(open), open.counter);
+    this.progress.pass({ events: [open] });
+    this.readAhead.closed([open]);
+  }
+
+  /**
+   * Drops removed events, and counts them as skipped if `isLoss` is set. Events that consumers hold may still be
+   * settled.
+   */
+  private drop(isRemoved: (open: OpenEvent) => boolean, isLoss: boolean): void {
+    const waiting: OpenEvent[] = [];
+    for (const lane of this.lanes.all()) for (const open of this.lanes.takeWaiting(lane, isRemoved)) waiting.push(open);
+    this.skip(this.backoffs.take(isRemoved).concat(this.dispatcher.takeReady(isRemoved)), waiting, isLoss);
+  }
+
+  private skip(heads: readonly OpenEvent[], waiting: readonly OpenEvent[], isLoss: boolean): void {
+    const events = heads.concat(waiting);
+    // The state machine itself drops the ranges of replays that retention has removed.
+    const replayed = events.flatMap(({ copies }) => (isLoss || copies === undefined ? [] : [copies]));
+    const expired = isLoss && this.expiringCount > 0 ? events.flatMap(({ copies, key }) => (copies ? key : [])) : [];
+    const skipped = isLoss ? events.filter(({ isCancelled }) => !isCancelled).length : 0;
+    this.progress.pass({ events, replayed, expired, skipped });
+    for (const open of waiting) open.moveTo('closed');
+    this.readAhead.closed(waiting);
+    this.close(heads);
+    this.commitSkips();
+  }
+
+  /**
+   * Settles the removed events that did not match. They would otherwise stay unsettled for as long as the job after
+   * them waits, and the next runner would count them as skipped.
+   */
+  private passRemoved(firstCounter: number): void {
+    const { position } = this.state;
+    if (position >= firstCounter - 1 || this.progress.openCount === 0) return;
+    const held = this.held().map(({ key }): CounterRange => [key, key]);
+    this.progress.pass({ gaps: without([[position + 1, firstCounter - 1]], mergeRanges(held)) });
+    this.commitSkips();
+  }
+
+  private readonly isRemovedBacklog = ({ reloadedFor, key }: OpenEvent): boolean =>
+    reloadedFor !== undefined && key < this.readAhead.firstCounter;
+
+  /** Records how far the losses of deferred keys are counted. A running job can still be handled or lost. */
+  private passCounted(): void {
+    const first = firstUncountedOf(this.state);
+    const { firstCounter } = this.readAhead;
+    if (first >= firstCounter) return;
+    const running = this.held().filter(this.isRemovedBacklog);
+    const countedBefore = running.reduce((least, { key }) => Math.min(least, key), firstCounter);
+    if (countedBefore <= first) return;
+    this.progress.pass({ countedBefore });
+    this.commitSkips();
+  }
+
+  private get expiringCount(): number {
+    return this.state.expiring?.length ?? 0;
+  }
+
+  private commitSkips(): void {
+    // Progress counts toward `maxBytes`, so writing it every time could remove more events, in an endless loop.
+    const mayWrite = this.source.log.group.state.machine.settings?.maxBytes === undefined;
+    if (this.progress.hasUncommittedPasses && (mayWrite || this.expiringCount >= LIMITS.expiringReplays))
+      this.progress.flush().catch(ignoreFailure);
+  }
+
+  private schedulePositionCommit(): void {
+    if (this.progress.isAheadOfLog && !this.options.signal.aborted) this.source.onAhead();
+  }
+}

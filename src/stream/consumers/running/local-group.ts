@@ -1,0 +1,328 @@
+import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term } from '../../../base/index.js';
+import { areSameRules } from '../../../event/index.js';
+import {
+  type ConsumerGroup,
+  expiredReplaysOf,
+  type GroupSettings,
+  lagOf,
+  rateLimitOf,
+} from '../../../machine/stream/index.js';
+import type { DeferredProgress } from '../../base/deferred-progress.js';
+import { firstOf } from '../../base/stream-group.js';
+import type { StreamOptions } from '../../context/stream-options.js';
+import { Backlog } from '../backlog/backlog.js';
+import { SkipCount } from '../backlog/skip-count.js';
+import { GroupShare } from '../base/group-share.js';
+import type { AppendProgress } from '../base/progress-committer.js';
+import type { CountedLog } from '../base/tally.js';
+import { WorkerRecords } from '../base/worker-records.js';
+import { RateWindow } from '../dispatch/rate-window.js';
+import { PullConsumer, type PullConsumerOptions } from './pull-consumer.js';
+import { changedGroup, Runner, type RunnerOptions, type RunnerStats } from './runner.js';
+import type { Cancelling } from './settlements.js';
+
+export interface LocalGroupOptions extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun'> {
+  readonly deferred: DeferredProgress;
+  readonly log: CountedLog;
+  readonly matcher: RunnerOptions['matcher'];
+  readonly onAhead: RunnerOptions['onAhead'];
+  readonly append: AppendProgress;
+  /** When this node last became the leader, on the monotonic clock. */
+  readonly electedMs: () => number;
+  readonly onStopped: () => void;
+}
+
+interface Running {
+  /** The consumer group's state when its `Runner` started. */
+  readonly group: ConsumerGroup;
+  readonly term: Term;
+  readonly runner: Runner;
+  /** The latest settings known to have the same filter and order as the runner. */
+  settings: GroupSettings;
+}
+
+/** This leader's counts for one generation of a consumer group. */
+interface Counts {
+  readonly generation: number;
+  readonly term: Term;
+  backlog?: Backlog | undefined;
+  readonly skips: SkipCount;
+}
+
+const OUTCOME_POLL_MS = 2;
+
+/** Everything that this node keeps in memory for one consumer group. It outlives the consumer group's runners. */
+export class LocalGroup {
+  readonly workers: WorkerRecords;
+  private readonly name: string;
+  private readonly options: LocalGroupOptions;
+  private running: Running | undefined;
+  private pulling: PullConsumer | undefined;
+  /** The progress entries that are proposed but not yet applied. */
+  private readonly writing = new Set<Promise<unknown>>();
+  private counts: Counts | undefined;
+  private rate: { readonly term: Term; readonly window: RateWindow } | undefined;
+  /** The runners that stopped after the last erasure, cancellation or rewind. A stopped runner would miss those. */
+  private stoppedWriters = new WeakSet<Runner>();
+  private cancelling: Cancelling | undefined;
+
+  constructor(name: string, options: LocalGroupOptions) {
+    this.name = name;
+    this.options = options;
+    this.workers = new WorkerRecords(name, {
+      ...options,
+      holders: () => this.runner?.workerLeases.holders ?? new Set(),
+      onComplete: () => this.runner?.wake(),
+    });
+  }
+
+  get runner(): Runner | undefined {
+    return this.running?.runner;
+  }
+
+  get isWriting(): boolean {
+    return this.writing.size > 0;
+  }
+
+  private get state(): ConsumerGroup | undefined {
+    return this.options.group.state.machine.groups.get(this.name);
+  }
+
+  /** Resolves when the progress entries that are in flight now have been applied or have failed. */
+  flushed(): Promise<unknown> {
+    return Promise.allSettled(this.writing);
+  }
+
+  runnerStats(state: ConsumerGroup): RunnerStats {
+    if (this.runner !== undefined) return this.runner.stats;
+    const expired = expiredReplaysOf(state, firstOf(this.options.group).firstCounter).length;
+    const blockedReason = this.options.group.diskShortage('progress');
+    return {
+      inFlight: 0,
+      members: [],
+      declined: 0,
+      skipped: state.skipped + expired + this.skipsOf(state).whileIdle(),
+      ...(blockedReason && { blockedReason }),
+    };
+  }
+
+  skipsOf(state: ConsumerGroup): SkipCount {
+    return this.countsOf(state).skips;
+  }
+
+  backlogOf(state: ConsumerGroup): Backlog {
+    const counts = this.countsOf(state);
+    if (counts.backlog?.filter !== state.settings.filter || counts.backlog.ledger !== state.ledger)
+      counts.backlog = new Backlog(this.options.log, this.options.clock, state);
+    return counts.backlog;
+  }
+
+  erase(counters: CounterSet): void {
+    this.stoppedWriters = new WeakSet();
+    if (this.counts !== undefined) this.counts.backlog = this.counts.backlog?.without(counters);
+    this.runner?.erase(counters);
+  }
+
+  /** Drops what a follower or a deleted consumer group does not need. Returns whether nothing is left. */
+  prune(): boolean {
+    const isDeleted = this.state === undefined;
+    if (isDeleted || this.options.group.role !== 'leader') this.counts = undefined;
+    if (isDeleted) this.rate = undefined;
+    const isUnused = isDeleted && this.running === undefined && !this.isWriting;
+    if (isUnused) this.workers.stop();
+    return isUnused;
+  }
+
+  /** Runs `store`, which changes the filter or the order, when all earlier progress has been applied. */
+  async whileSuspended(before: ConsumerGroup, store: () => Promise<void>): Promise<void> {
+    // A failed suspension would stop the runner, which may hold outcomes that wait for space.
+    if (this.runner !== undefined) this.options.group.requireSpace('progress');
+    // A webhook finishes its requests before it joins again, so its runner can simply stop.
+    if (before.webhook !== undefined) this.runner?.stop(changedGroup(this.name));
+    const { running } = this;
+    try {
+      await running?.runner.suspend();
+      while (this.isWriting) await this.flushed();
+      await this.options.group.confirmReadIndex();
+    } catch (error) {
+      running?.runner.stop(changedGroup(this.name));
+      throw error;
+    }
+    try {
+      await store();
+    } finally {
+      this.onTurn();
+      const { state } = this;
+      if (running !== undefined && state !== undefined) {
+        running.settings = state.settings;
+        running.runner.resume(state, state.settings !== before.settings);
+      }
+    }
+  }
+
+  /** Call while suspended, before the ledger changes. Resolves when no progress can undo a rewind. */
+  async detach(): Promise<void> {
+    this.runner?.detach();
+    this.stoppedWriters = new WeakSet();
+    while (this.isWriting) await this.flushed();
+  }
+
+  /** Runs `cancel` after the jobs' earlier outcomes, and admits no others meanwhile. Calls must not overlap. */
+  async withoutOutcomes<Result>(jobCounters: ReadonlySet<number>, cancel: () => Promise<Result>): Promise<Result> {
+    // The mark is set before the first step runs.
+    const result = Promise.resolve()
+      .then(() => this.awaitOutcomes(jobCounters))
+      .then(cancel)
+      .finally(() => {
+        // A runner that has stopped meanwhile still has the job's lease.
+        this.stoppedWriters = new WeakSet();
+        this.cancelling = undefined;
+      });
+    this.cancelling = { jobCounters, ended: result.catch(ignoreFailure) };
+    return await result;
+  }
+
+  private async awaitOutcomes(jobCounters: ReadonlySet<number>): Promise<void> {
+    const { clock } = this.options;
+    const untilMs = clock.nowMs() + LIMITS.cancelWaitMs;
+    while (this.runner?.isSettling(jobCounters) === true) {
+      if (clock.nowMs() > untilMs)
+        throw new FlotillaError('NOT_READY', "the job's outcome is still being stored; nothing was done: try again");
+      void this.runner.hurry();
+      await new Promise<void>((resolve) => clock.after(OUTCOME_POLL_MS, resolve));
+    }
+    this.stoppedWriters = new WeakSet();
+    await this.flushed();
+  }
+
+  pullConsumer(state: ConsumerGroup, join: PullConsumerOptions['join']): PullConsumer {
+    if (this.pulling !== undefined) return this.pulling;
+    const { clock, group } = this.options;
+    const { ancestry, lastCounter } = group.state.machine;
+    const consumer: PullConsumer = new PullConsumer({
+      clock,
+      firstWaitMs: lagOf(state, ancestry, [firstOf(group).firstCounter, lastCounter]) > 0 ? LIMITS.firstPullMs : 0,
+      leaseMs: state.settings.ackTimeoutMs,
+      join,
+      onLeft: () => {
+        if (this.pulling === consumer) this.pulling = undefined;
+      },
+    });
+    this.pulling = consumer;
+    return consumer;
+  }
+
+  /** Stops the runner after a leadership change or an incompatible change of the consumer group, or else updates it. */
+  onTurn(): void {
+    const { running, state } = this;
+    if (running === undefined) return;
+    const reason = this.reasonToEnd(running, state);
+    if (reason !== undefined) running.runner.stop(reason);
+    else if (state !== undefined && !running.runner.isSuspended) {
+      running.settings = state.settings;
+      running.runner.update(state);
+    }
+  }
+
+  /** `run` numbers the runners of the stream. */
+  startRunner(state: ConsumerGroup, run: number): Runner {
+    const { group, clock, budget, log, deferred, matcher, onAhead } = this.options;
+    // Wait for the previous runner's progress writes. Otherwise an event whose acknowledgement is in flight would be
+    // redelivered and acknowledged twice.
+    if (this.isWriting)
+      throw new FlotillaError(
+        'NOT_READY',
+        `consumer group "${this.name}" is still writing earlier acknowledgements; join it again`,
+      );
+    if (!group.isEstablishedLeader) throw new FlotillaError('NOT_READY', 'the new leader is catching up; try again');
+    const { workers } = this;
+    workers.elected();
+    const skips = this.skipsOf(state);
+    const runner: Runner = new Runner({
+      ...{ group: state, term: group.term, clock, log, skips, deferred, matcher, onAhead, workers },
+      // Delivery ids have 53 bits: 13 for the term, 8 for the runner and 32 for a sequence number.
+      firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (run % 2 ** 8) * 2 ** 32,
+      append: (...entry) => this.appendFor(runner, ...entry),
+      memory: new GroupShare(state.webhook === undefined ? budget.groupMemory : budget.webhookMemory),
+      cancelling: () => this.cancelling,
+      rateWindow: (current) => this.rateWindowOf(current),
+      onStopped: () => {
+        this.running = undefined;
+        this.stoppedWriters.add(runner);
+        skips.restart();
+        workers.leasesLost();
+        this.options.onStopped();
+      },
+    });
+    this.running = { group: state, term: group.term, runner, settings: state.settings };
+    runner.start();
+    return runner;
+  }
+
+  /** Call when this leader has created the consumer group, so that no earlier one can have delivered its events. */
+  created(): void {
+    this.rate ??= { term: this.options.group.term, window: new RateWindow() };
+  }
+
+  private rateWindowOf(state: ConsumerGroup): RateWindow {
+    const { group, clock, electedMs } = this.options;
+    if (this.rate?.term === group.term) return this.rate.window;
+    const own = state.rateUsage === undefined ? this.rate?.window : undefined;
+    const window = own ?? RateWindow.restored(state, clock);
+    const { perMs = 0 } = rateLimitOf(state) ?? {};
+    if (perMs <= LIMITS.shortRatePeriodMs) window.opensMs = electedMs() + perMs;
+    this.rate = { term: group.term, window };
+    return window;
+  }
+
+  private countsOf({ generation }: ConsumerGroup): Counts {
+    const { group, log } = this.options;
+    if (this.counts?.generation !== generation || this.counts.term !== group.term)
+      this.counts = { generation, term: group.term, skips: new SkipCount(log, this.name) };
+    return this.counts;
+  }
+
+  private reasonToEnd(
+    { term, settings, runner, group: { name, generation, webhook } }: Running,
+    state: ConsumerGroup | undefined,
+  ): FlotillaError | undefined {
+    const { group } = this.options;
+    // After a term change, the outcome of in-flight proposals is unknown.
+    if (group.role !== 'leader' || group.term !== term)
+      return new FlotillaError('NOT_LEADER', "this node is no longer the stream's leader; connect to the new leader");
+    if (state === undefined) return unknownGroup(name);
+    const keepsLeases =
+      state.settings === settings ||
+      runner.isSuspended ||
+      (webhook === undefined && haveSameFilterAndOrder(state.settings, settings));
+    if (state.generation === generation && keepsLeases && state.webhook === webhook) return undefined;
+    return changedGroup(name);
+  }
+
+  /**
+   * Appends a runner's progress. A stopped runner may still write its consumers' settlements until its successor
+   * starts.
+   */
+  private appendFor(runner: Runner, ...entry: Parameters<AppendProgress>): ReturnType<AppendProgress> {
+    if (this.runner === undefined ? !this.stoppedWriters.has(runner) : this.runner !== runner) {
+      const message = `consumer group "${this.name}" was changed; the events will be redelivered`;
+      return Promise.reject(new FlotillaError('DELIVERY_EXPIRED', message));
+    }
+    const appended = this.options.append(...entry);
+    const applied = appended.then(({ index }) => this.options.group.state.reached(index));
+    this.writing.add(applied);
+    const done = (): void => void this.writing.delete(applied);
+    applied.then(done, done);
+    return appended;
+  }
+}
+
+export function haveSameFilterAndOrder(one: GroupSettings, other: GroupSettings): boolean {
+  if (one.order !== other.order || one.holdOnPark !== other.holdOnPark || !areSameRules(one.orderBy, other.orderBy))
+    return false;
+  return JSON.stringify(one.filter) === JSON.stringify(other.filter);
+}
+
+export function unknownGroup(name: string): FlotillaError {
+  return new FlotillaError('NOT_FOUND', `consumer group "${name}" not found`);
+}

@@ -1,0 +1,479 @@
+import { CoalescedTask } from '../../../async/index.js';
+import {
+  type CounterSet,
+  FlotillaError,
+  ignoreFailure,
+  LIMITS,
+  present,
+  type Term,
+  toFlotillaError,
+} from '../../../base/index.js';
+import type { EventId } from '../../../event/index.js';
+import {
+  type ConsumerGroup,
+  type CounterRange,
+  isIn,
+  type RecordedWorker,
+  rateLimitOf,
+} from '../../../machine/stream/index.js';
+import type { Timer } from '../../../raft-group/index.js';
+import type { DeferredProgress } from '../../base/deferred-progress.js';
+import { type ConsumerHandle, type ConsumerPort, ConsumerState } from '../base/consumer.js';
+import { type Job, selecting } from '../base/jobs.js';
+import type { OpenEvent } from '../base/open-event.js';
+import { type AppendProgress, ProgressCommitter } from '../base/progress-committer.js';
+import { SpacePause } from '../base/space-pause.js';
+import { type WorkerRecords, workerLeaseMsOf } from '../base/worker-records.js';
+import { type ClaimedJob, claimFor } from '../dispatch/claims.js';
+import { DeliveryDispatcher } from '../dispatch/dispatcher.js';
+import { Lanes } from '../dispatch/lanes.js';
+import { DeliveryLeases } from '../dispatch/leases.js';
+import { LossNotices } from '../dispatch/loss-notices.js';
+import { RateLimiter } from '../dispatch/rate-limiter.js';
+import type { RateWindow } from '../dispatch/rate-window.js';
+import { loadEvents, nextToLoad } from '../reading/unloaded-events.js';
+import { type SourceOptions, WorkingSet } from '../reading/working-set.js';
+import { type JobQuery, listJobs, type Status, statusOf } from './job-list.js';
+import { Settlements, type SettlementsOptions } from './settlements.js';
+import { WorkerLeases } from './worker-leases.js';
+
+export interface RunnerOptions extends SourceOptions {
+  readonly term: Term;
+  /** The start of this runner's range of delivery ids, which no other runner uses. */
+  readonly firstDelivery: number;
+  readonly append: AppendProgress;
+  readonly deferred: DeferredProgress;
+  readonly workers: WorkerRecords;
+  readonly cancelling: SettlementsOptions['cancelling'];
+  /** The window outlives the runner, so that a reset or a time without consumers allows no extra deliveries. */
+  readonly rateWindow: (group: ConsumerGroup) => RateWindow;
+  /** Called once when the runner stops for any reason. A consumer that joins later needs a new runner. */
+  readonly onStopped: () => void;
+}
+
+export interface RunnerStats {
+  /** The number of events that consumers hold. */
+  readonly inFlight: number;
+  readonly members: readonly { readonly address: string; readonly name?: string; readonly inFlight: number }[];
+  /** The number of events that wait because no connected consumer recognizes them. */
+  readonly declined: number;
+  readonly skipped: number;
+  /** Ready events that wait for the rate limit. This count and the next two are absent if they are 0. */
+  readonly throttled?: number;
+  readonly postponed?: number;
+  /** Ordering keys that parked events hold. */
+  readonly heldKeys?: number;
+  /** Set if waiting jobs leave no room for new events. */
+  readonly isFull?: true;
+  /** Why deliveries have paused until there is disk space. */
+  readonly blockedReason?: string;
+}
+
+/** What the events in memory are waiting for. */
+export interface Waits {
+  /** The events that are running, queued or in a backoff. */
+  readonly heads: readonly OpenEvent[];
+  readonly workingSet: Pick<WorkingSet, 'hasDeferred' | 'expiresInBackoff'>;
+  /** On the monotonic clock. */
+  readonly throttledUntilMs: number;
+  readonly skippedMs: number | undefined;
+}
+
+/** Runs a consumer group on the leader. Leases are only in memory, so a new runner redelivers unclaimed events. */
+export class Runner {
+  private readonly options: RunnerOptions;
+  private readonly progress: ProgressCommitter;
+  private readonly leases: DeliveryLeases;
+  private readonly dispatcher: DeliveryDispatcher;
+  private readonly workingSet: WorkingSet;
+  private readonly settlements: Settlements;
+  readonly workerLeases: WorkerLeases;
+  private readonly losses: LossNotices;
+  private readonly space: SpacePause;
+  private joins = 0;
+  private readonly ending = new AbortController();
+  private idleTimer: Timer | undefined;
+  private isPaused: boolean;
+  /** Sends all events that become ready in one event loop iteration together. */
+  private readonly dispatchTask: CoalescedTask;
+
+  constructor(options: RunnerOptions) {
+    const { group, clock } = options;
+    this.options = options;
+    this.dispatchTask = new CoalescedTask(() => this.dispatch(), clock);
+    this.progress = new ProgressCommitter(group, options.term, options.append, options.deferred);
+    this.progress.hidesNames = options.log.group.state.machine.erasureIndex > 0;
+    this.leases = new DeliveryLeases(options.firstDelivery);
+    const plan = (): void => this.plan();
+    this.dispatcher = new DeliveryDispatcher(
+      { clock, leases: this.leases, plan },
+      group.settings,
+      new Lanes(group.settings),
+    );
+    this.isPaused = group.isPaused === true;
+    const { progress, dispatcher, leases } = this;
+    this.losses = new LossNotices(clock, dispatcher, progress, group.skippedMs);
+    progress.onSkipped = () => {
+      this.losses.lost();
+      progress.skippedMs = this.losses.skippedMs;
+    };
+    const shared = { progress, dispatcher, signal: this.ending.signal, plan };
+    const onReadFailed = (error: unknown): void => {
+      this.stop(toFlotillaError(error));
+      ignoreFailure(error);
+    };
+    this.workingSet = new WorkingSet({ source: options, onReadFailed, dispatch: () => this.dispatch(), ...shared });
+    this.space = new SpacePause(options.log.group, (reason) => {
+      if (reason !== undefined)
+        for (const { port } of dispatcher.members) port.blocked?.(dispatcher.settings.ackTimeoutMs, reason);
+      this.dispatchTask.schedule();
+    });
+    this.settlements = new Settlements({
+      raftGroup: options.log.group,
+      space: this.space,
+      groupName: group.name,
+      cancelling: options.cancelling,
+      clock,
+      leases,
+      workingSet: this.workingSet,
+      ...shared,
+    });
+    const { workingSet, settlements } = this;
+    const stateAt = (counter: number): ConsumerGroup | undefined =>
+      options.log.group.state.machine.groups.byCounter(group.name)?.(counter);
+    const records = options.workers;
+    this.workerLeases = new WorkerLeases({ records, leases, dispatcher, settlements, workingSet, stateAt });
+  }
+
+  start(): void {
+    this.limitRate(this.options.group);
+    this.workingSet.held = () => this.settlements.held();
+    this.workingSet.start();
+    this.scheduleIdleStop();
+  }
+
+  get stats(): RunnerStats {
+    const { members: all, declinedCount: declined } = this.dispatcher;
+    const members = [...all].map(({ port: { address, name }, inFlight }) => ({
+      address,
+      ...(name && { name }),
+      inFlight,
+    }));
+    const throttled = this.dispatcher.throttledCount;
+    const postponed = this.workingSet.backoffs.all().filter(({ history }) => history?.isPostponed).length;
+    const heldKeys = this.dispatcher.lanes.parkedHolds?.keyCount ?? 0;
+    return {
+      ...{ inFlight: this.leases.size, members, declined, skipped: this.progress.totalSkipped },
+      ...(throttled > 0 && { throttled }),
+      ...(postponed > 0 && { postponed }),
+      ...(heldKeys > 0 && { heldKeys }),
+      ...(this.workingSet.isFull && { isFull: true }),
+      ...(this.space.reason && { blockedReason: this.space.reason }),
+    };
+  }
+
+  get waits(): Waits {
+    const { leases, dispatcher, workingSet } = this;
+    return {
+      heads: leases.all().concat(dispatcher.ready(), workingSet.backoffs.all()),
+      workingSet,
+      throttledUntilMs: dispatcher.limiter?.throttledUntilMs ?? Number.NEGATIVE_INFINITY,
+      skippedMs: this.losses.skippedMs,
+    };
+  }
+
+  /** Whether a consumer holds an event that it has not finished. */
+  get hasDeliveries(): boolean {
+    return [...this.dispatcher.members].some(({ load }) => load > 0);
+  }
+
+  /** Whether any deferred acknowledgement is still uncommitted. */
+  get hasDeferred(): boolean {
+    return [...this.dispatcher.members].some(({ deferred }) => deferred > 0);
+  }
+
+  /** Resolves when the deferred acknowledgements are committed or have failed. */
+  hurry(): Promise<void> {
+    return this.progress.hurry();
+  }
+
+  commitPosition(): void {
+    this.workingSet.commitPosition();
+  }
+
+  get isSuspended(): boolean {
+    return this.workingSet.isSuspended;
+  }
+
+  /**
+   * Prepares a change of the filter or the order. Events in flight are *carried*: they keep their leases, and all other
+   * events are dropped from memory. Resolves when all progress of the old settings is committed. Call {@link resume} or
+   * `stop` afterwards.
+   */
+  suspend(): Promise<void> {
+    return this.workingSet.suspend(this.settlements.held());
+  }
+
+  /** Call after {@link suspend}, before the ledger changes. */
+  detach(): void {
+    this.workingSet.detach();
+  }
+
+  /** Continues after {@link suspend}, and disconnects the consumers that cannot follow the change. */
+  resume(group: ConsumerGroup, hasChanged: boolean): void {
+    if (this.ending.signal.aborted) return;
+    this.workingSet.resume(group);
+    this.update(group);
+    if (!hasChanged) return;
+    for (const member of [...this.dispatcher.members]) {
+      if (member.port.follows?.(group.settings) !== true) this.dismiss(member);
+    }
+  }
+
+  /** Resolves when the events with earlier failures are in memory. Rejects with NOT_READY if that takes too long. */
+  async loadFailed(): Promise<void> {
+    if (!this.options.workers.isIncomplete && (await this.workingSet.loadFailed())) return;
+    throw new FlotillaError(
+      'NOT_READY',
+      `consumer group "${this.options.group.name}" is still loading its jobs; nothing was done: try again`,
+    );
+  }
+
+  jobs(query: JobQuery): Promise<Job[]> {
+    const { leases, dispatcher, workingSet } = this;
+    return listJobs({ clock: this.options.clock, leases, dispatcher, workingSet, ...query });
+  }
+
+  /** The status of a job that has been delivered before, if it is in memory. */
+  statusOf(group: ConsumerGroup, jobCounter: number): Status | undefined {
+    const { dispatcher, options } = this;
+    const matches = (open: OpenEvent): boolean => open.jobCounter === jobCounter;
+    const open =
+      this.leases.all().find(matches) ??
+      this.workingSet.backoffs.all().find(matches) ??
+      dispatcher.queued().find(matches);
+    return open && statusOf({ dispatcher, clock: options.clock, group }, open, dispatcher.throttledCount > 0);
+  }
+
+  /** A job that has kept its lease through a change of the filter, which may no longer select it. */
+  carriedJob(jobCounter: number): OpenEvent | undefined {
+    return this.leases.all().find((open) => open.isCarried && !open.isErased && open.jobCounter === jobCounter);
+  }
+
+  /** Whether an acknowledgement or a parked copy of one of these jobs is being committed. */
+  isSettling(jobCounters: ReadonlySet<number>): boolean {
+    return this.settlements.held().some((open) => jobCounters.has(open.jobCounter) && open.state !== 'leased');
+  }
+
+  /** Call when the cancellation of the events with these keys is applied. None of them may be settling. */
+  cancel(keys: readonly CounterRange[]): void {
+    this.workingSet.cancel(keys);
+    for (const open of this.leases.all()) if (isIn(keys, open.key)) this.settlements.cancel(open);
+  }
+
+  /** Ends the backoff of the selected events, or offers them again if they were declined. Returns their number. */
+  retryNow(ids: readonly EventId[] | undefined, isVisible: (open: OpenEvent) => boolean): number {
+    const isSelected = selecting(ids);
+    const matches = (open: OpenEvent): boolean => isVisible(open) && isSelected(open);
+    const declined = this.dispatcher.offerAgain(matches);
+    if (declined > 0) this.plan();
+    return this.workingSet.retryNow(matches) + declined;
+  }
+
+  /** Parks the selected events unless they are running, and returns their number. */
+  async parkNow(ids: readonly EventId[], isVisible: (open: OpenEvent) => boolean): Promise<number> {
+    this.options.log.group.requireSpace('events');
+    const isSelected = selecting(ids);
+    const { dispatcher, settlements } = this;
+    const matches = (open: OpenEvent): boolean =>
+      isVisible(open) && isSelected(open) && !settlements.isBeingCancelled(open);
+    // Only a rate limit makes a job of an event that was never delivered.
+    const queued = dispatcher.limiter === undefined ? dispatcher.takeReturned(matches) : dispatcher.takeReady(matches);
+    const { backoffs } = this.workingSet;
+    const parking: Promise<void>[] = [];
+    const park = (open: OpenEvent): void => {
+      const error = open.history?.lastError;
+      const parked = this.settlements.park(open, `parked by an operator${error ? `; last error: ${error}` : ''}`);
+      // It may fail before it is awaited.
+      parked.catch(ignoreFailure);
+      parking.push(parked);
+    };
+    for (const open of [...backoffs.take((each) => !each.isUnloaded && matches(each)), ...queued]) park(open);
+    const unloaded = backoffs.all().filter(matches);
+    await Promise.all(parking);
+    while (unloaded.length > 0) {
+      await loadEvents(this.options.log, backoffs, unloaded.splice(0, nextToLoad(unloaded).length), park);
+      await Promise.all(parking);
+    }
+    return parking.length;
+  }
+
+  join(port: ConsumerPort): ConsumerHandle {
+    return this.admit(new ConsumerState(port, ++this.joins));
+  }
+
+  /** Joins a recorded worker. The ids are those of {@link WorkerLeases.claim}. */
+  rejoin(
+    port: ConsumerPort,
+    { id, leaseMs, secret }: RecordedWorker,
+    jobs: readonly (ClaimedJob | undefined)[],
+  ): { readonly handle: ConsumerHandle; readonly deliveryIds: number[] } {
+    const { group, term } = this.options;
+    const signer = { secret, generation: group.generation };
+    for (const earlier of this.dispatcher.members) if (earlier.worker?.id === id) this.dismiss(earlier);
+    const member = new ConsumerState(port, ++this.joins, {
+      id,
+      leaseMs,
+      claimFor: (delivery) => claimFor(signer, present(this.leases.get(delivery), 'no such lease'), term, delivery),
+    });
+    const handle = this.admit(member);
+    let isConfirmed = false;
+    const settle: ConsumerHandle['settle'] = (settlement) => {
+      if (!isConfirmed && this.dispatcher.members.has(member)) this.workerLeases.confirm(member, id);
+      isConfirmed = true;
+      return handle.settle(settlement);
+    };
+    return { handle: { ...handle, settle }, deliveryIds: this.workerLeases.claim(member, id, jobs) };
+  }
+
+  /** Resolves when the outcomes that are being committed have succeeded or failed. */
+  drain(): Promise<void> {
+    return this.progress.drain().catch(ignoreFailure);
+  }
+
+  /** Call when the last awaited worker has returned. */
+  wake(): void {
+    this.workingSet.wake();
+  }
+
+  private admit(member: ConsumerState): ConsumerHandle {
+    this.dispatcher.members.add(member);
+    this.losses.joined();
+    this.idleTimer?.cancel();
+    this.workingSet.wake();
+    return {
+      grant: (credit) => {
+        member.credit = Math.min(member.credit + credit, LIMITS.groupMemberEvents);
+        this.plan();
+      },
+      settle: (settlement) => this.settlements.settle(member, settlement),
+      reserving: () => {
+        const reservations = this.dispatcher.limiter?.reservations;
+        if (reservations !== undefined) this.dispatch();
+        return reservations?.served();
+      },
+      eventIdOf: (delivery) => {
+        const open = this.leases.get(delivery);
+        return open?.isErased === false && open.lease?.member === member ? open.event.id : undefined;
+      },
+      leave: (isDismissed = false) => void this.leave(member, isDismissed),
+    };
+  }
+
+  /**
+   * Call this after records were applied. The consumer group's filter, order and generation must be the same as those
+   * that the runner is reading with.
+   */
+  update(group: ConsumerGroup): void {
+    const { settings, isPaused = false } = group;
+    const { dispatcher } = this;
+    this.workingSet.update(group);
+    this.space.update();
+    if (settings === dispatcher.settings && isPaused === this.isPaused) return;
+    const isRenewedDifferently = workerLeaseMsOf(settings) !== workerLeaseMsOf(dispatcher.settings);
+    for (const member of dispatcher.members) if (member.worker && isRenewedDifferently) this.dismiss(member);
+    dispatcher.settings = settings;
+    this.isPaused = isPaused;
+    this.limitRate(group);
+    for (const { port } of dispatcher.members) port.changed?.(settings.ackTimeoutMs);
+    this.dispatchTask.schedule();
+  }
+
+  /** Treats erased events as settled. An erased event that a consumer holds may still be acknowledged. */
+  erase(counters: CounterSet): void {
+    this.workingSet.erase(counters, this.settlements.held());
+    this.settlements.erasures++;
+    const erased = this.leases.all().filter(({ key }) => counters.has(key));
+    for (const member of this.dispatcher.members) {
+      const ids = erased.filter(({ lease }) => lease?.member === member).map((open) => this.leases.idOf(open));
+      if (ids.length > 0) member.port.erased?.(ids);
+    }
+  }
+
+  /** Disconnects all consumers. The next runner redelivers the unsettled events. */
+  stop(reason: FlotillaError): void {
+    if (this.ending.signal.aborted) return;
+    this.ending.abort();
+    void this.progress.hurry();
+    this.options.onStopped();
+    this.idleTimer?.cancel();
+    this.settlements.stop();
+    this.space.stop();
+    this.dispatcher.stopDraining();
+    this.dispatcher.limiter?.stop();
+    this.workingSet.stop();
+    for (const { port } of this.dispatcher.members) port.ended(reason);
+    this.dispatcher.members.clear();
+  }
+
+  private limitRate(group: ConsumerGroup): void {
+    const { dispatcher, options } = this;
+    const limit = rateLimitOf(group);
+    if (limit === undefined) {
+      dispatcher.limiter?.stop();
+      dispatcher.limiter = undefined;
+    } else if (dispatcher.limiter !== undefined) dispatcher.limiter.limit = limit;
+    else
+      dispatcher.limiter = new RateLimiter(limit, {
+        clock: options.clock,
+        window: options.rateWindow(group),
+        progress: this.progress,
+        plan: () => this.plan(),
+        dispatch: () => this.dispatch(),
+      });
+  }
+
+  private plan(): void {
+    if (this.dispatcher.isEmpty) this.workingSet.wake();
+    else this.dispatchTask.schedule();
+  }
+
+  private dispatch(): void {
+    const isPaused = this.isPaused || this.space.reason !== undefined;
+    if (isPaused) this.dispatcher.limiter?.reservations?.want(0);
+    if (this.isSuspended || isPaused) return;
+    this.dispatcher.dispatch();
+    if (this.dispatcher.wantsCommits) this.progress.unblock();
+    this.workingSet.wake();
+    this.settlements.scheduleExpiry();
+  }
+
+  private dismiss(member: ConsumerState): void {
+    this.leave(member, true);
+    member.port.ended(changedGroup(this.options.group.name));
+  }
+
+  private leave(member: ConsumerState, isDismissed: boolean): void {
+    if (!this.dispatcher.members.delete(member)) return;
+    member.credit = 0;
+    if (member.worker === undefined) this.settlements.revoke(member, isDismissed);
+    else void this.progress.hurry();
+    this.workingSet.wake();
+    this.dispatchTask.schedule();
+    this.scheduleIdleStop();
+  }
+
+  /** Stops the runner of an abandoned consumer group to free its memory. The delay lets consumers reconnect. */
+  private scheduleIdleStop(): void {
+    if (this.dispatcher.members.size > 0) return;
+    this.idleTimer = this.options.clock.after(LIMITS.abandonedGroupMs, () => {
+      const isBusy = this.progress.isBusy || this.space.reason !== undefined;
+      if (this.leases.size + this.workingSet.backoffs.size > 0 || isBusy) this.scheduleIdleStop();
+      else this.stop(new FlotillaError('NOT_READY', 'the consumer group has no consumers; join it again'));
+    });
+  }
+}
+
+export function changedGroup(name: string): FlotillaError {
+  return new FlotillaError('NOT_READY', `consumer group "${name}" was reset or changed; join it again`);
+}

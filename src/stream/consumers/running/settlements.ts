@@ -1,0 +1,375 @@
+import { FlotillaError, ignoreFailure, invalidArgument, LIMITS, present } from '../../../base/index.js';
+import type { Proposed } from '../../../machine/index.js';
+import type { AttemptReport } from '../../../machine/stream/index.js';
+import type { Clock, Timer } from '../../../raft-group/index.js';
+import type { StreamGroup } from '../../base/stream-group.js';
+import { shortReason } from '../../base/system-copy.js';
+import { type ConsumerState, ExpiredDeliveries, type Nack, type Settlement } from '../base/consumer.js';
+import type { OpenEvent } from '../base/open-event.js';
+import { parkedCopy } from '../base/parked.js';
+import { NO_CHANGES, type ProgressCommitter } from '../base/progress-committer.js';
+import { suggestsRefusedAppend } from '../base/reported-errors.js';
+import type { SpacePause } from '../base/space-pause.js';
+import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
+import { type DeliveryLeases, leaseOf } from '../dispatch/leases.js';
+import { endLostLeases, type LossCause } from '../dispatch/lost-leases.js';
+import type { WorkingSet, WorkingSetOptions } from '../reading/working-set.js';
+
+/** The jobs whose cancellation is being committed. They may be neither acknowledged nor parked until that has ended. */
+export interface Cancelling {
+  /** See `OpenEvent.jobCounter`. */
+  readonly jobCounters: ReadonlySet<number>;
+  /** Never rejects. */
+  readonly ended: Promise<unknown>;
+}
+
+export interface SettlementsOptions extends Pick<WorkingSetOptions, 'progress' | 'dispatcher' | 'signal' | 'plan'> {
+  readonly groupName: string;
+  readonly clock: Clock;
+  readonly raftGroup: StreamGroup;
+  readonly space: SpacePause;
+  readonly leases: DeliveryLeases;
+  readonly workingSet: WorkingSet;
+  readonly cancelling: () => Cancelling | undefined;
+}
+
+/** Finding expired leases scans all of them, so the minimum time between scans grows with their number. */
+const EXPIRY_PAUSE_MS_PER_LEASE = 0.005;
+const OVERLOAD_RETRY_MS = 100;
+
+/** Decides and commits the outcome of each delivery, whether its consumer responds, times out or leaves. */
+export class Settlements {
+  /** The number of erasures so far. */
+  erasures = 0;
+  private readonly options: SettlementsOptions;
+  private readonly progress: ProgressCommitter;
+  private readonly leases: DeliveryLeases;
+  private readonly dispatcher: DeliveryDispatcher;
+  private readonly workingSet: WorkingSet;
+  private readonly parking = new Set<OpenEvent>();
+  /** By event, the delivery whose outcome the store has refused. Its failure uses no attempt. */
+  private readonly excused = new WeakMap<OpenEvent, number>();
+  private expiry: { readonly timer: Timer; readonly endMs: number } | undefined;
+
+  constructor(options: SettlementsOptions) {
+    this.options = options;
+    this.progress = options.progress;
+    this.leases = options.leases;
+    this.dispatcher = options.dispatcher;
+    this.workingSet = options.workingSet;
+  }
+
+  /** The events whose outcome is pending: those that are `leased`, `settling` or `parking`. */
+  held(): OpenEvent[] {
+    return [...this.leases.all(), ...this.parking];
+  }
+
+  async settle(member: ConsumerState, settlement: Settlement): Promise<Proposed | undefined> {
+    const { acknowledged, refused, extended, batch } = settlement;
+    const isMixed = refused.length + extended.length > 0;
+    const ids = isMixed ? [...acknowledged, ...refused.map(({ id }) => id), ...extended] : acknowledged;
+    if (hasDuplicates(ids))
+      throw invalidArgument('settlement.answers: duplicate answers for one delivery; none were applied');
+    const cancelling = this.options.cancelling();
+    if (cancelling !== undefined && ids.some((id) => cancelling.jobCounters.has(this.leases.get(id)?.jobCounter ?? 0)))
+      return await cancelling.ended.then(() => this.settle(member, settlement));
+    if (settlement.cancelsCredit === true) {
+      member.credit = 0;
+      void this.progress.hurry();
+    }
+    if (member.lostInSilence > 0) this.options.plan();
+    member.lostInSilence = 0;
+    const expired = ids.filter((id) => this.leases.heldBy(member, id) === undefined);
+    const held = expired.length === 0 ? acknowledged : acknowledged.filter((id) => this.leases.heldBy(member, id));
+    const settled = held.map((id) => present(this.leases.get(id), 'the delivery has no lease'));
+    if (batch !== undefined) requireRespondable(held.length === acknowledged.length ? settled : [], expired);
+    if (extended.length > 0) this.extend(member, settlement);
+    member.lastAnswered = Math.max(member.lastAnswered, settled.at(-1)?.delivery ?? 0);
+    const refusing =
+      refused.length === 0 ? undefined : Promise.all(refused.map((each) => this.refuse(member, each, settlement)));
+    for (const open of settled) open.moveTo('settling');
+    if (settled.length > 0) this.dispatcher.limiter?.started(settled);
+    const isEmpty = batch === undefined && settled.length === 0;
+    const acknowledging = isEmpty ? undefined : this.commitAcknowledged(member, settled, settlement, refusing);
+    if (refusing !== undefined) await Promise.all([acknowledging, refusing]);
+    const place = await acknowledging;
+    if (member.worker !== undefined && extended.length > 0) await this.confirmRenewal();
+    if (expired.length > 0) throw new ExpiredDeliveries(expired);
+    return place;
+  }
+
+  /** Ends the leases of a consumer that has left. See `ConsumerHandle.leave`. */
+  revoke(member: ConsumerState, isDismissed: boolean): void {
+    void this.progress.hurry();
+    const held = this.leases.all().filter((open) => open.lease?.member === member && open.state === 'leased');
+    if (isDismissed) for (const open of held) void this.nack(open, { id: this.leases.idOf(open), isReleased: true });
+    else this.lose(held, 'disconnect');
+  }
+
+  /** Ends the lease of a cancelled job. */
+  cancel(open: OpenEvent): void {
+    const [{ member }, id] = [leaseOf(open), this.leases.idOf(open)];
+    open.isCancelled = true;
+    this.leases.end(open);
+    this.dispatcher.limiter?.started([open]);
+    member.port.cancelled?.(id);
+    this.workingSet.redeliverAfter(0, open);
+    this.options.plan();
+  }
+
+  isBeingCancelled({ jobCounter }: OpenEvent): boolean {
+    return this.options.cancelling()?.jobCounters.has(jobCounter) === true;
+  }
+
+  /** Appends the parked copy atomically with the progress. */
+  async park(open: OpenEvent, reason: string, report?: AttemptReport): Promise<void> {
+    if (open.isErased || this.isBeingCancelled(open)) return await this.retry(open, 0, report);
+    open.moveTo('parking');
+    await this.commitParked(open, reason, report);
+  }
+
+  private async commitParked(open: OpenEvent, reason: string, report?: AttemptReport): Promise<void> {
+    const { erasures } = this;
+    const body = parkedCopy(this.options.groupName, open, reason);
+    this.parking.add(open);
+    // The lease has ended, so the next job could be sent before a refusal arrives.
+    this.options.space.add(open);
+    try {
+      const changes = { ...NO_CHANGES, settled: [open], parked: 1, report };
+      const { firstCounter } = await this.progress.commitWithBatch(changes, { body, isOwn: true });
+      this.workingSet.parked(open, firstCounter);
+    } catch (error) {
+      if (this.awaitsSpace(error)) {
+        this.options.space.add(open);
+        throw this.keep('events', error, () => {
+          if (this.erasures === erasures) return this.commitParked(open, reason, report);
+          // The reason and the report may quote an erased event.
+          if (!open.isErased) return this.commitParked(open, open.requireHistory().parkingReason);
+          this.parking.delete(open);
+          return this.retry(open, 0);
+        });
+      }
+      this.parking.delete(open);
+      this.workingSet.redeliverAfter(this.dispatcher.settings.backoffMaxMs, open);
+      throw error;
+    }
+    this.parking.delete(open);
+    this.workingSet.close([open]);
+  }
+
+  private awaitsSpace(error: unknown): error is FlotillaError {
+    return error instanceof FlotillaError && error.code === 'DISK_NEARLY_FULL' && !this.options.signal.aborted;
+  }
+
+  /**
+   * Commits an outcome once there is space, so that its handler need not run again. Returns the error for the consumer,
+   * whose request must not wait that long.
+   */
+  private keep(need: 'events' | 'progress', cause: FlotillaError, commit: () => Promise<unknown>): FlotillaError {
+    this.options.space.wait(need).then(commit).catch(ignoreFailure);
+    const message =
+      'a disk is nearly full, so the leader will store this outcome when you free disk space; the event is ' +
+      'redelivered if the leader changes first';
+    return new FlotillaError('OUTCOME_UNKNOWN', message, { cause });
+  }
+
+  /** Sets the timer for the first lease that can expire. */
+  scheduleExpiry(): void {
+    const { clock } = this.options;
+    const { firstEndMs: endMs, size } = this.leases;
+    if (size === 0 || this.options.signal.aborted || (this.expiry !== undefined && this.expiry.endMs <= endMs)) return;
+    this.expiry?.timer.cancel();
+    const timer = clock.after(Math.max(Math.floor(size * EXPIRY_PAUSE_MS_PER_LEASE), endMs - clock.nowMs()), () => {
+      this.expiry = undefined;
+      this.expireLeases(clock.nowMs());
+    });
+    this.expiry = { timer, endMs };
+  }
+
+  stop(): void {
+    this.expiry?.timer.cancel();
+  }
+
+  /** A deposed leader could otherwise renew a lease for longer than its successor waits. */
+  private async confirmRenewal(): Promise<void> {
+    const { raftGroup, signal } = this.options;
+    await raftGroup.confirmReadIndex();
+    if (signal.aborted || raftGroup.role !== 'leader')
+      throw new FlotillaError('NOT_LEADER', 'the leases were not renewed, because the leader changed; join again');
+  }
+
+  private extend(member: ConsumerState, settlement: Settlement): void {
+    const events = settlement.extended.flatMap((id) => this.leases.heldBy(member, id) ?? []);
+    const held = new Set(settlement.held);
+    const [started, waiting] = [this.dispatcher.newLease(member, true), this.dispatcher.newLease(member, false)];
+    for (const open of events) this.leases.extend(open, held.has(this.leases.idOf(open)) ? waiting : started);
+    this.dispatcher.limiter?.started(events.filter(({ lease }) => lease === started));
+    this.scheduleExpiry();
+  }
+
+  private async commitAcknowledged(
+    member: ConsumerState,
+    settled: readonly OpenEvent[],
+    { batch, report, isDeferrable = false }: Partial<Settlement>,
+    refusing?: Promise<unknown>,
+  ): Promise<Proposed | undefined> {
+    const changes = { settled, failed: NO_CHANGES.failed, acknowledged: settled.length, parked: 0, report };
+    const deferred = isDeferrable && batch === undefined && !this.workingSet.waitsFor(settled) ? settled.length : 0;
+    member.deferred += deferred;
+    let place: Proposed | undefined;
+    try {
+      // Commit the rejections first, because no part of a settlement may fail after its batch is committed.
+      if (batch !== undefined && refusing !== undefined) await refusing;
+      if (deferred > 0) await this.progress.defer(changes);
+      else if (batch === undefined) await this.progress.commit(changes);
+      else place = await this.progress.commitWithBatch(changes, batch);
+    } catch (error) {
+      // A webhook repeats its acknowledgement itself, even after its runner has stopped.
+      if (batch === undefined && report === undefined && this.awaitsSpace(error))
+        throw this.keep('progress', error, () => this.commitAcknowledged(member, settled, {}));
+      if (batch === undefined && error instanceof FlotillaError && error.code === 'TOO_MANY_REQUESTS') {
+        await new Promise<void>((resolve) => this.options.clock.after(OVERLOAD_RETRY_MS, resolve));
+        return await this.commitAcknowledged(member, settled, { report });
+      }
+      this.leaseAgain(settled, error, batch !== undefined);
+      throw error;
+    } finally {
+      member.deferred -= deferred;
+    }
+    for (const open of settled) this.leases.end(open);
+    this.workingSet.close(settled);
+    this.options.space.update();
+    return place;
+  }
+
+  /** The consumer keeps the events of a failed commit, and may settle them again. */
+  private leaseAgain(settled: readonly OpenEvent[], error: unknown, hasBatch: boolean): void {
+    for (const open of settled) {
+      open.moveTo('leased');
+      if (error instanceof FlotillaError && error.retryable) this.excused.set(open, open.delivery);
+      if (hasBatch && this.awaitsSpace(error)) this.options.space.add(open);
+    }
+    this.renew(settled);
+  }
+
+  private renew(events: readonly OpenEvent[]): void {
+    for (const open of events) this.leases.extend(open, this.dispatcher.newLease(leaseOf(open).member, true));
+    this.scheduleExpiry();
+  }
+
+  private refuse(member: ConsumerState, refusal: Nack, { report, onLongDelay }: Settlement): Promise<void> | undefined {
+    const open = this.leases.heldBy(member, refusal.id);
+    if (open === undefined) return undefined;
+    if (refusal.isReleased === true) this.dispatcher.limiter?.returned(open, refusal.isDeclined === true);
+    const committed = this.nack(open, refusal, report);
+    if (this.workingSet.expiresInBackoff(open)) onLongDelay?.();
+    return committed;
+  }
+
+  /** Handles a negative acknowledgement. Resolves when the outcome is committed. */
+  private async nack(open: OpenEvent, refusal: Nack, report?: AttemptReport): Promise<void> {
+    const { backoffMs, backoffMaxMs, maxDeliveries, ackTimeoutMs } = this.dispatcher.settings;
+    const { member } = leaseOf(open);
+    this.leases.end(open);
+    this.dispatcher.limiter?.started([open]);
+    this.options.plan();
+    const history = open.requireHistory();
+    history.lastMember = member;
+    if (refusal.isDeclined === true) {
+      if (refusal.error !== undefined) history.lastError = shortReason(refusal.error);
+      history.declinedBy = [...(history.declinedBy ?? []).filter((each) => this.dispatcher.members.has(each)), member];
+      return this.workingSet.redeliverAfter(0, open);
+    }
+    // If a consumer releases an isolated event without starting it, delay the redelivery. Otherwise the dispatcher
+    // would at once stop sending that consumer other events again, to make room for this one.
+    if (refusal.isReleased === true)
+      return this.workingSet.redeliverAfter(history.isIsolated && member.credit > 0 ? ackTimeoutMs : 0, open);
+    history.batchLimit = undefined;
+    if (refusal.isPostponed === true) return await this.retry(open, refusal.retryMs ?? backoffMs, undefined, true);
+    if (refusal.parkedFor === undefined && (this.isExcused(open) || this.pausesForAppend(open, refusal)))
+      return this.workingSet.redeliverAfter(refusal.retryMs ?? (this.options.space.reason ? 0 : backoffMs), open);
+    history.failures++;
+    if (refusal.error !== undefined) history.lastError = shortReason(refusal.error);
+    if (refusal.parkedFor !== undefined || (history.failures >= maxDeliveries && report?.pausedFor === undefined))
+      await this.park(open, refusal.parkedFor ?? history.parkingReason, report);
+    else
+      await this.retry(
+        open,
+        refusal.retryMs ?? Math.min(backoffMaxMs, backoffMs * 2 ** (history.failures - 1)),
+        report,
+      );
+  }
+
+  private isExcused(open: OpenEvent): boolean {
+    return this.excused.get(open) === open.delivery;
+  }
+
+  /** Pauses if the handler seems to have failed on an append that the stream still refuses. Returns whether it did. */
+  private pausesForAppend(open: OpenEvent, { error = '' }: Nack): boolean {
+    const { raftGroup, clock, space } = this.options;
+    const isRecent = clock.nowMs() - raftGroup.diskRefusalMs <= this.dispatcher.settings.ackTimeoutMs;
+    if (!isRecent || raftGroup.diskShortage('events') === undefined || !suggestsRefusedAppend(error)) return false;
+    space.add(open);
+    return true;
+  }
+
+  private lose(held: readonly OpenEvent[], cause: LossCause): void {
+    const lost = held.filter((open) => !this.isExcused(open));
+    for (const open of held)
+      if (this.isExcused(open)) void this.nack(open, { id: this.leases.idOf(open), isReleased: true });
+    if (lost.length === 0) return;
+    const charged = endLostLeases(this.leases, lost, cause);
+    this.dispatcher.limiter?.started(lost);
+    for (const open of lost) {
+      const { failures, parkingReason } = open.requireHistory();
+      const isLast = charged.has(open) && failures >= this.dispatcher.settings.maxDeliveries;
+      // If the write fails, the event is still redelivered, and the next leader counts one attempt less.
+      (isLast ? this.park(open, parkingReason) : this.retry(open, 0)).catch(ignoreFailure);
+    }
+    this.options.plan();
+  }
+
+  private retry(open: OpenEvent, afterMs: number, report?: AttemptReport, isPostponed = false): Promise<void> {
+    // A longer delay means "until `retryNow()`", and its end may not be a valid date.
+    const delayMs = Math.min(afterMs, LIMITS.delayMsMax);
+    const history = open.requireHistory();
+    history.declinedBy = undefined;
+    history.isPostponed = isPostponed;
+    const failed = [history.toFailedEvent(open.key, this.options.clock.utcMs(), delayMs)];
+    const recorded = this.progress.commit({ ...NO_CHANGES, failed, retried: open, isPostponed, report });
+    this.workingSet.redeliverAfter(delayMs, open);
+    return recorded;
+  }
+
+  private expireLeases(nowMs: number): void {
+    const ending = this.leases.expiringBy(nowMs);
+    const lost = ending.filter(({ state }) => state === 'leased');
+    for (const member of new Set(lost.map((open) => leaseOf(open).member)))
+      member.port.expired?.(lost.filter(({ lease }) => lease?.member === member).map((open) => this.leases.idOf(open)));
+    // A recorded worker keeps its leases when it disconnects.
+    const isOrphan = (open: OpenEvent): boolean => {
+      const { member } = leaseOf(open);
+      return member.worker !== undefined && !this.dispatcher.members.has(member);
+    };
+    const orphans = lost.filter(isOrphan);
+    const overdue = lost.filter((open) => !isOrphan(open));
+    this.lose(overdue, 'timeout');
+    this.lose(orphans, 'disconnect');
+    // A lease does not end while its acknowledgement is being committed.
+    this.renew(ending.filter(({ state }) => state === 'settling'));
+  }
+}
+
+/** A settlement with a batch is atomic. */
+function requireRespondable(settled: readonly OpenEvent[], [id]: readonly number[]): void {
+  const erased = 'the delivered event was erased, so nothing was appended; acknowledge it without a response';
+  if (settled.some(({ isErased }) => isErased))
+    throw new FlotillaError('CONDITION_FAILED', erased, { reason: 'EVENTS_ERASED' });
+  if (id !== undefined)
+    throw new FlotillaError('DELIVERY_EXPIRED', `this consumer no longer holds delivery ${id}; nothing was appended`);
+}
+
+/** Optimized for ascending ids, because events are nearly always settled in delivery order. */
+function hasDuplicates(ids: readonly number[]): boolean {
+  return ids.some((id, at) => at > 0 && id <= (ids[at - 1] ?? 0)) && new Set(ids).size < ids.length;
+}
