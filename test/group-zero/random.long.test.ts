@@ -14,7 +14,7 @@ import {
   seededRandom,
 } from '../../src/base/index.js';
 import { CLUSTER_GROUP } from '../../src/cluster/index.js';
-import { addMember, type MembersView, removeMember } from '../../src/service/cluster/members.js';
+import { addMember, type MembersView, removeMember } from '../../src/service/context/members.js';
 import { memberOf } from '../support/fakes/group-parts.js';
 import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
 import { scaled } from '../support/scale.js';

@@ -10,7 +10,7 @@ import { openIn } from '../../src/node/embedded/store.js';
 import { HOST } from '../../src/node/environment.js';
 import { OPERATIONS, type Operation } from '../../src/operations/index.js';
 import { RpcClient } from '../../src/rpc/index.js';
-import { RelayedCalls } from '../../src/service/routing/relayed-calls.js';
+import { RelayedCalls } from '../../src/service/context/relayed-calls.js';
 import { StoredIndexFolder } from '../../src/storage/index-files/index-folder.js';
 import { Segment } from '../../src/storage/segment/segment.js';
 import { Indexer } from '../../src/stream/event-index/upkeep/indexer.js';

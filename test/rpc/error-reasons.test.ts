@@ -6,8 +6,8 @@ import { budgetExhausted } from '../../src/rpc/port-connections.js';
 import { errorFromStatus, statusFromError } from '../../src/rpc/status.js';
 import type { TokenKeys } from '../../src/security/index.js';
 import { authenticate } from '../../src/service/auth/authenticate.js';
+import { requireIncarnation } from '../../src/service/context/streams.js';
 import { AppendWindow } from '../../src/service/produce/append-window.js';
-import { requireIncarnation } from '../../src/service/streams/streams.js';
 import { decodeMessage, encodeMessage, failureFromProto, failureToProto, proto } from '../../src/wire/index.js';
 
 test('trailers, Failure messages and HTTP problems carry the reason, whatever the wording', () => {

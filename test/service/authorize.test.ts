@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { compileNamespaces } from '../../src/event/index.js';
 import { OPERATIONS, type Operation } from '../../src/operations/index.js';
-import { namespacesFor } from '../../src/service/auth/authorize.js';
 import { conditionsWithin } from '../../src/service/auth/query-scope.js';
+import { namespacesFor } from '../../src/service/context/authorize.js';
 import { authorize, type Caller, type Service, unrestricted } from '../../src/service/index.js';
 import { isUntouchable, stubService } from '../support/fakes/untouchable.js';
 

@@ -4,8 +4,8 @@ import { type ActorId, actorId, type CallMeter, FlotillaError, LIMITS, present }
 import { FIRST_NAMED_EPOCH } from '../../src/machine/stream/producers.js';
 import { OPERATIONS, type Operation } from '../../src/operations/index.js';
 import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
+import { type Call, Dispatcher } from '../../src/service/context/dispatcher.js';
 import { type Caller, type Relay, unrestricted } from '../../src/service/index.js';
-import { type Call, Dispatcher } from '../../src/service/routing/dispatcher.js';
 import { dispatcherOver } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 

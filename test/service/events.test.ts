@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
+import { EventUseCases } from '../../src/service/events.js';
 import { unrestricted } from '../../src/service/index.js';
 import { AppendAdmission } from '../../src/service/produce/append-admission.js';
 import { ReadResources } from '../../src/service/read/read-resources.js';
-import { EventUseCases } from '../../src/service/streams/events.js';
 import { createMetrics } from '../../src/telemetry/index.js';
 import { singleNodeDispatcher } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { AssertionFailure } from '../../src/base/index.js';
-import { pulled } from '../../src/service/read/read-request.js';
+import { pulled } from '../../src/service/context/sink.js';
 import { GroupFeed } from '../../src/stream/consumers/reading/feed.js';
 import { jobs, TestGroup } from '../stream/consumers/test-group.js';
 

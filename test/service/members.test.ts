@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, type Member } from '../../src/base/index.js';
-import { addMember, type MembersView, removeMember, requireCluster } from '../../src/service/cluster/members.js';
+import { addMember, type MembersView, removeMember, requireCluster } from '../../src/service/context/members.js';
 import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
 import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
 

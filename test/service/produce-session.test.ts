@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { actorId, FlotillaError, LIMITS } from '../../src/base/index.js';
+import type { Dispatcher } from '../../src/service/context/dispatcher.js';
+import type { OutboundCall } from '../../src/service/context/relayed-calls.js';
+import { NoLocalReplicaError } from '../../src/service/context/streams.js';
 import { type Streams, unrestricted } from '../../src/service/index.js';
 import { AppendAdmission } from '../../src/service/produce/append-admission.js';
 import type { NumberedBatch, ProduceAnswer, ProducerStream } from '../../src/service/produce/produce-messages.js';
 import { ProduceSession, type ProduceSessionOptions } from '../../src/service/produce/produce-session.js';
-import type { Dispatcher } from '../../src/service/routing/dispatcher.js';
-import type { OutboundCall } from '../../src/service/routing/relayed-calls.js';
-import { NoLocalReplicaError } from '../../src/service/streams/streams.js';
 import { createMetrics } from '../../src/telemetry/index.js';
 import { singleNodeDispatcher } from '../support/fakes/calls.js';
 import { mockedTime } from '../support/fakes/mocked-time.js';

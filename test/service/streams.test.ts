@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { requireIncarnation } from '../../src/service/streams/streams.js';
+import { requireIncarnation } from '../../src/service/context/streams.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 test('a node without a leader may be stale, so it returns NO_LEADER for an incarnation mismatch', async () => {

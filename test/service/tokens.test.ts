@@ -3,7 +3,7 @@ import { test } from 'node:test';
 import { LIMITS, UNAUTHENTICATED_CALLER } from '../../src/base/index.js';
 import { ClusterKey, TokenKeys } from '../../src/security/index.js';
 import { LogIn } from '../../src/service/auth/log-in.js';
-import { TokenUseCases } from '../../src/service/auth/tokens.js';
+import { TokenUseCases } from '../../src/service/tokens.js';
 
 const ANN = { name: 'ann', passwordHash: 'right', permissions: [], createdMs: 0 };
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, FlotillaError, finish } from '../../src/base/index.js';
-import { storedFilter } from '../../src/service/read/stored-filter.js';
+import { storedFilter } from '../../src/service/auth/stored-filter.js';
 import { parseTerm } from '../../src/wire/filter/where-term.js';
 import { compileFilter, compileStoredFilter, portableTerm } from '../../src/wire/index.js';
 import { fc } from '../support/fast-check.js';

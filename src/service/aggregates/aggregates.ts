@@ -4,11 +4,11 @@ import { OPERATIONS } from '../../operations/index.js';
 import type { SaveOutcome } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
 import { accountRefOf } from '../auth/account-ref.js';
-import { authorizeCall } from '../auth/authorize.js';
+import { authorizeCall } from '../context/authorize.js';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
+import { requireIncarnation } from '../context/streams.js';
 import { endPosition } from '../read/read-position.js';
-import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
-import { requireIncarnation } from '../streams/streams.js';
-import { type SnapshotName, snapshotAccess } from './snapshot-access.js';
+import { type SnapshotName, snapshotAccess } from '../read/snapshot-access.js';
 
 /** See proto/flotilla/v1/aggregate_service.proto. */
 export interface NewSnapshot extends SnapshotName {

@@ -5,7 +5,7 @@
  */
 import { FlotillaError } from '../../base/index.js';
 import type { FilterOrigin, StoredFilter } from '../../machine/stream/index.js';
-import { isCoveredBy, type Scope, scopeOf } from './authorize.js';
+import { isCoveredBy, type Scope, scopeOf } from '../context/authorize.js';
 
 /** Returns the `limitedTo` restrictions to store with a filter chosen by a caller with this scope. */
 export function originOf(scope: Scope | undefined): FilterOrigin {

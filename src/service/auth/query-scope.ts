@@ -11,7 +11,7 @@ import {
   selectsNamespaces,
 } from '../../event/index.js';
 import type { FilterTerms } from '../../wire/index.js';
-import { isCovered, isCoveredBy, type Scope } from './authorize.js';
+import { isCovered, isCoveredBy, type Scope } from '../context/authorize.js';
 
 /** Whether the filter can select only events within the scope. */
 export function selectsWithin(terms: QueryTerms, scope: Scope): boolean {

@@ -4,11 +4,11 @@ import { DEFAULT_STREAM } from '../../event/index.js';
 import type { BackupChange } from '../../machine/cluster/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { proto } from '../../wire/index.js';
-import { authorizeCall, uncounted } from '../auth/authorize.js';
+import type { BackupAgent, ReplicaHead, StreamLag, UploaderState } from '../cluster/backup-agent.js';
 import type { ClusterView } from '../cluster/cluster.js';
-import { requireCluster } from '../cluster/members.js';
-import type { Call, ClusterContext, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
-import type { BackupAgent, ReplicaHead, StreamLag, UploaderState } from './backup-agent.js';
+import { authorizeCall, uncounted } from '../context/authorize.js';
+import type { Call, ClusterContext, Dispatcher, NodeRequest } from '../context/dispatcher.js';
+import { requireCluster } from '../context/members.js';
 
 type Detail = 'none' | 'heads' | 'lags';
 

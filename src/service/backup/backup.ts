@@ -3,11 +3,11 @@ import { OPERATIONS } from '../../operations/index.js';
 import { type GroupLog, type Storage, systemClock } from '../../raft-group/index.js';
 import type { Stream } from '../../stream/index.js';
 import { encodeCheckpoint, type LogTail, type proto, tailAfter } from '../../wire/index.js';
+import type { Dispatcher, StreamingCall } from '../context/dispatcher.js';
+import type { Sink } from '../context/sink.js';
+import { findStream, requireIncarnation, type Streams } from '../context/streams.js';
 import { type CommittedEnd, committedEnd } from '../read/read-position.js';
-import type { Sink } from '../read/read-request.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
-import type { Dispatcher, StreamingCall } from '../routing/dispatcher.js';
-import { findStream, requireIncarnation, type Streams } from '../streams/streams.js';
 import { BackupPace } from './backup-pace.js';
 
 export interface BackupSource {

@@ -2,9 +2,9 @@ import { type Caller, FlotillaError } from '../../base/index.js';
 import { type ClusterState, isHeldBy } from '../../machine/cluster/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { CatalogueCopy } from '../../wire/index.js';
-import { authorizeCall } from '../auth/authorize.js';
 import type { ClusterView } from '../cluster/cluster.js';
-import { requireCluster } from '../cluster/members.js';
+import { authorizeCall } from '../context/authorize.js';
+import { requireCluster } from '../context/members.js';
 import { committedEnd } from '../read/read-position.js';
 
 /** Copies the cluster's metadata for a backup. */

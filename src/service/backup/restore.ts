@@ -3,10 +3,10 @@ import type { CatalogueEntry } from '../../machine/cluster/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { GroupRestoring } from '../../raft-group/index.js';
 import type { proto } from '../../wire/index.js';
-import { authorizeCall } from '../auth/authorize.js';
 import type { ClusterView } from '../cluster/cluster.js';
+import { authorizeCall } from '../context/authorize.js';
+import type { Streams } from '../context/streams.js';
 import type { Catalogue } from '../streams/catalogue.js';
-import type { Streams } from '../streams/streams.js';
 import { RestoredLog } from './restored-log.js';
 
 /** Part of a log exported by `BackupUseCases.readLog`. Sent in order: `start`, checkpoint chunks, records, `end`. */

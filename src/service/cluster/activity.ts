@@ -1,10 +1,10 @@
 import { type ActorId, type Caller, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Metrics } from '../../telemetry/index.js';
-import { authorizeCall, uncounted } from '../auth/authorize.js';
-import type { Call, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
+import { authorizeCall, uncounted } from '../context/authorize.js';
+import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
+import { requireCluster } from '../context/members.js';
 import type { ClusterView } from './cluster.js';
-import { requireCluster } from './members.js';
 
 type TrafficMetrics = Pick<Metrics, 'eventsIn' | 'eventsOut' | 'appendSeconds'>;
 

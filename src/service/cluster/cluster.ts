@@ -13,12 +13,12 @@ import { type Configuration, isVoter } from '../../raft/index.js';
 import type { HostedGroup, LinkState } from '../../raft-group/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
-import { authorizeCall, uncounted } from '../auth/authorize.js';
-import type { BackupAgent } from '../backup/backup-agent.js';
-import type { Call, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
-import { asActor, type MembersView, removeMember, transferLeadership } from './members.js';
+import { authorizeCall, uncounted } from '../context/authorize.js';
+import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
+import { asActor, type MembersView, removeMember, transferLeadership } from '../context/members.js';
+import type { QuarantinedOn } from '../context/removal-quarantine.js';
+import type { BackupAgent } from './backup-agent.js';
 import { Placement } from './placement.js';
-import type { QuarantinedOn } from './removal-quarantine.js';
 
 /** The current state of a node and its cluster. */
 export interface ClusterView extends MembersView {

@@ -2,7 +2,7 @@ import { type ActorId, FlotillaError, LIMITS, unrestricted } from '../../base/in
 import type { StoredMebibytes } from '../../machine/cluster/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
-import type { Call, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
+import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
 import type { ClusterView } from './cluster.js';
 
 /** Collects the members' disk usage for stream placement. Queries them only when a stream is created. */

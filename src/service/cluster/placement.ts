@@ -10,8 +10,8 @@ import {
 } from '../../machine/cluster/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { HostedGroup } from '../../raft-group/index.js';
-import type { Call, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
-import { findMember, type MembersView, requireCluster } from './members.js';
+import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
+import { findMember, type MembersView, requireCluster } from '../context/members.js';
 
 /** The node state that placement changes need. */
 interface PlacementView extends Pick<MembersView, 'self' | 'cluster' | 'isLinked'> {

@@ -1,6 +1,6 @@
 import type { ActorId } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import type { Call, Dispatcher } from '../routing/dispatcher.js';
+import type { Call, Dispatcher } from '../context/dispatcher.js';
 
 /** An event that a node publishes about itself or its clients. */
 export interface StatusEvent {

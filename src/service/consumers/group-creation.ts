@@ -6,9 +6,9 @@ import type { ConsumerGroup, GroupSettings } from '../../machine/stream/index.js
 import type { Stream } from '../../stream/index.js';
 import { grownGroupFilter } from '../auth/filter-growth.js';
 import { originOf, requireAdoptable } from '../auth/filter-origin.js';
-import { addedNamespaces, grownFilter } from '../read/stored-filter.js';
+import { addedNamespaces, grownFilter } from '../auth/stored-filter.js';
+import type { StreamContext } from '../context/dispatcher.js';
 import { checkDefinitions, findNewKinds, type WorkerDefinitions, withKnown } from '../read/worker-definitions.js';
-import type { StreamContext } from '../routing/dispatcher.js';
 import { derivedRules, textsToRemember } from './derived-order.js';
 import {
   changedSettings,

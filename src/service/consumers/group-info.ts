@@ -19,10 +19,10 @@ import {
 } from '../../machine/stream/index.js';
 import { type BacklogStats, type ConsumerGroupStats, type Stream, unknownGroup } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
+import { storedFilter } from '../auth/stored-filter.js';
+import { requireIncarnation } from '../context/streams.js';
 import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.js';
 import { checkedTime } from '../read/read-request.js';
-import { storedFilter } from '../read/stored-filter.js';
-import { requireIncarnation } from '../streams/streams.js';
 
 /** Identifies a consumer group. An empty `stream` means the default stream. */
 export interface GroupName {

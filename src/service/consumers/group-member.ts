@@ -18,16 +18,9 @@ import { DEFAULT_STREAM } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { InboundRelay } from '../../peer/index.js';
 import { type ConsumerHandle, type ConsumerPort, ExpiredDeliveries, type Stream } from '../../stream/index.js';
-import { authorizeCall, type Scope } from '../auth/authorize.js';
-import {
-  type AppendAdmission,
-  arrivedBatch,
-  countEvents,
-  type Receipt,
-  type RelayedBatch,
-} from '../produce/append-admission.js';
-import { type Dispatcher, remoteLeader } from '../routing/dispatcher.js';
-import { asRetryable, type OutboundCall } from '../routing/relayed-calls.js';
+import { authorizeCall, type Scope } from '../context/authorize.js';
+import { type Dispatcher, remoteLeader } from '../context/dispatcher.js';
+import { asRetryable, type OutboundCall } from '../context/relayed-calls.js';
 import {
   findStream,
   type NoLocalReplicaError,
@@ -35,7 +28,14 @@ import {
   type Streams,
   withLeader,
   withLeaderHint,
-} from '../streams/streams.js';
+} from '../context/streams.js';
+import {
+  type AppendAdmission,
+  arrivedBatch,
+  countEvents,
+  type Receipt,
+  type RelayedBatch,
+} from '../produce/append-admission.js';
 import { infoOf, requireOpenGroup } from './group-info.js';
 import { isVisible, requireAccess } from './group-scope.js';
 import type { JoinRequest, MemberAnswer, MemberRequest, NumberedSettlement } from './member-messages.js';

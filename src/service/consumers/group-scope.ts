@@ -4,9 +4,9 @@ import { type Caller, FlotillaError } from '../../base/index.js';
 import type { ConsumerGroup } from '../../machine/stream/index.js';
 import { type Stream, unknownGroup } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
-import { actionOf, isPermitted, namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
 import { narrowedToScope, selectsWithin } from '../auth/query-scope.js';
-import type { StreamContext } from '../routing/dispatcher.js';
+import { actionOf, isPermitted, namespacesFor, type Scope, uncounted } from '../context/authorize.js';
+import type { StreamContext } from '../context/dispatcher.js';
 import { groupOf } from './group-info.js';
 
 export function isVisible({ settings }: Pick<ConsumerGroup, 'settings'>, scope: Scope | undefined): boolean {

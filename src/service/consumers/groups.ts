@@ -3,11 +3,8 @@ import type { Caller } from '../../base/index.js';
 import type { ParkedEvent } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { type Delivery, ExpiredDeliveries, type PullLimits, type Settlement } from '../../stream/index.js';
-import { ANY_GROUP, authorize } from '../auth/authorize.js';
 import { originOf } from '../auth/filter-origin.js';
-import type { AppendAdmission, Receipt } from '../produce/append-admission.js';
-import { Reader, type ReadResources } from '../read/read-resources.js';
-import { type OnSubscribed, observeConsumer } from '../read/subscriptions.js';
+import { ANY_GROUP, authorize } from '../context/authorize.js';
 import {
   type Call,
   type Dispatcher,
@@ -15,8 +12,10 @@ import {
   iterated,
   type StreamContext,
   type StreamingContext,
-} from '../routing/dispatcher.js';
-import { findStream, type Streams } from '../streams/streams.js';
+} from '../context/dispatcher.js';
+import { findStream, type Streams } from '../context/streams.js';
+import type { AppendAdmission, Receipt } from '../produce/append-admission.js';
+import { Reader, type ReadResources } from '../read/read-resources.js';
 import { type CreatedGroup, create, type NewGroup } from './group-creation.js';
 import {
   changedSettings,
@@ -35,6 +34,7 @@ import { filterWithin, isListedFor, requireAccess } from './group-scope.js';
 import { JobUseCases } from './jobs.js';
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
 import { type JobResponse, respond } from './responses.js';
+import { type OnSubscribed, observeConsumer } from './subscriptions.js';
 
 /** Absent settings are unchanged. */
 export interface GroupChanges extends GroupName {

@@ -2,9 +2,9 @@ import { FlotillaError, invalidArgument, type JobState, LIMITS } from '../../bas
 import { type EventId, parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Job, JobInfo } from '../../stream/index.js';
-import { namespacesFor, uncounted } from '../auth/authorize.js';
+import { namespacesFor, uncounted } from '../context/authorize.js';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { countOf } from '../read/read-request.js';
-import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import type { GroupName } from './group-info.js';
 import { isListedFor, requireAccess } from './group-scope.js';
 

@@ -15,7 +15,7 @@ import {
   without,
 } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
-import type { Scope } from '../auth/authorize.js';
+import type { Scope } from '../context/authorize.js';
 import { committedEnd } from '../read/read-position.js';
 import { countOf } from '../read/read-request.js';
 import type { Reader } from '../read/read-resources.js';

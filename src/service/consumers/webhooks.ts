@@ -24,10 +24,10 @@ import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import { checkHeaders, checkSecret, newSecret } from '../../webhook/index.js';
 import { type AccountRef, accountOf, accountRefOf, currentRef, isSameAccount } from '../auth/account-ref.js';
-import { isPermitted } from '../auth/authorize.js';
-import { requireCluster } from '../cluster/members.js';
+import { isPermitted } from '../context/authorize.js';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
+import { requireCluster } from '../context/members.js';
 import { countOf } from '../read/read-request.js';
-import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import {
   changedSettings,
   changePause,

@@ -1,8 +1,8 @@
 import type { Caller, Finding, Member } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import { authorizeCall, uncounted } from '../auth/authorize.js';
 import type { ClusterView } from '../cluster/cluster.js';
-import type { Call, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
+import { authorizeCall, uncounted } from '../context/authorize.js';
+import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
 import { checkMembers } from './member-checks.js';
 import { checkQuorums } from './quorum-checks.js';
 import type { NodeReport, NodeResponse, Survey } from './survey.js';

@@ -22,11 +22,11 @@ import {
   type proto,
   requireAtMost,
 } from '../../wire/index.js';
-import { uncounted } from '../auth/authorize.js';
 import type { ClusterView } from '../cluster/cluster.js';
-import { requireCluster } from '../cluster/members.js';
-import type { Call, Dispatcher, NodeRequest, StreamContext } from '../routing/dispatcher.js';
-import { ancestryOf, findStream, NoLocalReplicaError, requireIncarnation, type Streams } from '../streams/streams.js';
+import { uncounted } from '../context/authorize.js';
+import type { Call, Dispatcher, NodeRequest, StreamContext } from '../context/dispatcher.js';
+import { requireCluster } from '../context/members.js';
+import { ancestryOf, findStream, NoLocalReplicaError, requireIncarnation, type Streams } from '../context/streams.js';
 
 interface ExportErasuresResponse extends Omit<proto.ExportErasuresResponse, 'ancestry' | 'expiredThrough'> {
   expiredThrough: number;

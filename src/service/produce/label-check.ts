@@ -4,7 +4,7 @@ import type { Caller, Work } from '../../base/index.js';
 import { DefinitionCheck, type LabeledEvent, type MissingLabels } from '../../event/index.js';
 import type { Stream } from '../../stream/index.js';
 import { openingBody, type PackedBody } from '../../wire/index.js';
-import { isPermitted, namespacesFor, uncounted } from '../auth/authorize.js';
+import { isPermitted, namespacesFor, uncounted } from '../context/authorize.js';
 
 export type LabelCheck = (event: LabeledEvent) => MissingLabels | undefined;
 

@@ -1,8 +1,8 @@
 import { type ActorId, type Caller, DroppingQueue, FlotillaError, LIMITS, unrestricted } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { NonDurableBatch, Stream } from '../../stream/index.js';
-import type { Call, Dispatcher } from '../routing/dispatcher.js';
-import { knownStream, NoLocalReplicaError, type Streams } from '../streams/streams.js';
+import type { Call, Dispatcher } from '../context/dispatcher.js';
+import { knownStream, NoLocalReplicaError, type Streams } from '../context/streams.js';
 import { type AppendAdmission, countEvents, type NonDurableRequest } from './append-admission.js';
 
 /** A batch for a stream's listeners on one node. */

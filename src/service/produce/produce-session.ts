@@ -4,13 +4,13 @@ import { plainLengthOf } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
-import { authorizeCall } from '../auth/authorize.js';
-import type { Dispatcher } from '../routing/dispatcher.js';
-import { RelayedProducer } from '../routing/relayed-sessions.js';
-import { knownStream, NoLocalReplicaError, type Streams, withLeader } from '../streams/streams.js';
+import { authorizeCall } from '../context/authorize.js';
+import type { Dispatcher } from '../context/dispatcher.js';
+import { knownStream, NoLocalReplicaError, type Streams, withLeader } from '../context/streams.js';
 import { type AppendAdmission, countEvents, type NewBatch, type PendingAppend } from './append-admission.js';
 import { BusyNoticeTimer } from './busy-notice-timer.js';
 import type { NumberedBatch, ProduceAnswer, ProducerStream } from './produce-messages.js';
+import { RelayedProducer } from './relayed-sessions.js';
 
 export interface ProduceSessionOptions {
   readonly streams: Streams;

@@ -4,8 +4,8 @@ import { type Accounts, accountNamed } from '../../machine/cluster/index.js';
 import type { Proposed } from '../../machine/index.js';
 import type { Stream } from '../../stream/index.js';
 import { accountOf, accountRefOf } from '../auth/account-ref.js';
-import { namespacesFor, type Scope } from '../auth/authorize.js';
 import { isWithin } from '../auth/filter-origin.js';
+import { namespacesFor, type Scope } from '../context/authorize.js';
 
 export interface ReceiptAccess {
   readonly caller: Caller;

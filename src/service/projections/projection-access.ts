@@ -3,10 +3,9 @@ import { checkProjectionName } from '../../event/index.js';
 import type { Projection, StoredFilter } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
-import type { Scope } from '../auth/authorize.js';
 import { narrowedToScope, selectsWithin } from '../auth/query-scope.js';
-
-import { storedFilter } from '../read/stored-filter.js';
+import { storedFilter } from '../auth/stored-filter.js';
+import type { Scope } from '../context/authorize.js';
 
 /** A restricted caller sees only the projections whose filters lie within its namespaces. */
 export function isVisible({ filter }: Pick<Projection, 'filter'>, scope: Scope | undefined): boolean {

@@ -12,9 +12,9 @@ import {
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
 import { originOf } from '../auth/filter-origin.js';
+import { addedNamespaces, grownFilter, isSameFilter } from '../auth/stored-filter.js';
+import type { StreamContext } from '../context/dispatcher.js';
 import { eventAt, noSuchEvent, startPosition } from '../read/read-position.js';
-import { addedNamespaces, grownFilter, isSameFilter } from '../read/stored-filter.js';
-import type { StreamContext } from '../routing/dispatcher.js';
 import { findProjection, permittedFilter } from './projection-access.js';
 import { ConcurrentChange, retryingConflicts } from './projection-conflicts.js';
 import { missedEventOf, revised } from './projection-growth.js';

@@ -1,5 +1,5 @@
 import { FlotillaError } from '../../base/index.js';
-import type { StreamContext } from '../routing/dispatcher.js';
+import type { StreamContext } from '../context/dispatcher.js';
 
 const MAX_ATTEMPTS = 10;
 

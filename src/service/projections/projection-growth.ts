@@ -12,7 +12,7 @@ import {
   withEntries,
 } from '../../machine/stream/index.js';
 import { outcomesIn, type Stream } from '../../stream/index.js';
-import { addedNamespaces } from '../read/stored-filter.js';
+import { addedNamespaces } from '../auth/stored-filter.js';
 
 /**
  * Returns the id of a missed event. `reached` is the last checkpoint that an instance reached with the previous

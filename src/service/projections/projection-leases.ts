@@ -2,7 +2,7 @@ import { type Caller, FlotillaError, isInProcess, LIMITS } from '../../base/inde
 import type { Projection } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import { type AccountRef, accountRefOf, CLUSTER_ACCOUNT, isValidAccount } from '../auth/account-ref.js';
-import { requireCluster, type VersionView } from '../cluster/members.js';
+import { requireCluster, type VersionView } from '../context/members.js';
 
 export interface LeaseOptions {
   readonly view: VersionView;

@@ -14,7 +14,7 @@ import {
 } from '../../machine/stream/index.js';
 import { outcomesIn, type Stream } from '../../stream/index.js';
 import { compileStoredFilter, filterToProto, type proto } from '../../wire/index.js';
-import type { StreamContext } from '../routing/dispatcher.js';
+import type { StreamContext } from '../context/dispatcher.js';
 import { findProjection } from './projection-access.js';
 import { checkpointThrough } from './projection-checkpoints.js';
 import { ConcurrentChange } from './projection-conflicts.js';

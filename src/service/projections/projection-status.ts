@@ -1,8 +1,8 @@
 import { acceptsGap, type Projection, resumableCounter } from '../../machine/stream/index.js';
 import type { ProjectionHealth } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
-import type { StreamContext } from '../routing/dispatcher.js';
-import { ancestryOf } from '../streams/streams.js';
+import type { StreamContext } from '../context/dispatcher.js';
+import { ancestryOf } from '../context/streams.js';
 import { reportedCheckpoint } from './projection-checkpoints.js';
 import type { ProjectionLeases } from './projection-leases.js';
 import { replayStatusOf } from './projection-replay.js';

@@ -11,13 +11,13 @@ import {
 import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import { orderRulesFromProto, type proto } from '../../wire/index.js';
-import { namespacesFor, uncounted } from '../auth/authorize.js';
 import { grownProjectionFilter } from '../auth/filter-growth.js';
 import { narrower, originOf, requireAdoptable } from '../auth/filter-origin.js';
+import { isSameFilter } from '../auth/stored-filter.js';
+import { namespacesFor, uncounted } from '../context/authorize.js';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { refuseLost } from '../read/read-position.js';
-import { isSameFilter } from '../read/stored-filter.js';
 import { checkDefinitions, findNewKinds, type WorkerDefinitions, withKnown } from '../read/worker-definitions.js';
-import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { findProjection, isVisible, permittedFilter, requireWhole } from './projection-access.js';
 import { begin, changeFilter, remove, reset, setFilter, skip } from './projection-changes.js';
 import { reportedCheckpoint } from './projection-checkpoints.js';

@@ -10,10 +10,10 @@ import {
 import { OPERATIONS } from '../../operations/index.js';
 import { type Stream, unknownChannel } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
-import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
-import { findStream, type Streams, withLeaderHint } from '../streams/streams.js';
+import { storedFilter } from '../auth/stored-filter.js';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
+import { findStream, type Streams, withLeaderHint } from '../context/streams.js';
 import { committedEnd } from './read-position.js';
-import { storedFilter } from './stored-filter.js';
 
 /** Identifies a channel. An empty `stream` means the default stream. */
 export interface ChannelName {

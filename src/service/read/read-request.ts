@@ -1,13 +1,9 @@
-import { once } from 'node:events';
-import { PassThrough } from 'node:stream';
-import { ignoreFailure, invalidArgument, type LogIndex, type TimeBound } from '../../base/index.js';
+import { invalidArgument, type LogIndex, type TimeBound } from '../../base/index.js';
 import { checkChannelName, type Event, type EventId, isQuery, narrowed, parseEventId } from '../../event/index.js';
 import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { ListenerDelivery, Stream } from '../../stream/index.js';
 import {
   compileFilter,
-  type EncodedEvents,
-  type EventFormat,
   type Filter,
   type FilterTerms,
   filterKeyOf,
@@ -16,8 +12,9 @@ import {
   occurredAtFrom,
   withOccurrenceLimits,
 } from '../../wire/index.js';
-import type { Scope } from '../auth/authorize.js';
-import { requireIncarnation } from '../streams/streams.js';
+import type { Scope } from '../context/authorize.js';
+import type { Sink } from '../context/sink.js';
+import { requireIncarnation } from '../context/streams.js';
 import type { EventBound } from './read-position.js';
 import type { ReadTargets } from './read-targets.js';
 
@@ -279,47 +276,4 @@ export interface SnapshotStart {
   readonly generation: number;
 }
 
-/** Receives the parts of a read and applies backpressure. */
-export interface Sink<Part> {
-  /** Returns a promise if the next part must wait. It rejects with CANCELLED if the reader disconnects. */
-  send(part: Part): Promise<void> | undefined;
-  /**
-   * Returns a promise while the sink is blocked. Parts sent in the meantime are buffered and keep their data in memory.
-   */
-  whenOpen?(): Promise<void> | undefined;
-  /** If present, a read may deliver events here, encoded by a worker thread, in place of an `events` part. */
-  readonly encoded?: EncodedSink | undefined;
-}
-
-export interface EncodedSink {
-  readonly format: EventFormat;
-  send(events: EncodedEvents): Promise<void> | undefined;
-}
-
 export type ReadSink = Sink<ReadPart>;
-/**
- * Adapts a function that writes to a sink into an async iterator, which buffers one part ahead. Leaving the loop aborts
- * the signal passed to `run` and waits for it to finish.
- */
-export async function* pulled<Part>(
-  run: (sink: Sink<Part>, signal: AbortSignal) => Promise<void>,
-  signal?: AbortSignal,
-): AsyncGenerator<Part, void, void> {
-  const left = new AbortController();
-  const ended = signal === undefined ? left.signal : AbortSignal.any([signal, left.signal]);
-  const parts = new PassThrough({ objectMode: true, highWaterMark: 1 });
-  const sink: Sink<Part> = {
-    send: (part) =>
-      parts.write(part) ? undefined : once(parts, 'drain', { signal: left.signal }).then(() => undefined),
-  };
-  // Parts that were sent before a failure are yielded before it is thrown.
-  const running = run(sink, ended).finally(() => parts.end());
-  running.catch(ignoreFailure);
-  try {
-    yield* parts;
-    await running;
-  } finally {
-    left.abort();
-    await running.catch(ignoreFailure);
-  }
-}

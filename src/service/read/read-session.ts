@@ -2,7 +2,6 @@ import { FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.js
 import type { EventId } from '../../event/index.js';
 import { needsIndex } from '../../stream/index.js';
 import type { EventRows } from '../../wire/index.js';
-import type { SnapshotAccess } from '../aggregates/snapshot-access.js';
 import { BuildWait } from './build-wait.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';
 import {
@@ -18,6 +17,7 @@ import { lastOf, rangeFrom, resolveRange } from './read-range.js';
 import type { ReadRange, ReadStarted, SnapshotStart } from './read-request.js';
 import type { ReadTargets } from './read-targets.js';
 import { firstRows, mayBeShort, partOfRows } from './short-read.js';
+import type { SnapshotAccess } from './snapshot-access.js';
 import { type ReadParts, StepwiseRead } from './stepwise-read.js';
 
 /** The events that a read returns. */

@@ -1,6 +1,6 @@
 import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
 import type { Stream } from '../../stream/index.js';
-import { knownStream, NoLocalReplicaError, type Streams } from '../streams/streams.js';
+import { knownStream, NoLocalReplicaError, type Streams } from '../context/streams.js';
 
 /** The other nodes to which a client may send its reads of a stream. */
 export interface ReadTargets {

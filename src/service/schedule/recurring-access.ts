@@ -16,9 +16,9 @@ import {
   findAccount,
   isSameAccount,
 } from '../auth/account-ref.js';
-import { isPermitted, namespacesFor } from '../auth/authorize.js';
-import { requireCluster } from '../cluster/members.js';
-import type { StreamContext } from '../routing/dispatcher.js';
+import { isPermitted, namespacesFor } from '../context/authorize.js';
+import type { StreamContext } from '../context/dispatcher.js';
+import { requireCluster } from '../context/members.js';
 
 /** `key:NAME` or `user:NAME`. Undefined for the cluster key. */
 export function ownerName(owner: AccountRef): string | undefined {

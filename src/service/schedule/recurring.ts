@@ -20,10 +20,10 @@ import {
 } from '../../stream/index.js';
 import { isSameAccount } from '../auth/account-ref.js';
 import { appendOrManage } from '../auth/append-or-manage.js';
-import { requireWithin } from '../auth/authorize.js';
+import { requireWithin } from '../context/authorize.js';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { type Receipt, receiptOf } from '../produce/append-admission.js';
 import { labelCheckFor } from '../produce/label-check.js';
-import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { ownerName, RecurringAccess } from './recurring-access.js';
 
 interface Named {

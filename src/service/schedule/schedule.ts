@@ -12,11 +12,11 @@ import { CursorCipher } from '../../security/index.js';
 import { retryIfOvertaken, type ScheduledState, type Stream } from '../../stream/index.js';
 import { compileFilter } from '../../wire/index.js';
 import { appendOrManage } from '../auth/append-or-manage.js';
-import type { Scope } from '../auth/authorize.js';
+import type { Scope } from '../context/authorize.js';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
+import { requireIncarnation } from '../context/streams.js';
 import { countOf } from '../read/read-request.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
-import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
-import { requireIncarnation } from '../streams/streams.js';
 import { parseCursor, type ScheduleCursor, sealCursor } from './schedule-cursors.js';
 
 export interface ScheduleRequest {

@@ -2,8 +2,8 @@ import { invalidArgument, LIMITS } from '../../base/index.js';
 import { checkTags, parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { proto } from '../../wire/index.js';
-import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
-import { requireIncarnation } from './streams.js';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
+import { requireIncarnation } from '../context/streams.js';
 
 /** See proto/flotilla/v1/tag_service.proto. */
 export class TagUseCases {

@@ -32,9 +32,9 @@ import {
 import { OPERATIONS } from '../../operations/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { DiskUsage } from '../cluster/disk-usage.js';
-import { requireCluster } from '../cluster/members.js';
-import type { Call, Dispatcher, NodeRequest } from '../routing/dispatcher.js';
-import { findStream, SETTING_FIELDS, type Streams } from './streams.js';
+import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
+import { requireCluster } from '../context/members.js';
+import { findStream, SETTING_FIELDS, type Streams } from '../context/streams.js';
 
 /** A stream as listed in the cluster's catalogue. */
 export interface StreamSummary {

@@ -4,11 +4,11 @@ import { type Definition, definitionsCommand, mergedDefinitions } from '../../ma
 import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
-import type { Scope } from '../auth/authorize.js';
+import type { Scope } from '../context/authorize.js';
+import type { Call, CallContext, Dispatcher, StreamContext } from '../context/dispatcher.js';
+import { findStream, requireIncarnation, type Streams } from '../context/streams.js';
 import { catchUpWithLeader, committedEnd } from '../read/read-position.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
-import type { Call, CallContext, Dispatcher, StreamContext } from '../routing/dispatcher.js';
-import { findStream, requireIncarnation, type Streams } from './streams.js';
 import { type TagSamples, tagSamples } from './tag-samples.js';
 
 interface RecordRequest {

@@ -1,8 +1,8 @@
 import type { ConsumerGroup } from '../../machine/stream/index.js';
 import { filterToProto, type proto } from '../../wire/index.js';
-import { isPermitted, namespacesFor, uncounted } from '../auth/authorize.js';
 import { isListedFor } from '../consumers/group-scope.js';
-import type { StreamContext } from '../routing/dispatcher.js';
+import { isPermitted, namespacesFor, uncounted } from '../context/authorize.js';
+import type { StreamContext } from '../context/dispatcher.js';
 
 /**
  * Returns what an import needs for its warnings, so that it makes no call that would be refused or counted. It comes

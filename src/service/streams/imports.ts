@@ -12,7 +12,9 @@ import {
 import { OPERATIONS } from '../../operations/index.js';
 import { retryIfOvertaken, type Stream } from '../../stream/index.js';
 import { type LogRecord, type PackedBody, type proto, sha256Hex } from '../../wire/index.js';
-import { authorizeCall, type Scope, uncounted } from '../auth/authorize.js';
+import { authorizeCall, type Scope, uncounted } from '../context/authorize.js';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
+import { requireIncarnation } from '../context/streams.js';
 import {
   type AppendAdmission,
   type BatchContent,
@@ -21,9 +23,7 @@ import {
   type Receipt,
 } from '../produce/append-admission.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
-import type { Call, Dispatcher, StreamContext } from '../routing/dispatcher.js';
 import { outlookOf } from './import-outlook.js';
-import { requireIncarnation } from './streams.js';
 
 /** Nodes omit an empty `previousCursor` when they relay a message. */
 type Relayed<Message> = Omit<Message, 'previousCursor'> & { readonly previousCursor?: string };

@@ -1,8 +1,8 @@
 import { LIMITS } from '../../base/index.js';
 import type { EventId, NamespaceFilter } from '../../event/index.js';
 import type { NamespaceCount, Stream } from '../../stream/index.js';
+import type { Sink } from '../context/sink.js';
 import { ReaderStalled, whileNotStalled } from '../read/read-chunks.js';
-import type { Sink } from '../read/read-request.js';
 import type { Reader } from '../read/read-resources.js';
 
 /** A non-empty namespace, with its event count and its first and last ids. */

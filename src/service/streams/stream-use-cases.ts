@@ -10,20 +10,20 @@ import {
 import { OPERATIONS } from '../../operations/index.js';
 import { retryIfOvertaken, type Stream } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
-import { ANY_GROUP, authorizeCall, isPermitted, uncounted } from '../auth/authorize.js';
-import { committedEnd } from '../read/read-position.js';
-import { Reader, type ReadResources } from '../read/read-resources.js';
+import { ANY_GROUP, authorizeCall, isPermitted, uncounted } from '../context/authorize.js';
 import {
   type Call,
   type Dispatcher,
   type IteratedCall,
   iterated,
   type StreamingContext,
-} from '../routing/dispatcher.js';
+} from '../context/dispatcher.js';
+import { ancestryOf, findStream, SETTING_FIELDS, type Streams } from '../context/streams.js';
+import { committedEnd } from '../read/read-position.js';
+import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { Catalogue, CreateStreamRequest, StreamSummary } from './catalogue.js';
 import { type NamespaceSummary, sendNamespaces } from './namespace-pages.js';
 import { replicasOf } from './replicas.js';
-import { ancestryOf, findStream, SETTING_FIELDS, type Streams } from './streams.js';
 
 /** This node's view of a stream. See proto/flotilla/v1/stream_service.proto. */
 export interface StreamInfo

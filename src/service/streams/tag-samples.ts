@@ -4,7 +4,7 @@ import { type Event, formatEventId, globOfTemplate, parseEventId, sizeOf } from 
 import type { Definition } from '../../machine/stream/index.js';
 import { retryIfOvertaken, type Stream, sampleTag } from '../../stream/index.js';
 import type { proto } from '../../wire/index.js';
-import type { Scope } from '../auth/authorize.js';
+import type { Scope } from '../context/authorize.js';
 import { filterFor } from '../read/read-request.js';
 import type { Reader } from '../read/read-resources.js';
 

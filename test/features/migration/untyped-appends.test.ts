@@ -9,7 +9,7 @@ import { WebSocket } from 'ws';
 import { z } from 'zod';
 import { defineEvents, FlotillaError, type Grant } from '../../../src/client/index.js';
 import { NODE_NAME } from '../../../src/rpc/index.js';
-import { Dispatcher } from '../../../src/service/routing/dispatcher.js';
+import { Dispatcher } from '../../../src/service/context/dispatcher.js';
 import { Stream } from '../../../src/stream/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { toArray } from '../../support/to-array.js';

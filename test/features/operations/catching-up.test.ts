@@ -5,7 +5,7 @@ import type { FlotillaClient } from '../../../src/client/index.js';
 import { GroupHost } from '../../../src/raft-group/host/group-host.js';
 import { Replicator } from '../../../src/raft-group/log/replicator.js';
 import { Members } from '../../../src/raft-group/members.js';
-import { LeaderLocator } from '../../../src/service/routing/leader-locator.js';
+import { LeaderLocator } from '../../../src/service/context/leader-locator.js';
 import { type Cluster, withCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
 import { toArray } from '../../support/to-array.js';

@@ -9,7 +9,7 @@ import {
   type NewEvent,
   type QueryTerms,
 } from '../../../src/event/index.js';
-import { scopeOf } from '../../../src/service/auth/authorize.js';
+import { scopeOf } from '../../../src/service/context/authorize.js';
 import { filterFor } from '../../../src/service/read/read-request.js';
 import { UNSLICED } from '../../../src/stream/index.js';
 import { scanLog } from '../../../src/stream/lookup/log-scan.js';

@@ -15,8 +15,8 @@ import {
   parseRateLimits,
   type RateLimit,
   unrestricted,
-} from '../../base/index.js';
-import { checkAccountName, checkGroupName, checkStreamName, compileGlob } from '../../event/index.js';
+} from '../base/index.js';
+import { checkAccountName, checkGroupName, checkStreamName, compileGlob } from '../event/index.js';
 import {
   type Accounts,
   type ApiKey,
@@ -24,15 +24,15 @@ import {
   type NewPassword,
   type NewSecret,
   type User,
-} from '../../machine/cluster/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { Passwords } from '../../security/index.js';
-import type { ClusterView } from '../cluster/cluster.js';
-import { requireCluster } from '../cluster/members.js';
-import type { Call, Dispatcher } from '../routing/dispatcher.js';
-import { hashOf } from './authenticate.js';
-import { authorizeCall, requireCaller } from './authorize.js';
-import type { LogIn } from './log-in.js';
+} from '../machine/cluster/index.js';
+import { OPERATIONS } from '../operations/index.js';
+import type { Passwords } from '../security/index.js';
+import { hashOf } from './auth/authenticate.js';
+import type { LogIn } from './auth/log-in.js';
+import type { ClusterView } from './cluster/cluster.js';
+import { authorizeCall, requireCaller } from './context/authorize.js';
+import type { Call, Dispatcher } from './context/dispatcher.js';
+import { requireCluster } from './context/members.js';
 import type { Revocation, RevocationRequest, Revocations } from './revocation.js';
 
 /** Makes a leaked key recognizable to people and to secret scanners. */

@@ -8,11 +8,11 @@ import {
 } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { InboundRelay } from '../../peer/index.js';
-import { type AppendAdmission, arrivedBatch, type NewBatch, type RelayedBatch } from '../produce/append-admission.js';
-import type { ProduceAnswer, ProducerStream } from '../produce/produce-messages.js';
-import type { NoLocalReplicaError } from '../streams/streams.js';
-import type { Dispatcher } from './dispatcher.js';
-import { asRetryable, type OutboundCall } from './relayed-calls.js';
+import type { Dispatcher } from '../context/dispatcher.js';
+import { asRetryable, type OutboundCall } from '../context/relayed-calls.js';
+import type { NoLocalReplicaError } from '../context/streams.js';
+import { type AppendAdmission, arrivedBatch, type NewBatch, type RelayedBatch } from './append-admission.js';
+import type { ProduceAnswer, ProducerStream } from './produce-messages.js';
 
 interface RelayedRequest {
   readonly requestId: string;

@@ -1,9 +1,9 @@
-import { type Caller, invalidArgument, LIMITS } from '../../base/index.js';
-import type { TokenKeys } from '../../security/index.js';
+import { type Caller, invalidArgument, LIMITS } from '../base/index.js';
+import type { TokenKeys } from '../security/index.js';
 import { checkPermissions, type UncheckedPermission } from './access.js';
-import { loggedIn, subjectOf, type TokenClaims } from './authenticate.js';
-import { requireCaller, requireCovered } from './authorize.js';
-import type { LogIn } from './log-in.js';
+import { loggedIn, subjectOf, type TokenClaims } from './auth/authenticate.js';
+import type { LogIn } from './auth/log-in.js';
+import { requireCaller, requireCovered } from './context/authorize.js';
 
 /** Mirrors the request in proto/flotilla/v1/access_service.proto. */
 export interface NewToken {

@@ -5,10 +5,10 @@ import type { AggregateSnapshot } from '../../machine/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { FilterTerms } from '../../wire/index.js';
 import { isValidAccount } from '../auth/account-ref.js';
-import { isPermitted, namespacesFor, type Scope, uncounted } from '../auth/authorize.js';
 import { asksWithin } from '../auth/query-scope.js';
-import { requireCluster, type VersionView } from '../cluster/members.js';
-import { queryIdentityOf } from '../read/stored-filter.js';
+import { queryIdentityOf } from '../auth/stored-filter.js';
+import { isPermitted, namespacesFor, type Scope, uncounted } from '../context/authorize.js';
+import { requireCluster, type VersionView } from '../context/members.js';
 
 /** Identifies a snapshot in a client's request. */
 export interface SnapshotName {

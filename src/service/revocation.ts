@@ -1,9 +1,9 @@
-import { type Account, type Caller, FlotillaError, ignoreFailure, LIMITS, unrestricted } from '../../base/index.js';
-import { requireCluster, type VersionView } from '../cluster/members.js';
-import type { AccountWebhook, WebhookUseCases } from '../consumers/webhooks.js';
-import type { RecurringUseCases } from '../schedule/recurring.js';
-import { type AccountRef, accountOf, currentRef } from './account-ref.js';
-import { uncounted } from './authorize.js';
+import { type Account, type Caller, FlotillaError, ignoreFailure, LIMITS, unrestricted } from '../base/index.js';
+import { type AccountRef, accountOf, currentRef } from './auth/account-ref.js';
+import type { AccountWebhook, WebhookUseCases } from './consumers/webhooks.js';
+import { uncounted } from './context/authorize.js';
+import { requireCluster, type VersionView } from './context/members.js';
+import type { RecurringUseCases } from './schedule/recurring.js';
 
 export interface RevocationRequest extends Pick<Account, 'kind' | 'name'> {
   /** Also pause the account's webhooks. */

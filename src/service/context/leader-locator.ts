@@ -3,8 +3,8 @@ import type { Caller } from '../../base/index.js';
 import { type ActorId, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { IndexNotReady } from '../../stream/index.js';
-import { findStream, NoLocalReplicaError, type Streams } from '../streams/streams.js';
 import type { RelayedCalls } from './relayed-calls.js';
+import { findStream, NoLocalReplicaError, type Streams } from './streams.js';
 
 const LEADER = OPERATIONS.findLeader.relayName;
 

@@ -1,12 +1,30 @@
-import { type ActorId, type Caller, FlotillaError } from '../../base/index.js';
-import { checkProducerName, type Event, type EventId, parseEventId } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { OpenedProducer, Stream } from '../../stream/index.js';
-import type { Metrics } from '../../telemetry/index.js';
-import { compileStoredFilter, type proto } from '../../wire/index.js';
-import { snapshotAccess } from '../aggregates/snapshot-access.js';
-import { authorizeCall, type Scope } from '../auth/authorize.js';
-import { type MembersView, requireCluster } from '../cluster/members.js';
+import { type ActorId, type Caller, FlotillaError } from '../base/index.js';
+import { checkProducerName, type Event, type EventId, parseEventId } from '../event/index.js';
+import { OPERATIONS } from '../operations/index.js';
+import type { OpenedProducer, Stream } from '../stream/index.js';
+import type { Metrics } from '../telemetry/index.js';
+import { compileStoredFilter, type proto } from '../wire/index.js';
+import { type OnSubscribed, observeTails } from './consumers/subscriptions.js';
+import { authorizeCall, type Scope } from './context/authorize.js';
+import type {
+  Call,
+  CallContext,
+  Dispatcher,
+  StreamContext,
+  StreamingCall,
+  StreamingContext,
+} from './context/dispatcher.js';
+import { type MembersView, requireCluster } from './context/members.js';
+import { pulled } from './context/sink.js';
+import {
+  findStream,
+  knownStream,
+  type NoLocalReplicaError,
+  requireIncarnation,
+  type Streams,
+  withLeader,
+  withLeaderHint,
+} from './context/streams.js';
 import {
   type AppendAdmission,
   arrivedBatch,
@@ -16,38 +34,21 @@ import {
   type Receipt,
   type RelayedBatch,
   receiptOf,
-} from '../produce/append-admission.js';
-import { hashesOfKey } from '../produce/hashed-key.js';
-import { NonDurableEvents } from '../produce/non-durable.js';
-import type { ProducerStream } from '../produce/produce-messages.js';
-import { type OnBatchFailed, ProduceSession } from '../produce/produce-session.js';
-import { mayHaveReceipt } from '../produce/receipt-scope.js';
-import { unnamedProducer } from '../produce/unnamed-producer.js';
-import { findChannel } from '../read/channels.js';
-import { catchUpWithLeader, eventAt, lastCounterAt, noSuchEvent } from '../read/read-position.js';
-import { filterFor, planRead, pulled, type ReadPart, type ReadPlan, type ReadRequest } from '../read/read-request.js';
-import { Reader, type ReadResources } from '../read/read-resources.js';
-import { ReadSession } from '../read/read-session.js';
-import { ReadSpreading } from '../read/read-targets.js';
-import { type OnSubscribed, observeTails } from '../read/subscriptions.js';
-import type {
-  Call,
-  CallContext,
-  Dispatcher,
-  StreamContext,
-  StreamingCall,
-  StreamingContext,
-} from '../routing/dispatcher.js';
-import { relayedProducer } from '../routing/relayed-sessions.js';
-import {
-  findStream,
-  knownStream,
-  type NoLocalReplicaError,
-  requireIncarnation,
-  type Streams,
-  withLeader,
-  withLeaderHint,
-} from './streams.js';
+} from './produce/append-admission.js';
+import { hashesOfKey } from './produce/hashed-key.js';
+import { NonDurableEvents } from './produce/non-durable.js';
+import type { ProducerStream } from './produce/produce-messages.js';
+import { type OnBatchFailed, ProduceSession } from './produce/produce-session.js';
+import { mayHaveReceipt } from './produce/receipt-scope.js';
+import { relayedProducer } from './produce/relayed-sessions.js';
+import { unnamedProducer } from './produce/unnamed-producer.js';
+import { findChannel } from './read/channels.js';
+import { catchUpWithLeader, eventAt, lastCounterAt, noSuchEvent } from './read/read-position.js';
+import { filterFor, planRead, type ReadPart, type ReadPlan, type ReadRequest } from './read/read-request.js';
+import { Reader, type ReadResources } from './read/read-resources.js';
+import { ReadSession } from './read/read-session.js';
+import { ReadSpreading } from './read/read-targets.js';
+import { snapshotAccess } from './read/snapshot-access.js';
 
 export interface EventUseCasesOptions {
   readonly streams: Streams;

@@ -1,8 +1,8 @@
 import type { Caller } from '../../base/index.js';
-import type { MemberStream } from '../consumers/group-member.js';
-import type { JoinRequest } from '../consumers/member-messages.js';
-import type { StreamingCall } from '../routing/dispatcher.js';
-import type { ReadPart, ReadRequest } from './read-request.js';
+import type { StreamingCall } from '../context/dispatcher.js';
+import type { ReadPart, ReadRequest } from '../read/read-request.js';
+import type { MemberStream } from './group-member.js';
+import type { JoinRequest } from './member-messages.js';
 
 /** The target of a subscription. */
 export interface Subscribed {

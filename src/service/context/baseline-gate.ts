@@ -1,6 +1,6 @@
 import { DEFAULT_STREAM } from '../../event/index.js';
 import { BASELINE } from '../../operations/index.js';
-import { requireCluster, type VersionView } from '../cluster/members.js';
+import { requireCluster, type VersionView } from './members.js';
 import type { Streams } from './streams.js';
 
 /**

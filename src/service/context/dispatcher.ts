@@ -2,13 +2,13 @@ import { type ActorId, type Caller, FlotillaError, ignoreFailure, type LogIndex 
 import type { Cluster } from '../../cluster/index.js';
 import { BASELINE, type Operation } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
-import { authorizeCall, type Scope } from '../auth/authorize.js';
-import { requireCluster, type VersionView } from '../cluster/members.js';
-import { pulled, type Sink } from '../read/read-request.js';
-import { behindBaseline } from '../streams/baseline-gate.js';
-import { findStream, type LeaderScope, type Streams, withLeaderHint } from '../streams/streams.js';
+import { authorizeCall, type Scope } from './authorize.js';
+import { behindBaseline } from './baseline-gate.js';
 import { LeaderLocator } from './leader-locator.js';
+import { requireCluster, type VersionView } from './members.js';
 import { asRetryable, type Relay, RelayedCalls } from './relayed-calls.js';
+import { pulled, type Sink } from './sink.js';
+import { findStream, type LeaderScope, type Streams, withLeaderHint } from './streams.js';
 
 /** `signal` is aborted when the caller stops waiting for the response. */
 export type Call<Request, Response> = (caller: Caller, request: Request, signal?: AbortSignal) => Promise<Response>;
