@@ -3,7 +3,7 @@ version: v2
 clean: true
 plugins:
   - local: [node, scripts/protoc-plugin.mjs]
-    out: src/wire/gen
+    out: src/codecs/gen
     opt:
       - esModuleInterop=true
       - importSuffix=.js

@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-import { nameLookups, outsideFiles } from '../src/outside/index.js';
+import { nameLookups, outsideFiles } from '../src/blocking-io/index.js';
 import { exitWithoutThreads, preventExitDeadlock } from '../src/platform/index.js';
 import { runCommandLine } from './command-line.js';
 import { printClientWarnings, watchStdout } from './io/output.js';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
-const GENERATED = join('src', 'wire', 'gen');
+const GENERATED = join('src', 'codecs', 'gen');
 
 const scratch = mkdtempSync(join(tmpdir(), 'flotilla-generated-'));
 try {

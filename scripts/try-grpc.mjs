@@ -12,7 +12,7 @@ import { fileURLToPath } from 'node:url';
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const PACKAGE = '@grpc/grpc-js';
 const TESTS = [
-  'test/rpc',
+  'test/grpc-transport',
   'test/grpc',
   'test/contract/client.test.ts',
   'test/features/auth/tls.test.ts',

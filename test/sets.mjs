@@ -5,7 +5,7 @@ import { DURATIONS } from './durations.mjs';
 
 const LONG = /^test\/(cluster|house|package)\/|\.(long|alone|release)\.test\.ts$/;
 /** The layers whose tests need no build. */
-const UNIT = /^test\/(base|event|grpc|machine|raft|raft-group|service|stream|testing|web|wire)\//;
+const UNIT = /^test\/(base|event|grpc|state-machines|raft|raft-group|service|stream|testing|web|codecs)\//;
 const SCALABLE = /^import .*\/(scale|fast-check)\.js';$/m;
 /**
  * Matches files that need their own process: they have top-level hooks or setup, which would last for the whole

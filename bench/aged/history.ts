@@ -2,7 +2,19 @@
 import { actorId, finish, present, UNNAMED_PRINCIPALS } from '../../src/base/index.js';
 import { toNewEvents } from '../../src/client/produce/event-input.js';
 import { MACHINES } from '../../src/cluster/index.js';
+import {
+  batchesOf,
+  digesting,
+  eventsOf,
+  type LogRecord,
+  openBody,
+  packBody,
+  sealRecord,
+  tailAfter,
+} from '../../src/codecs/index.js';
 import { formatEventId } from '../../src/event/index.js';
+import { type RecoveredGroup, systemClock } from '../../src/raft-group/index.js';
+import { hashOfKey } from '../../src/service/produce/hashed-key.js';
 import {
   appendCommand,
   checkpointProgress,
@@ -14,22 +26,10 @@ import {
   type StreamCommand,
   StreamMachine,
   UNNAMED_EPOCH,
-} from '../../src/machine/stream/index.js';
-import { type RecoveredGroup, systemClock } from '../../src/raft-group/index.js';
-import { hashOfKey } from '../../src/service/produce/hashed-key.js';
+} from '../../src/state-machines/stream/index.js';
 import { type LevelStorage, openNodeDirectory, openStorage } from '../../src/storage/index.js';
 import { parkedCopy } from '../../src/stream/consumers/base/parked.js';
 import { DEFAULT_GROUP } from '../../src/stream/index.js';
-import {
-  batchesOf,
-  digesting,
-  eventsOf,
-  type LogRecord,
-  openBody,
-  packBody,
-  sealRecord,
-  tailAfter,
-} from '../../src/wire/index.js';
 import { MAIL_GROUP, REVENUE_PROJECTION, type Shop, type ShopCommand } from './shop.js';
 
 const ACTOR = actorId(1);

@@ -12,9 +12,9 @@ import { pathToFileURL } from 'node:url';
 import * as v from 'valibot';
 import { defaultSegmentBytes, LIMITS } from '../../src/base/index.js';
 import { defineEvents, type FlotillaClient } from '../../src/client/index.js';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
 import { type open, openIn } from '../../src/node/embedded/store.js';
 import { HOST } from '../../src/node/environment.js';
-import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import { appendHistory } from './history.js';
 import { untilIndexed } from './index-wait.js';
 import { MAIL_GROUP, orderNamespace, REVENUE_PROJECTION, Shop } from './shop.js';
@@ -108,7 +108,8 @@ async function releaseOf({ writtenBy, segmentBytes = defaultSegmentBytes() }: Ag
   return {
     open: (options) => load('flotilla').open({ flags: { 'segment-bytes': String(segmentBytes) }, ...options }),
     defineEvents: load('flotilla/client').defineEvents,
-    clusterVersion: (await layer('wire')).SUPPORTED_VERSIONS.highest,
+    clusterVersion: (await layer(existsSync(join(writtenBy, 'dist/src/wire')) ? 'wire' : 'codecs')).SUPPORTED_VERSIONS
+      .highest,
     limits: (await layer('base')).LIMITS,
   };
 }

@@ -21,7 +21,7 @@ export async function keyUrlOf(
 /** A client downloads a pinned certificate from the server, so only one that the server presents can be pinned. */
 async function pinsOf({ ca }: Pick<ClientOptions, 'ca'>, hosts: readonly string[]): Promise<string[] | undefined> {
   if (ca === undefined) return undefined;
-  const { fetchRoot, fingerprintsOf, isClusterAuthority } = await import('../../src/rpc/index.js');
+  const { fetchRoot, fingerprintsOf, isClusterAuthority } = await import('../../src/grpc-transport/index.js');
   const trusted = [...new Set(fingerprintsOf(ca))];
   if (isClusterAuthority(ca)) return trusted;
   const roots = await Promise.all(

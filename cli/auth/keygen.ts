@@ -15,7 +15,7 @@ export function keygenCommand() {
     .option('--backup', 'generate a key for --backup-key instead')
     .action(async ({ backup }: { readonly backup?: true }) => {
       if (backup) {
-        const { generateBackupKey } = await import('../../src/objects/index.js');
+        const { generateBackupKey } = await import('../../src/object-store/index.js');
         return await printResult(`${generateBackupKey()}\n`);
       }
       const { ClusterKey } = await import('../../src/security/index.js');

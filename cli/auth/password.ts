@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
 import { LIMITS, oneLine } from '../../src/base/index.js';
-import { asUtf8, decodeText } from '../../src/wire/text/index.js';
+import { asUtf8, decodeText } from '../../src/codecs/text/index.js';
 import { linesOf, standardInput } from '../events/lines.js';
 import type { Settings } from '../io/options.js';
 

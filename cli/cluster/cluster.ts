@@ -171,7 +171,7 @@ function caCommand(): Command {
   return command.option('--fingerprint', 'print the value for "ca" in a connection string').action(async () => {
     const settings = new Settings(command);
     const { certificate } = await authorityOf(settings);
-    const { fingerprintsOf } = await import('../../src/rpc/index.js');
+    const { fingerprintsOf } = await import('../../src/grpc-transport/index.js');
     await printResult(settings.flag('fingerprint') ? `${fingerprintsOf(certificate).join()}\n` : certificate);
   });
 }

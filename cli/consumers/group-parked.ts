@@ -119,7 +119,7 @@ async function selectionOf(settings: Settings, name: string): Promise<ParkedOpti
   settings.checkedArgument('name', () => checkGroupName(name, 'name'));
   const glob = settings.list('glob');
   // Imported lazily, like the client, because loading it is slow.
-  const { compileFilter } = await import('../../src/wire/index.js');
+  const { compileFilter } = await import('../../src/codecs/index.js');
   settings.checked(settings.isFlagGiven('namespace') ? 'namespace' : 'glob', () => compileFilter({ globs: glob }));
   return { ...(glob && { glob }), limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER) };
 }

@@ -1,7 +1,7 @@
 import { FlotillaError, findWord } from '../../src/base/index.js';
 import type { ConsumerGroup, GroupStart } from '../../src/client/index.js';
+import { parsePointInTime } from '../../src/codecs/index.js';
 import { parseEventId } from '../../src/event/index.js';
-import { parsePointInTime } from '../../src/wire/index.js';
 import { warn } from '../io/output.js';
 
 /** An event id contains a dot, or has more digits than a timestamp. */

@@ -1,9 +1,9 @@
 import { type Command, Option } from 'commander';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
+import { parsePointInTime } from '../../src/codecs/index.js';
 import { checkStreamName, DEFAULT_STREAM, parseEventId } from '../../src/event/index.js';
-import { isObjectUrl } from '../../src/objects/index.js';
+import { isObjectUrl } from '../../src/object-store/index.js';
 import type { RestorePoint, RestoreSelection } from '../../src/offline/index.js';
-import { parsePointInTime } from '../../src/wire/index.js';
 import { actorIdOf, clientCommand, dataDirOf, Settings, withClient } from '../io/options.js';
 import { EXIT, printResult, sizeText, warn, withLoggedProgress } from '../io/output.js';
 import { limitHeapOfTool } from '../server/heap.js';

@@ -3,9 +3,9 @@ import http from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
 import { messageOf } from '../../src/base/index.js';
+import { proto } from '../../src/codecs/index.js';
+import { channelSecurity, type Identity, NODE_NAME, RpcClient } from '../../src/grpc-transport/index.js';
 import type { ServerConfig } from '../../src/node/config/index.js';
-import { channelSecurity, type Identity, NODE_NAME, RpcClient } from '../../src/rpc/index.js';
-import { proto } from '../../src/wire/index.js';
 import { HOST, type NodeLayout } from './layout.js';
 
 const TIMEOUT_MS = 2000;

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../src/base/index.js';
-import { proto } from '../../src/wire/index.js';
+import { proto } from '../../src/codecs/index.js';
 import { alignedLines } from '../io/output.js';
 import type { LocalCluster, LocalNode } from './local-cluster.js';
 import type { NodeProcess } from './node-process.js';

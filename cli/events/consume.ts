@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
 import { FlotillaError } from '../../src/base/index.js';
 import type { Event, FlotillaClient, ReadOptions } from '../../src/client/index.js';
+import { parsePointInTime } from '../../src/codecs/index.js';
 import { checkChannelName, checkGroupName, parseEventId } from '../../src/event/index.js';
-import { parsePointInTime } from '../../src/wire/index.js';
 import { rejectRangeOptions, runGroupConsumer, STARTS } from '../consumers/consume-group.js';
 import { addFilterOptions, filterOf, rejectFilterOptions } from '../io/filter-options.js';
 import { clientCommand, Settings, withReader } from '../io/options.js';

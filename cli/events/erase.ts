@@ -110,7 +110,7 @@ async function eraseBackup(settings: Settings, directory: string, selector: Sele
   if (!(await mayErase(settings, () => eraseInBackup({ dryRun: true, ...options })))) return;
   const counts = await withProgress('erasing', () => eraseInBackup(options));
   await printResult(settings.flag('json') ? counts : `Erased ${countText(counts)} from ${directory}\n`);
-  const { isObjectUrl } = await import('../../src/objects/index.js');
+  const { isObjectUrl } = await import('../../src/object-store/index.js');
   if (isObjectUrl(directory) && !options.purgeNow && !isEmpty(counts))
     note(
       'Restores leave them out. The cluster deletes them after its purge delay; if it no longer runs, add --purge-now',

@@ -7,7 +7,7 @@ import { warn, withProgress } from '../io/output.js';
 export type Selector = Partial<Record<'glob' | 'subtree' | 'tags' | 'types' | 'ids', readonly string[]>>;
 
 export async function selectorOf(settings: Settings): Promise<Selector> {
-  const { compileFilter } = await import('../../src/wire/index.js');
+  const { compileFilter } = await import('../../src/codecs/index.js');
   const [glob, subtree, types, ids] = ['namespace', 'subtree', 'type', 'id'].map((name) => {
     const values = settings.list(name);
     if (values !== undefined) settings.checked(name, () => checkRestriction(values, name));
@@ -30,7 +30,7 @@ export async function warnOfParents(
   { glob: globs = [], subtree: subtrees, ...terms }: Selector,
   count: (selector: Selector) => Promise<{ readonly events: number }>,
 ): Promise<void> {
-  const { parentOfGlob } = await import('../../src/wire/index.js');
+  const { parentOfGlob } = await import('../../src/codecs/index.js');
   const selected = compileNamespaces({ globs, subtrees });
   const parents = globs
     .flatMap((glob) => parentOfGlob(glob) ?? [])

@@ -3,7 +3,6 @@ import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
 import { DURATION_UNITS, FlotillaError, LIMITS, parseQuantity } from '../../src/base/index.js';
 import type { EventInput } from '../../src/client/index.js';
-import { EARLIEST_OCCURRENCE_MS, type Schedule } from '../../src/event/index.js';
 import {
   decodeText,
   hasByteOrderMark,
@@ -11,7 +10,8 @@ import {
   parseAbsoluteTime,
   parsePointInTime,
   scheduleFrom,
-} from '../../src/wire/index.js';
+} from '../../src/codecs/index.js';
+import { EARLIEST_OCCURRENCE_MS, type Schedule } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { tagsOf } from '../io/filter-options.js';
 import { durationOrZeroOf, type Settings } from '../io/options.js';

@@ -3,8 +3,8 @@ import { Socket } from 'node:net';
 import { addAbortSignal, PassThrough, pipeline, type Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../src/base/index.js';
+import { asUtf8 } from '../../src/codecs/text/index.js';
 import { statusOf } from '../../src/platform/index.js';
-import { asUtf8 } from '../../src/wire/text/index.js';
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;

@@ -6,7 +6,7 @@ import {
   type ExportedErasure,
   lastUnsearched,
   listedCounters,
-} from '../../src/machine/stream/index.js';
+} from '../../src/state-machines/stream/index.js';
 import { warnOfUnusedErasures } from '../data/erasure-file.js';
 import { warn } from '../io/output.js';
 import { SYSTEM_GLOBS } from './system-globs.js';

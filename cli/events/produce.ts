@@ -1,6 +1,7 @@
 import type { Command } from 'commander';
 import { LIMITS } from '../../src/base/index.js';
 import type { AppendOptions, EventInput, FlotillaClient, Receipt } from '../../src/client/index.js';
+import { newEventFromJson, queryItemsFromJson } from '../../src/codecs/index.js';
 import {
   checkNamespace,
   compileNamespaces,
@@ -9,7 +10,6 @@ import {
   givenOccurrenceOf,
   parseEventId,
 } from '../../src/event/index.js';
-import { newEventFromJson, queryItemsFromJson } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
 import { itemOptionsOf, tagsOf, warnOfList } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';

@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
 import type { Command } from 'commander';
 import type { FlotillaClient, ImportReceiver } from '../../src/client/index.js';
+import { compileFilter } from '../../src/codecs/index.js';
 import { checkGroupName, checkNamespace, type LabelSyntax, queryItemsFrom } from '../../src/event/index.js';
-import { compileFilter } from '../../src/wire/index.js';
 import { localLabelCheck, warnOfMissingLabels } from '../events/definition-warnings.js';
 import { addFilterOptions, filterOf, warnOfTemplate } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { TimeZone } from '../../src/wire/index.js';
+import { TimeZone } from '../../src/codecs/index.js';
 import { collect } from '../command-word.js';
 import type { Settings } from '../io/options.js';
 import { FORMATS, type InputOptions } from './input.js';

@@ -1,4 +1,4 @@
-import type { ExportedEvent } from '../../src/wire/index.js';
+import type { ExportedEvent } from '../../src/codecs/index.js';
 import type { Ambiguities } from './ambiguities.js';
 import type { MapRule } from './map-rules.js';
 import type { TimeOptions } from './times.js';

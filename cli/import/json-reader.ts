@@ -1,6 +1,6 @@
 import { FlotillaError, invalidArgument } from '../../src/base/index.js';
+import { type ExportedEvent, exportedEventFromJson, memberTexts, parseRecord } from '../../src/codecs/index.js';
 import { givenOccurrenceOf, parseEventId } from '../../src/event/index.js';
-import { type ExportedEvent, exportedEventFromJson, memberTexts, parseRecord } from '../../src/wire/index.js';
 import { checkJsonLine } from '../events/lines.js';
 import { type Ambiguity, shown } from './ambiguities.js';
 import { type Backslashes, backslashesIn, suggestsEscapes, unescaped } from './backslashes.js';

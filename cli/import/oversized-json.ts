@@ -1,5 +1,5 @@
 import { LIMITS } from '../../src/base/index.js';
-import { memberTexts } from '../../src/wire/index.js';
+import { memberTexts } from '../../src/codecs/index.js';
 import { findColumn, isData, type MapRule, placeholdersOf } from './map-rules.js';
 
 /**

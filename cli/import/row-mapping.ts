@@ -1,4 +1,5 @@
 import { FlotillaError, invalidArgument, messageOf } from '../../src/base/index.js';
+import { isJsonType } from '../../src/codecs/index.js';
 import {
   type EventId,
   givenOccurrenceOf,
@@ -8,7 +9,6 @@ import {
   parseEventId,
   tagProblem,
 } from '../../src/event/index.js';
-import { isJsonType } from '../../src/wire/index.js';
 import type { Cell } from './csv-cells.js';
 import { objectWriter } from './data-object.js';
 import type { Entry, ReadOptions } from './input.js';

@@ -1,6 +1,6 @@
 import { actorId, counter, finish, LIMITS } from '../../src/base/index.js';
+import type { Filter } from '../../src/codecs/index.js';
 import { checkNewEvent, givenOccurrenceOf, isSystemNamespace } from '../../src/event/index.js';
-import type { Filter } from '../../src/wire/index.js';
 import type { Entry } from './input.js';
 import type { Omissions } from './omissions.js';
 

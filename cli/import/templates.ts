@@ -1,6 +1,7 @@
 /** Compiles the template of a --map rule into a function of a row. */
+
+import { valueText } from '../../src/codecs/index.js';
 import { escapeParameter, excerpt } from '../../src/event/index.js';
-import { valueText } from '../../src/wire/index.js';
 import type { Cell } from './csv-cells.js';
 import type { ReadOptions } from './input.js';
 import { findColumn, type MapRule, type Placeholder, resolved } from './map-rules.js';

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { FlotillaError, invalidArgument } from '../../src/base/index.js';
-import { asUtf8, hasByteOrderMark } from '../../src/wire/text/index.js';
+import { asUtf8, hasByteOrderMark } from '../../src/codecs/text/index.js';
 import { JSON_LINE_BYTES } from '../events/lines.js';
 import type { InputOptions } from './input.js';
 

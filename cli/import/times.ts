@@ -1,5 +1,5 @@
 /** Reads the times that databases and spreadsheets write. Unlike a flag, a file has no default time zone. */
-import { offsetMsOf, type TimeZone } from '../../src/wire/index.js';
+import { offsetMsOf, type TimeZone } from '../../src/codecs/index.js';
 import type { Ambiguities } from './ambiguities.js';
 import { BadValue } from './values.js';
 

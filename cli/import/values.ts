@@ -1,6 +1,7 @@
 /** Converts the text of a cell. Numbers stay text throughout, so they keep all their digits. */
+
+import { elementTexts, memberTexts } from '../../src/codecs/index.js';
 import { excerpt } from '../../src/event/index.js';
-import { elementTexts, memberTexts } from '../../src/wire/index.js';
 import type { Ambiguities } from './ambiguities.js';
 
 /** A value that cannot be converted. The mapping adds its line and column. */

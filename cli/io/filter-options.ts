@@ -32,7 +32,7 @@ export interface FilterFlags extends Pick<FilterOptions, 'tags' | 'anyOf' | 'ign
 /** Parses the filter options. Exits with a usage error if they are invalid. */
 export async function filterOf(settings: Settings, { isStored = false } = {}): Promise<FilterFlags> {
   // Imported lazily, like the client, because loading it is slow.
-  const { checkFilterToStore, compileFilter, queryItemsFromJson } = await import('../../src/wire/index.js');
+  const { checkFilterToStore, compileFilter, queryItemsFromJson } = await import('../../src/codecs/index.js');
   const [globs, exclude] = [settings.list('namespace'), settings.list('exclude')];
   const [types, where] = [settings.list('type'), settings.list('where')];
   const ignoreCase = settings.isGiven('ignore-case') ? settings.flag('ignore-case') : undefined;

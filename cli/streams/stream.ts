@@ -21,8 +21,8 @@ import type {
   StreamInfo,
   StreamSummary,
 } from '../../src/client/index.js';
+import { jsonSyntaxProblem, repeatedKey } from '../../src/codecs/index.js';
 import { checkProducerName, checkStreamName, compileGlob, DEFAULT_STREAM } from '../../src/event/index.js';
-import { jsonSyntaxProblem, repeatedKey } from '../../src/wire/index.js';
 import { collect } from '../command-word.js';
 import { confirm } from '../io/confirm.js';
 import { clientCommand, listingCommand, Settings, streamOf, withClient, withReader } from '../io/options.js';

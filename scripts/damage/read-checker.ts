@@ -1,7 +1,7 @@
 import { FlotillaError } from '../../src/base/index.js';
+import { proto } from '../../src/codecs/index.js';
 import { compileGlob } from '../../src/event/index.js';
-import { RpcClient } from '../../src/rpc/index.js';
-import { proto } from '../../src/wire/index.js';
+import { RpcClient } from '../../src/grpc-transport/index.js';
 import { readRequest } from '../../test/support/fakes/read-request.js';
 
 /** An event that was acknowledged. */

@@ -3,8 +3,8 @@ import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { FlotillaError, messageOf } from '../../src/base/index.js';
+import { proto } from '../../src/codecs/index.js';
 import { verifyNode } from '../../src/offline/index.js';
-import { proto } from '../../src/wire/index.js';
 import { Cluster } from '../../test/support/processes/cluster.js';
 import type { ClusterNode } from '../../test/support/processes/cluster-node.js';
 import { until } from '../../test/support/until.js';

@@ -1,6 +1,6 @@
 /** Permanently loses one of five nodes while all streams accept events, without any operator action. */
 import assert from 'node:assert/strict';
-import { proto } from '../../src/wire/index.js';
+import { proto } from '../../src/codecs/index.js';
 import type { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
 import { Cluster } from '../../test/support/processes/cluster.js';
 import { type ClusterNode, readThrough } from '../../test/support/processes/cluster-node.js';

@@ -7,7 +7,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { FlotillaClient } from '../../src/client/index.js';
-import { proto } from '../../src/wire/index.js';
+import { proto } from '../../src/codecs/index.js';
 import { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
 import type { Cluster } from '../../test/support/processes/cluster.js';
 import { type ClusterNode, type DumpedEvent, readThrough } from '../../test/support/processes/cluster-node.js';

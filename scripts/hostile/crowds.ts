@@ -2,8 +2,8 @@
 import { randomBytes } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
 import { LIMITS } from '../../src/base/index.js';
+import { proto } from '../../src/codecs/index.js';
 import { between, pick } from '../../src/sim/draws.js';
-import { proto } from '../../src/wire/index.js';
 import { type Attack, hold } from './attack.js';
 import { openSession, prefixed, startCall } from './calls.js';
 import { callHeaders, END_HEADERS, FRAME, frame, RawConnection, readCall, reset } from './frames.js';

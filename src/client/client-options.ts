@@ -1,6 +1,6 @@
 import { invalidArgument, LIMITS } from '../base/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../event/index.js';
-import { ClusterPin, TokenSource } from '../rpc/index.js';
+import { ClusterPin, TokenSource } from '../grpc-transport/index.js';
 import { type AccessOptions, securityOf } from './admin/access.js';
 import type { ClientContext } from './connection/client-context.js';
 import { Hosts } from './connection/hosts.js';

@@ -1,5 +1,5 @@
 import { setMaxListeners } from 'node:events';
-import { proto } from '../wire/index.js';
+import { proto } from '../codecs/index.js';
 import { Access } from './admin/access.js';
 import { addTags, type TagAddition } from './admin/added-tags.js';
 import { Administration } from './admin/administration.js';

@@ -10,7 +10,7 @@ export {
   type Permission,
   type Role,
 } from '../base/index.js';
-export type { EventJson, NonDurableEventJson, StreamAncestor, UntimedEventJson } from '../wire/index.js';
+export type { EventJson, NonDurableEventJson, StreamAncestor, UntimedEventJson } from '../codecs/index.js';
 export {
   Access,
   type AccessOptions,

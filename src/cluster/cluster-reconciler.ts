@@ -1,4 +1,6 @@
 import { type ActorId, LIMITS, type Member, type NodeInstance, sameInstance } from '../base/index.js';
+import type { Membership, VersionRange } from '../codecs/index.js';
+import type { Clock, Logger } from '../raft-group/index.js';
 import {
   availabilityOf,
   type ClusterCommand,
@@ -9,10 +11,8 @@ import {
   type KeyPins,
   successorsOf,
   UNPINNED,
-} from '../machine/cluster/index.js';
-import type { Clock, Logger } from '../raft-group/index.js';
+} from '../state-machines/cluster/index.js';
 import type { StreamGroup } from '../stream/index.js';
-import type { Membership, VersionRange } from '../wire/index.js';
 import { CLUSTER_GROUP, type Cluster } from './cluster.js';
 import { LeaderLoop, type StepOutcome } from './reconciling-loop.js';
 

@@ -13,6 +13,8 @@ import {
   type Voucher,
   versionError,
 } from '../base/index.js';
+import { type ActiveVersion, BASELINE, type Feature, versionHas } from '../operations/index.js';
+import type { Clock, RaftGroup } from '../raft-group/index.js';
 import {
   type ApiKey,
   type BackupChange,
@@ -31,9 +33,7 @@ import {
   type NewStream,
   type RestoredStream,
   type User,
-} from '../machine/cluster/index.js';
-import { type ActiveVersion, BASELINE, type Feature, versionHas } from '../operations/index.js';
-import type { Clock, RaftGroup } from '../raft-group/index.js';
+} from '../state-machines/cluster/index.js';
 
 /** The Raft group that holds the cluster state. Every member has a replica. */
 export const CLUSTER_GROUP = groupId(0);

@@ -1,5 +1,5 @@
 import { type GroupId, LIMITS, type NodeInstance, type Term } from '../base/index.js';
-import { isDrained, successorsOf } from '../machine/cluster/index.js';
+import { isDrained, successorsOf } from '../state-machines/cluster/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import type { Cluster } from './cluster.js';
 import { isTrueInTime, ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';

@@ -1,8 +1,8 @@
 import { type NodeInstance, sameInstance } from '../base/index.js';
+import type { Membership } from '../codecs/index.js';
 import { isJoint } from '../raft/index.js';
 import type { Clock } from '../raft-group/index.js';
 import type { StreamGroup } from '../stream/index.js';
-import type { Membership } from '../wire/index.js';
 import { isTrueInTime } from './reconciling-loop.js';
 
 type Replica = Pick<StreamGroup, 'self' | 'membership' | 'members' | 'confirmReadIndex'>;

@@ -1,9 +1,9 @@
 import { type ActorId, type GroupId, LIMITS, type NodeInstance, sameInstance } from '../base/index.js';
-import { type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
+import type { Membership } from '../codecs/index.js';
 import { changeConfiguration, isJoint, isMember, isQuorum } from '../raft/index.js';
 import type { Clock, Logger } from '../raft-group/index.js';
+import { type ClusterState, isHeldBy, streamOf } from '../state-machines/cluster/index.js';
 import type { StreamGroup } from '../stream/index.js';
-import type { Membership } from '../wire/index.js';
 import type { ChangeLimiter } from './change-limiter.js';
 import { CLUSTER_GROUP } from './cluster.js';
 import type { Copy, CopyLimiter } from './copy-limiter.js';

@@ -1,6 +1,6 @@
 import { Semaphore } from '../async/index.js';
 import { type GroupId, LIMITS } from '../base/index.js';
-import { type CatalogueEntry, streamOf } from '../machine/cluster/index.js';
+import { type CatalogueEntry, streamOf } from '../state-machines/cluster/index.js';
 import { CLUSTER_GROUP, type Cluster } from './cluster.js';
 import { isTrueInTime, ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
 

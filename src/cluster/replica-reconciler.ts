@@ -1,8 +1,8 @@
 import { FlotillaError, type GroupId, type NodeInstance, sameInstance } from '../base/index.js';
-import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
-import { STREAM_KIND } from '../machine/stream/index.js';
+import type { Membership } from '../codecs/index.js';
 import type { GroupDirectory } from '../raft-group/index.js';
-import type { Membership } from '../wire/index.js';
+import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../state-machines/cluster/index.js';
+import { STREAM_KIND } from '../state-machines/stream/index.js';
 import type { Cluster } from './cluster.js';
 import { CLUSTER_GROUP } from './cluster.js';
 import { ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';

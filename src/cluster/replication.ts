@@ -7,6 +7,7 @@ import {
   sameInstance,
 } from '../base/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
+import { Deadlines, type GroupDirectory, GroupHost, type GroupHostOptions, type Logger } from '../raft-group/index.js';
 import {
   type CatalogueEntry,
   CLUSTER_KIND,
@@ -14,9 +15,8 @@ import {
   type KeyPins,
   mayListMember,
   streamOf,
-} from '../machine/cluster/index.js';
-import { STREAM_KIND } from '../machine/stream/index.js';
-import { Deadlines, type GroupDirectory, GroupHost, type GroupHostOptions, type Logger } from '../raft-group/index.js';
+} from '../state-machines/cluster/index.js';
+import { STREAM_KIND } from '../state-machines/stream/index.js';
 import {
   DEFAULT_GROUP,
   type HostedStream,

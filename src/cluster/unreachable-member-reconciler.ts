@@ -1,5 +1,5 @@
 import { LIMITS, type NodeInstance, type Term } from '../base/index.js';
-import { clusterCommand } from '../machine/cluster/index.js';
+import { clusterCommand } from '../state-machines/cluster/index.js';
 import type { Cluster } from './cluster.js';
 import { LeaderLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
 

@@ -1,8 +1,8 @@
 import { formatRateLimit, pageOf } from '../base/index.js';
-import type { ApiKey, User } from '../machine/cluster/index.js';
-import type { Handlers } from '../rpc/index.js';
+import { permissionToProto, type proto } from '../codecs/index.js';
+import type { Handlers } from '../grpc-transport/index.js';
 import type { AccessUseCases, Revocation, TokenUseCases } from '../service/index.js';
-import { permissionToProto, type proto } from '../wire/index.js';
+import type { ApiKey, User } from '../state-machines/cluster/index.js';
 
 /** Implements proto/flotilla/v1/access_service.proto. */
 export function accessHandlers(

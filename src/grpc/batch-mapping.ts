@@ -1,13 +1,4 @@
 import { FlotillaError, invalidArgument } from '../base/index.js';
-import { isFirstOfUnnamed } from '../machine/stream/index.js';
-import {
-  type Arrival,
-  type BatchContent,
-  firstSentAfter,
-  type NewBatch,
-  type NumberedBatch,
-  type ProduceAnswer,
-} from '../service/index.js';
 import {
   conditionsFromProto,
   failureToProto,
@@ -16,7 +7,16 @@ import {
   type proto,
   receiptToProto,
   stampFromProto,
-} from '../wire/index.js';
+} from '../codecs/index.js';
+import {
+  type Arrival,
+  type BatchContent,
+  firstSentAfter,
+  type NewBatch,
+  type NumberedBatch,
+  type ProduceAnswer,
+} from '../service/index.js';
+import { isFirstOfUnnamed } from '../state-machines/stream/index.js';
 
 /** A request that carries a batch. */
 export interface BatchRequest extends proto.AppendRequest {

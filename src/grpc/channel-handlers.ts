@@ -1,8 +1,8 @@
 import { pageOf } from '../base/index.js';
-import type { Channel } from '../machine/stream/index.js';
-import type { Handlers } from '../rpc/index.js';
+import { filterToProto, type proto } from '../codecs/index.js';
+import type { Handlers } from '../grpc-transport/index.js';
 import type { ChannelUseCases } from '../service/index.js';
-import { filterToProto, type proto } from '../wire/index.js';
+import type { Channel } from '../state-machines/stream/index.js';
 
 /** Implements proto/flotilla/v1/channel_service.proto. */
 export function channelHandlers(channels: ChannelUseCases): Handlers<typeof proto.ChannelServiceDefinition> {

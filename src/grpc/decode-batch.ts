@@ -7,10 +7,10 @@ import {
   LIMITS,
   present,
 } from '../base/index.js';
+import { decodeScanned, inflate, type PackedBody, proto, scanMessage, varintOf } from '../codecs/index.js';
 import type { EventLimits } from '../event/index.js';
-import type { LargeRequest, LargeRequests } from '../rpc/index.js';
+import type { LargeRequest, LargeRequests } from '../grpc-transport/index.js';
 import { checkBatch } from '../service/index.js';
-import { decodeScanned, inflate, type PackedBody, proto, scanMessage, varintOf } from '../wire/index.js';
 import { type BatchRequest, contentFromProto } from './batch-mapping.js';
 
 const PRODUCE = '/flotilla.v1.EventService/Produce';

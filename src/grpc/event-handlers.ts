@@ -1,8 +1,8 @@
 import { invalidArgument } from '../base/index.js';
+import { EncodedMessage, eventToProto, type proto, receiptToProto, rejectSeconds } from '../codecs/index.js';
 import { formatEventId } from '../event/index.js';
-import type { Handlers } from '../rpc/index.js';
+import type { Handlers } from '../grpc-transport/index.js';
 import type { Consistency, EventUseCases, ReadPart, ReadRequest, ReadSink } from '../service/index.js';
-import { EncodedMessage, eventToProto, type proto, receiptToProto, rejectSeconds } from '../wire/index.js';
 import { batchFromProto, contentFromProto, numberedFromProto, produceResponseToProto } from './batch-mapping.js';
 
 /** Implements proto/flotilla/v1/event_service.proto. */

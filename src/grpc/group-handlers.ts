@@ -7,10 +7,17 @@ import {
   mapSettings,
   pageOf,
 } from '../base/index.js';
+import {
+  eventToProto,
+  filterToProto,
+  orderRulesFromProto,
+  orderRulesToProto,
+  proto,
+  rejectSeconds,
+} from '../codecs/index.js';
 import type { ParkedEvent } from '../event/index.js';
 import { formatEventId, isCompressed, parseEventId } from '../event/index.js';
-import type { GroupSettings } from '../machine/stream/index.js';
-import type { CallContext, Handlers } from '../rpc/index.js';
+import type { CallContext, Handlers } from '../grpc-transport/index.js';
 import {
   backlogOf,
   type GroupInfo,
@@ -21,15 +28,8 @@ import {
   type NewGroupSettings,
   parkedLossOf,
 } from '../service/index.js';
+import type { GroupSettings } from '../state-machines/stream/index.js';
 import type { Job, JobInfo } from '../stream/index.js';
-import {
-  eventToProto,
-  filterToProto,
-  orderRulesFromProto,
-  orderRulesToProto,
-  proto,
-  rejectSeconds,
-} from '../wire/index.js';
 import { batchFromProto } from './batch-mapping.js';
 import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } from './consumer-mapping.js';
 

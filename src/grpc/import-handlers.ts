@@ -1,6 +1,6 @@
-import type { Handlers } from '../rpc/index.js';
+import { type proto, receiptToProto } from '../codecs/index.js';
+import type { Handlers } from '../grpc-transport/index.js';
 import type { Service } from '../service/index.js';
-import { type proto, receiptToProto } from '../wire/index.js';
 import { type BatchRequest, contentFromProto } from './batch-mapping.js';
 
 /** Implements proto/flotilla/v1/import_service.proto. */

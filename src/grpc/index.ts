@@ -1,8 +1,8 @@
 /** Maps the gRPC client API to the transport-independent service. */
 
-import type { RpcServer } from '../rpc/server.js';
+import { proto } from '../codecs/index.js';
+import type { RpcServer } from '../grpc-transport/server.js';
 import type { Service } from '../service/index.js';
-import { proto } from '../wire/index.js';
 import { accessHandlers } from './access-handlers.js';
 import { channelHandlers } from './channel-handlers.js';
 import { clusterHandlers } from './cluster-handlers.js';

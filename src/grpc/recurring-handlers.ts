@@ -1,7 +1,13 @@
 import { pageOf } from '../base/index.js';
-import type { Handlers } from '../rpc/index.js';
+import {
+  labelWarningsToProto,
+  newEventFromProto,
+  newEventToProto,
+  type proto,
+  receiptToProto,
+} from '../codecs/index.js';
+import type { Handlers } from '../grpc-transport/index.js';
 import type { RecurringStatus, Service } from '../service/index.js';
-import { labelWarningsToProto, newEventFromProto, newEventToProto, type proto, receiptToProto } from '../wire/index.js';
 
 /** Implements proto/flotilla/v1/recurring_service.proto. */
 export function recurringHandlers({ recurring }: Service): Handlers<typeof proto.RecurringServiceDefinition> {

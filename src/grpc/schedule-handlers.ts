@@ -1,6 +1,6 @@
-import type { Handlers } from '../rpc/index.js';
+import { eventToProto, proto } from '../codecs/index.js';
+import type { Handlers } from '../grpc-transport/index.js';
 import type { ScheduleUseCases } from '../service/index.js';
-import { eventToProto, proto } from '../wire/index.js';
 
 const STATES = {
   pending: proto.ScheduledState.PENDING,

@@ -1,7 +1,7 @@
 import { invalidArgument, LIMITS, pageOf } from '../base/index.js';
+import { proto } from '../codecs/index.js';
 import { type EventId, formatEventId } from '../event/index.js';
-import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../machine/stream/index.js';
-import type { Handlers } from '../rpc/index.js';
+import type { Handlers } from '../grpc-transport/index.js';
 import type {
   BackupProgress,
   BackupUseCases,
@@ -16,7 +16,7 @@ import type {
   TracedEvent,
   TraceUseCases,
 } from '../service/index.js';
-import { proto } from '../wire/index.js';
+import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../state-machines/stream/index.js';
 
 const { KeepUnfinished, ViolationPolicy } = proto;
 

@@ -1,8 +1,8 @@
 import { GROUP_ORDERS, invalidArgument, mapSettings, pageOf, SHARED_SETTING_NAMES } from '../base/index.js';
-import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../machine/stream/index.js';
-import type { Handlers } from '../rpc/index.js';
+import { filterToProto, orderRulesFromProto, orderRulesToProto, proto } from '../codecs/index.js';
+import type { Handlers } from '../grpc-transport/index.js';
 import type { WebhookInfo, WebhookSettings, WebhookUseCases, WebhookWithSecret } from '../service/index.js';
-import { filterToProto, orderRulesFromProto, orderRulesToProto, proto } from '../wire/index.js';
+import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../state-machines/stream/index.js';
 import { groupToProto, startFromProto } from './group-handlers.js';
 
 /** Implements proto/flotilla/v1/webhook_service.proto. */

@@ -9,17 +9,18 @@ import {
   present,
   UNAUTHENTICATED_CALLER,
 } from '../base/index.js';
+import { proto } from '../codecs/index.js';
 import { addClientServices, largeBatches, remoteReportsOver, remoteStatusOver } from '../grpc/index.js';
-import { HttpServer, type Readiness } from '../http/index.js';
-import type { Formation, PeerLinks } from '../peer/index.js';
-import { type Handlers, MESSAGE_BYTES_MAX } from '../rpc/index.js';
+import { type Handlers, MESSAGE_BYTES_MAX } from '../grpc-transport/index.js';
 import {
   type ConnectionBudgetOptions,
   type Credentials,
   RpcServer,
   TrustedProxies,
   UNPROTECTED,
-} from '../rpc/server.js';
+} from '../grpc-transport/server.js';
+import { HttpServer, type Readiness } from '../http/index.js';
+import type { Formation, PeerLinks } from '../peer/index.js';
 import {
   addMember,
   authorize,
@@ -31,7 +32,6 @@ import {
 } from '../service/index.js';
 import { nodeDisk, processBudget } from '../storage/index.js';
 import type { Stream } from '../stream/index.js';
-import { proto } from '../wire/index.js';
 import { AuditLog } from './audit-log.js';
 import { clientEndpointOf } from './client-endpoint.js';
 import type { ClusterMember } from './cluster-member.js';

@@ -1,8 +1,8 @@
 import { LIMITS, maskSecrets } from '../base/index.js';
 import { shorten } from '../event/index.js';
+import type { OnCallCompleted } from '../grpc-transport/server.js';
 import { OPERATIONS, operationOfRpc } from '../operations/index.js';
 import type { Logger } from '../raft-group/index.js';
-import type { OnCallCompleted } from '../rpc/server.js';
 import type { StatusLog } from './status-log.js';
 
 /** The request fields to log. The rest of a request may be large or secret. */

@@ -11,16 +11,16 @@ import {
   sameInstance,
 } from '../base/index.js';
 import { CLUSTER_GROUP, QuarantineMonitor, Replication } from '../cluster/index.js';
+import { checkingPackedBody, NodeKey } from '../codecs/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../machine/cluster/index.js';
 import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.js';
 import type { HostedGroup } from '../raft-group/index.js';
 import { accountExists, NoLocalReplicaError } from '../service/index.js';
+import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../state-machines/cluster/index.js';
 import { listQuarantineDirectories, processBudget } from '../storage/index.js';
 import { DEFAULT_GROUP, type Erasure, type HostedStream, type Stream } from '../stream/index.js';
 import { ClusterBootstrap } from '../upgrade/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
-import { checkingPackedBody, NodeKey } from '../wire/index.js';
 import { retentionHold } from './backup/retention-hold.js';
 import { diskHanging } from './disk-failover.js';
 import { type DivergedReplica, describeDivergence, divergedReplicas } from './diverged-replicas.js';

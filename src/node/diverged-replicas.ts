@@ -1,8 +1,8 @@
 import type { GroupId } from '../base/index.js';
 import { CLUSTER_GROUP, type Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import { streamOf } from '../machine/cluster/index.js';
 import type { Divergence } from '../raft-group/index.js';
+import { streamOf } from '../state-machines/cluster/index.js';
 import { DEFAULT_GROUP } from '../stream/index.js';
 
 /** A replica that has stopped because its leader's log contradicts records that are committed here. */

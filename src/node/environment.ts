@@ -1,6 +1,6 @@
 import type { WarningCode } from '../base/index.js';
+import type { ChannelSecurity } from '../grpc-transport/index.js';
 import { type Clock, systemClock } from '../raft-group/index.js';
-import type { ChannelSecurity } from '../rpc/index.js';
 import { openHostVolume } from './volume.js';
 
 /** The clocks, disk and network that a node runs on. */

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ignoreFailure, type NodeInstance, sameInstance } from '../base/index.js';
 import type { Replication } from '../cluster/index.js';
-import { isHeldBy } from '../machine/cluster/index.js';
+import { isHeldBy } from '../state-machines/cluster/index.js';
 import type { StreamGroup } from '../stream/index.js';
 import type { NodeParts } from './node-parts.js';
 

@@ -1,11 +1,11 @@
 import type { GroupId, Member } from '../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, missingGroups, NO_MEMBERS } from '../cluster/index.js';
+import type { Membership } from '../codecs/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import { CLUSTER_KIND } from '../machine/cluster/index.js';
-import { STREAM_KIND } from '../machine/stream/index.js';
 import type { Founded } from '../peer/index.js';
+import { CLUSTER_KIND } from '../state-machines/cluster/index.js';
+import { STREAM_KIND } from '../state-machines/stream/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
-import type { Membership } from '../wire/index.js';
 import { FirstCopy } from './first-copy.js';
 import type { NodeParts } from './node-parts.js';
 

@@ -1,7 +1,7 @@
 import type { Member, NodeInstance, Voucher } from '../base/index.js';
-import { ClusterMachine, type ClusterState } from '../machine/cluster/index.js';
+import type { IndexedMembership } from '../codecs/index.js';
 import { isAdmitted, type RecoveredGroup } from '../raft-group/index.js';
-import type { IndexedMembership } from '../wire/index.js';
+import { ClusterMachine, type ClusterState } from '../state-machines/cluster/index.js';
 
 /** This node's view of the members. It comes from group 0 or, until that has caught up, from the join response. */
 export class KnownCluster {

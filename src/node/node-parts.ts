@@ -1,7 +1,7 @@
-import type { ChannelSecurity } from '../rpc/index.js';
+import type { VersionRange } from '../codecs/index.js';
+import type { ChannelSecurity } from '../grpc-transport/index.js';
 import type { DiskMonitor, LevelStorage, NodeDirectory, SpaceGuard } from '../storage/index.js';
 import type { Logging, Metrics } from '../telemetry/index.js';
-import type { VersionRange } from '../wire/index.js';
 import type { ServerConfig } from './config/index.js';
 import type { NodeEnvironment } from './environment.js';
 import type { NodeSecurity } from './node-security.js';

@@ -5,8 +5,8 @@ import {
   fingerprintsOf,
   type Identity,
   renewChannelSecurity,
-} from '../rpc/index.js';
-import { ServerCertificates } from '../rpc/server.js';
+} from '../grpc-transport/index.js';
+import { ServerCertificates } from '../grpc-transport/server.js';
 import { CertificateAuthority, TokenKeys } from '../security/index.js';
 import { isWildcard } from './config/addresses.js';
 import type { ServerConfig } from './config/index.js';

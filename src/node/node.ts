@@ -8,13 +8,13 @@ import {
   unrestricted,
 } from '../base/index.js';
 import { CLUSTER_GROUP, ClusterReplicaLost } from '../cluster/index.js';
+import { NodeKey, SUPPORTED_VERSIONS, vouch } from '../codecs/index.js';
 import type { Readiness } from '../http/index.js';
 import { Formation } from '../peer/index.js';
 import { type ClusterView, type Service, transferAndWait } from '../service/index.js';
 import { readRestoreNotes } from '../storage/directory/index.js';
 import { processBudget } from '../storage/index.js';
 import type { Stream, StreamHost } from '../stream/index.js';
-import { NodeKey, SUPPORTED_VERSIONS, vouch } from '../wire/index.js';
 import { ApiServers, type NodeBackend } from './api-servers.js';
 import { NodeBackup } from './backup/node-backup.js';
 import { ClusterMember, REMOVED } from './cluster-member.js';

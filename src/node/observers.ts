@@ -1,10 +1,15 @@
 import { type ActorId, BUDGET_NAMES, type BudgetName, type BudgetUse, type GroupId, LIMITS } from '../base/index.js';
 import type { Replication } from '../cluster/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import { failingCountOf, forwardedBatchOf, type StreamSettings, settingsAreEqual } from '../machine/stream/index.js';
 import type { PeerLinks } from '../peer/index.js';
 import type { GroupObserver, Logger } from '../raft-group/index.js';
 import { roleOf } from '../service/index.js';
+import {
+  failingCountOf,
+  forwardedBatchOf,
+  type StreamSettings,
+  settingsAreEqual,
+} from '../state-machines/stream/index.js';
 import type { RepairObserver, SpaceGuard } from '../storage/index.js';
 import {
   countLost,

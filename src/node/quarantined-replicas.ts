@@ -1,13 +1,13 @@
 import { randomInt } from 'node:crypto';
 import { type ActorId, FlotillaError, type GroupId, LIMITS, VERSION_4 } from '../base/index.js';
 import { CLUSTER_GROUP, missingGroups, type Replication } from '../cluster/index.js';
+import type { proto } from '../codecs/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import { type CatalogueEntry, isHeldBy, streamOf } from '../machine/cluster/index.js';
 import type { Logger, QuarantineNote, ReplicaQuarantine } from '../raft-group/index.js';
+import { type CatalogueEntry, isHeldBy, streamOf } from '../state-machines/cluster/index.js';
 import type { NodeDirectory, QuarantinePolicy } from '../storage/index.js';
 import { DEFAULT_GROUP } from '../stream/index.js';
 import type { Metrics } from '../telemetry/index.js';
-import type { proto } from '../wire/index.js';
 
 const GUIDE = 'see docs/operations/recovery.md';
 

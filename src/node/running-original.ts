@@ -1,8 +1,8 @@
 import { connect } from 'node:net';
 import { LIMITS, type Member } from '../base/index.js';
-import { nameLookups } from '../outside/index.js';
+import { nameLookups } from '../blocking-io/index.js';
+import { NodeKey, SUPPORTED_VERSIONS } from '../codecs/index.js';
 import { copyError, MigratedKeys, probe } from '../peer/index.js';
-import { NodeKey, SUPPORTED_VERSIONS } from '../wire/index.js';
 import { parseAddress } from './config/index.js';
 import type { NodeParts } from './node-parts.js';
 

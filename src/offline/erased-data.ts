@@ -1,6 +1,6 @@
 import { CounterSet, logIndex } from '../base/index.js';
-import { decodeErasure, type Erased, type ErasurePart, recurringRecordsOf } from '../machine/stream/index.js';
-import type { LogRecord } from '../wire/index.js';
+import type { LogRecord } from '../codecs/index.js';
+import { decodeErasure, type Erased, type ErasurePart, recurringRecordsOf } from '../state-machines/stream/index.js';
 
 /**
  * Collects the erasures in the given records. Unlike a replica, it does not count expired events as erased, because a

@@ -1,7 +1,7 @@
 /** Provides the tools that inspect, back up, restore, repair and recover a node's data. */
 
 export { backupsIn, type ClusterBackupSummary, describeClusterBackup } from '../backup/directory/index.js';
-export type { ExportedErasure } from '../machine/stream/index.js';
+export type { ExportedErasure } from '../state-machines/stream/index.js';
 export { actorsIn as nodesIn } from '../storage/directory/index.js';
 export { type BackupOptions, type BackupRun, type BackupSummary, backUp, verifyBackup } from './backup/backup.js';
 export {

@@ -1,5 +1,14 @@
 import { CounterSet, finish, LIMITS, type LogIndex, logIndex, term } from '../base/index.js';
 import {
+  batchesOf,
+  eventIn,
+  type LogRecord,
+  type LogTail,
+  openingStoredBatch,
+  sealRecord,
+  tailAfter,
+} from '../codecs/index.js';
+import {
   ERASED_NAMESPACE,
   type Event,
   SCHEDULE_FLAG,
@@ -17,17 +26,8 @@ import {
   type RecurringErasure,
   type RecurringSchedule,
   without,
-} from '../machine/stream/index.js';
+} from '../state-machines/stream/index.js';
 import { copiedEvent } from '../stream/index.js';
-import {
-  batchesOf,
-  eventIn,
-  type LogRecord,
-  type LogTail,
-  openingStoredBatch,
-  sealRecord,
-  tailAfter,
-} from '../wire/index.js';
 
 const REASON = 'erased before a restore or recovery';
 

@@ -11,15 +11,6 @@ import {
   term,
 } from '../base/index.js';
 import { CLUSTER_GROUP, MACHINES } from '../cluster/index.js';
-import { ClusterMachine, type ClusterState, encodeContent, type Founding } from '../machine/cluster/index.js';
-import type { RecordKind } from '../machine/index.js';
-import { isVoter, type ReplicaInstance, replicaInstance } from '../raft/index.js';
-import { type GroupLog, type RecoveredGroup, systemClock } from '../raft-group/index.js';
-import { groupsPathOf, type NodeIdentity } from '../storage/directory/index.js';
-import type { Disk } from '../storage/disk/index.js';
-import { type LevelStorage, openStorage } from '../storage/index.js';
-import { DEFAULT_GROUP } from '../stream/index.js';
-import { bootstrapCheckpoint } from '../upgrade/index.js';
 import {
   encodeMembership,
   type LogRecord,
@@ -27,7 +18,16 @@ import {
   type Membership,
   sealRecord,
   tailAfter,
-} from '../wire/index.js';
+} from '../codecs/index.js';
+import { isVoter, type ReplicaInstance, replicaInstance } from '../raft/index.js';
+import { type GroupLog, type RecoveredGroup, systemClock } from '../raft-group/index.js';
+import { ClusterMachine, type ClusterState, encodeContent, type Founding } from '../state-machines/cluster/index.js';
+import type { RecordKind } from '../state-machines/index.js';
+import { groupsPathOf, type NodeIdentity } from '../storage/directory/index.js';
+import type { Disk } from '../storage/disk/index.js';
+import { type LevelStorage, openStorage } from '../storage/index.js';
+import { DEFAULT_GROUP } from '../stream/index.js';
+import { bootstrapCheckpoint } from '../upgrade/index.js';
 
 /** A stopped node's directory and identity. */
 export interface StoppedFolder {

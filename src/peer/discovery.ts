@@ -1,7 +1,7 @@
 import { actorId, FlotillaError, invalidArgument, LIMITS, type Member, messageOf } from '../base/index.js';
+import { type NodeKey, proto } from '../codecs/index.js';
+import { type ChannelSecurity, RpcClient } from '../grpc-transport/index.js';
 import type { Clock, Logger, Timer } from '../raft-group/index.js';
-import { type ChannelSecurity, RpcClient } from '../rpc/index.js';
-import { type NodeKey, proto } from '../wire/index.js';
 import type { Introduction } from './founding.js';
 import { CallerHandshake, callAfterHandshake } from './handshake.js';
 import { type Hello, isAddress } from './hello.js';

@@ -1,8 +1,8 @@
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type Member } from '../base/index.js';
-import type { KeyPins } from '../machine/cluster/index.js';
+import { NodeKey, type proto, type VersionRange, voucherFromProto } from '../codecs/index.js';
+import { type ChannelSecurity, problemOfFailure } from '../grpc-transport/index.js';
 import type { Logger } from '../raft-group/index.js';
-import { type ChannelSecurity, problemOfFailure } from '../rpc/index.js';
-import { NodeKey, type proto, type VersionRange, voucherFromProto } from '../wire/index.js';
+import type { KeyPins } from '../state-machines/cluster/index.js';
 import { copyError } from './copies.js';
 import {
   type DiscoveryClient,

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import type { ActorId, Member, Voucher } from '../base/index.js';
-import { actorInUseMessage, type KeyPins } from '../machine/cluster/index.js';
-import type { Membership, VersionRange } from '../wire/index.js';
+import type { Membership, VersionRange } from '../codecs/index.js';
+import { actorInUseMessage, type KeyPins } from '../state-machines/cluster/index.js';
 import { foreign, requireCommonVersion } from './hello.js';
 
 /** A node's report about itself and its peers during cluster formation. */

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { FlotillaError, LIMITS, type NodeInstance } from '../base/index.js';
-import type { CallContext, ClientDuplex, ClientReadable, DuplexStream } from '../rpc/index.js';
-import { instanceOf, isSignedBy, type NodeKey, type proto } from '../wire/index.js';
+import { instanceOf, isSignedBy, type NodeKey, type proto } from '../codecs/index.js';
+import type { CallContext, ClientDuplex, ClientReadable, DuplexStream } from '../grpc-transport/index.js';
 import { type BootHistory, bootMetadata, foreign, type Hello, helloMetadata, seenBootsMetadata } from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';
 

@@ -1,6 +1,6 @@
 import { type ActorId, FlotillaError, LIMITS, type Member, type Voucher } from '../base/index.js';
-import type { CallContext } from '../rpc/index.js';
-import { findVoucher, type NodeKey, type proto, type VersionRange, voucherFromProto } from '../wire/index.js';
+import { findVoucher, type NodeKey, type proto, type VersionRange, voucherFromProto } from '../codecs/index.js';
+import type { CallContext } from '../grpc-transport/index.js';
 import type { CopyDetector } from './copies.js';
 import { CalleeHandshake } from './handshake.js';
 import {

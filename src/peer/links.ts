@@ -9,11 +9,6 @@ import {
   type Member,
   type NodeInstance,
 } from '../base/index.js';
-import type { Proposed } from '../machine/index.js';
-import type { Message } from '../raft/index.js';
-import type { GroupsTransport, LinkState, RecordSource } from '../raft-group/index.js';
-import { RpcClient } from '../rpc/index.js';
-import type { SubmittedBatch } from '../stream/index.js';
 import {
   type ClockMessage,
   clockMessageToProto,
@@ -23,7 +18,12 @@ import {
   peerMessageToProto,
   proto,
   voucherToProto,
-} from '../wire/index.js';
+} from '../codecs/index.js';
+import { RpcClient } from '../grpc-transport/index.js';
+import type { Message } from '../raft/index.js';
+import type { GroupsTransport, LinkState, RecordSource } from '../raft-group/index.js';
+import type { Proposed } from '../state-machines/index.js';
+import type { SubmittedBatch } from '../stream/index.js';
 import { CopyDetector } from './copies.js';
 import { CallerHandshake, callAfterHandshake } from './handshake.js';
 import type { Boot, Hello, LinkKind } from './hello.js';

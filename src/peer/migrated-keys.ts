@@ -1,6 +1,6 @@
 import { LIMITS } from '../base/index.js';
-import { type KeyPins, UNPINNED } from '../machine/cluster/index.js';
-import { instanceOf } from '../wire/index.js';
+import { instanceOf } from '../codecs/index.js';
+import { type KeyPins, UNPINNED } from '../state-machines/cluster/index.js';
 
 export interface MigratedKeysOptions {
   readonly pins: KeyPins;

@@ -11,17 +11,17 @@ import {
   present,
   term,
 } from '../base/index.js';
+import { conditionsToProto, frameOf, keyToProto, type NodeKey, proto, stampToProto } from '../codecs/index.js';
 import { NO_PRODUCER } from '../event/index.js';
-import type { Proposed } from '../machine/index.js';
 import {
   type ChannelSecurity,
   type ClientDuplex,
   type ClientReadable,
   type ConnectionOptions,
   RpcClient,
-} from '../rpc/index.js';
+} from '../grpc-transport/index.js';
+import type { Proposed } from '../state-machines/index.js';
 import type { SubmittedBatch } from '../stream/index.js';
-import { conditionsToProto, frameOf, keyToProto, type NodeKey, proto, stampToProto } from '../wire/index.js';
 import { isCopyError } from './copies.js';
 import { CallerHandshake } from './handshake.js';
 import { foreign, type Hello } from './hello.js';

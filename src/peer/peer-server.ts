@@ -1,9 +1,4 @@
 import { type ErrorCode, FlotillaError, groupId, LIMITS, logIndex, type Member } from '../base/index.js';
-import { compileConditions } from '../event/index.js';
-import type { Proposed } from '../machine/index.js';
-import type { Logger } from '../raft-group/index.js';
-import type { CallContext, ChannelSecurity, DuplexStream } from '../rpc/index.js';
-import type { PeerEvents } from '../stream/index.js';
 import {
   clockMessageFromProto,
   conditionsFromProto,
@@ -17,7 +12,12 @@ import {
   requestsOf,
   stampFromPeer,
   voucherToProto,
-} from '../wire/index.js';
+} from '../codecs/index.js';
+import { compileConditions } from '../event/index.js';
+import type { CallContext, ChannelSecurity, DuplexStream } from '../grpc-transport/index.js';
+import type { Logger } from '../raft-group/index.js';
+import type { Proposed } from '../state-machines/index.js';
+import type { PeerEvents } from '../stream/index.js';
 import type { CopyDetector } from './copies.js';
 import { memberToProto, requireReachable } from './discovery.js';
 import type { Founded } from './founding.js';

@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS } from '../base/index.js';
-import { type ChannelSecurity, RpcClient } from '../rpc/index.js';
-import { type NodeKey, proto } from '../wire/index.js';
+import { type NodeKey, proto } from '../codecs/index.js';
+import { type ChannelSecurity, RpcClient } from '../grpc-transport/index.js';
 import { CallerHandshake } from './handshake.js';
 import { type BootHistory, type Hello, readBootHistory } from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';

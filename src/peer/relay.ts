@@ -1,6 +1,6 @@
 import { type ActorId, type ErrorCode, FlotillaError, LIMITS } from '../base/index.js';
-import type { CallContext, ClientDuplex, DuplexStream, OnMessage, RpcClient } from '../rpc/index.js';
-import { decodePlainData, encodePlainData, type proto } from '../wire/index.js';
+import { decodePlainData, encodePlainData, type proto } from '../codecs/index.js';
+import type { CallContext, ClientDuplex, DuplexStream, OnMessage, RpcClient } from '../grpc-transport/index.js';
 import type { CallerHandshake } from './handshake.js';
 import type { InboundPeerStream } from './inbound-streams.js';
 

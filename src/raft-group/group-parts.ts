@@ -1,7 +1,7 @@
 import type { ActorId, GroupId, Random } from '../base/index.js';
-import type { Command, MachineKind, StateMachine } from '../machine/index.js';
 import type { ActiveVersion } from '../operations/index.js';
 import { type DiskPressure, RaftCore, type Settings } from '../raft/index.js';
+import type { Command, MachineKind, StateMachine } from '../state-machines/index.js';
 import type { Campaigns } from './host/campaigns.js';
 import { Inbox } from './inbox.js';
 import { AppliedState } from './log/applied-state.js';

@@ -1,6 +1,6 @@
 /** Runs Raft groups on top of the consensus core, and declares their storage, network and observer interfaces. */
 
-export type { StateMachine } from '../machine/index.js';
+export type { StateMachine } from '../state-machines/index.js';
 export type { OwnOptions } from './group-parts.js';
 export { GroupHost, type GroupHostOptions, type HostedGroup } from './host/group-host.js';
 export { CacheBudget } from './log/record-cache.js';

@@ -8,6 +8,7 @@ import {
   logIndex,
   type NodeInstance,
 } from '../base/index.js';
+import type { Membership } from '../codecs/index.js';
 import {
   type ChangeRejection,
   type Configuration,
@@ -16,7 +17,6 @@ import {
   majorityOf,
   type TermStart,
 } from '../raft/index.js';
-import type { Membership } from '../wire/index.js';
 import type { GroupParts } from './group-parts.js';
 import { nothingProposed } from './requests/proposals.js';
 

@@ -8,9 +8,9 @@ import type {
   NodeInstance,
   TimeBound,
 } from '../base/index.js';
-import type { Command, MachineKind, Proposed, StateMachine } from '../machine/index.js';
+import type { Checkpoint, ClockMessage, IndexedMembership, LogRecord, LogTail, Membership } from '../codecs/index.js';
 import type { HardState, LastEntry, Message, TermStart } from '../raft/index.js';
-import type { Checkpoint, ClockMessage, IndexedMembership, LogRecord, LogTail, Membership } from '../wire/index.js';
+import type { Command, MachineKind, Proposed, StateMachine } from '../state-machines/index.js';
 
 /**
  * One Raft group's part of a write. It is applied in this order: hard state, checkpoint, snapshot, truncation, append,

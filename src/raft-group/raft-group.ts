@@ -8,9 +8,9 @@ import {
   type Term,
   type TimeBound,
 } from '../base/index.js';
-import { type Command, type Proposed, type StateMachine, traitsOf } from '../machine/index.js';
+import type { Checkpoint, LogRecord, LogTail, Membership } from '../codecs/index.js';
 import type { AppendResult, DiskPressure, Message, RaftCore, Role, SpaceNeed } from '../raft/index.js';
-import type { Checkpoint, LogRecord, LogTail, Membership } from '../wire/index.js';
+import { type Command, type Proposed, type StateMachine, traitsOf } from '../state-machines/index.js';
 import { type GroupOptions, type GroupParts, partsOf } from './group-parts.js';
 import type { AppliedState } from './log/applied-state.js';
 import { EarlyBlanks } from './log/early-blanks.js';

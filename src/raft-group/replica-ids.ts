@@ -7,6 +7,7 @@ import {
   type Term,
   term,
 } from '../base/index.js';
+import type { LogRecord } from '../codecs/index.js';
 import {
   type Configuration,
   isFromLeaderOrCandidate,
@@ -16,7 +17,6 @@ import {
   type ReplicaNotice,
   replicaInstance,
 } from '../raft/index.js';
-import type { LogRecord } from '../wire/index.js';
 import type { PeerTransport, RecoveredGroup } from './ports.js';
 
 /** Represents an original replica, which has no id, in `ReplicaNotice.rejected`. */

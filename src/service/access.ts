@@ -17,6 +17,8 @@ import {
   unrestricted,
 } from '../base/index.js';
 import { checkAccountName, checkGroupName, checkStreamName, compileGlob } from '../event/index.js';
+import { OPERATIONS } from '../operations/index.js';
+import type { Passwords } from '../security/index.js';
 import {
   type Accounts,
   type ApiKey,
@@ -24,9 +26,7 @@ import {
   type NewPassword,
   type NewSecret,
   type User,
-} from '../machine/cluster/index.js';
-import { OPERATIONS } from '../operations/index.js';
-import type { Passwords } from '../security/index.js';
+} from '../state-machines/cluster/index.js';
 import { hashOf } from './auth/authenticate.js';
 import type { LogIn } from './auth/log-in.js';
 import type { ClusterView } from './cluster/cluster.js';

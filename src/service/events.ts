@@ -1,9 +1,9 @@
 import { type ActorId, type Caller, FlotillaError } from '../base/index.js';
+import { compileStoredFilter, type proto } from '../codecs/index.js';
 import { checkProducerName, type Event, type EventId, parseEventId } from '../event/index.js';
 import { OPERATIONS } from '../operations/index.js';
 import type { OpenedProducer, Stream } from '../stream/index.js';
 import type { Metrics } from '../telemetry/index.js';
-import { compileStoredFilter, type proto } from '../wire/index.js';
 import { type OnSubscribed, observeTails } from './consumers/subscriptions.js';
 import { authorizeCall, type Scope } from './context/authorize.js';
 import type {

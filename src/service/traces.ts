@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type LogIndex } from '../base/index.js';
+import type { proto } from '../codecs/index.js';
 import { type Event, formatEventId, isDueNamespace } from '../event/index.js';
 import { OPERATIONS } from '../operations/index.js';
 import type { Stream } from '../stream/index.js';
-import type { proto } from '../wire/index.js';
 import type { Scope } from './context/authorize.js';
 import { CallerSlots } from './context/caller-slots.js';
 import { type Dispatcher, type IteratedCall, iterated, type StreamingContext } from './context/dispatcher.js';

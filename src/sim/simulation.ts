@@ -1,7 +1,7 @@
 import { type ActorId, FlotillaError, type LogIndex, logIndex, type Random, seededRandom } from '../base/index.js';
+import type { LogRecord } from '../codecs/index.js';
 import { membersOf } from '../raft/index.js';
 import { DEFAULT_GROUP, type Stream } from '../stream/index.js';
-import type { LogRecord } from '../wire/index.js';
 import { Violation } from './checks/violation.js';
 import { Outsiders } from './faults/outsiders.js';
 import { RandomFaults } from './faults/random-faults.js';

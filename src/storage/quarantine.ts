@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { Semaphore } from '../async/index.js';
 import { FlotillaError, type GroupId, type LogIndex, messageOf, present } from '../base/index.js';
+import type { LogRecord } from '../codecs/index.js';
 import type { QuarantineListener, QuarantineNote, ReplicaQuarantine } from '../raft-group/index.js';
-import type { LogRecord } from '../wire/index.js';
 import { type ExpectedFiles, groupIdsAmong } from './directory/index.js';
 import { isDataLoss, systemCodeOf } from './disk/index.js';
 import {

@@ -1,9 +1,9 @@
 import { dirname, join } from 'node:path';
 import { FlotillaError, logIndex } from '../base/index.js';
+import { EMPTY_LOG_TAIL } from '../codecs/index.js';
 import type { GroupDirectory, NewGroup, UnfinishedGroup } from '../raft-group/index.js';
 import { IndexWriter } from '../stream/event-index/index.js';
 import { PurgeProof, type StreamStorage } from '../stream/index.js';
-import { EMPTY_LOG_TAIL } from '../wire/index.js';
 import { type Disk, removeDirectories } from './disk/index.js';
 import { unfinishedPathOf } from './log/index.js';
 

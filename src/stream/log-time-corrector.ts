@@ -1,6 +1,6 @@
 import { FlotillaError, type Term } from '../base/index.js';
-import { logTimeCommand } from '../machine/stream/index.js';
 import { trustMs } from '../raft-group/index.js';
+import { logTimeCommand } from '../state-machines/stream/index.js';
 import type { StreamOptions } from './context/stream-options.js';
 
 /**

@@ -1,5 +1,7 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex, type RetentionHold } from '../base/index.js';
+import type { LogRecord } from '../codecs/index.js';
 import { formatEventId } from '../event/index.js';
+import type { Deadline } from '../raft-group/index.js';
 import {
   changedSettings,
   hasRetention,
@@ -9,9 +11,7 @@ import {
   type StreamMachine,
   type StreamSettings,
   settingsCommand,
-} from '../machine/stream/index.js';
-import type { Deadline } from '../raft-group/index.js';
-import type { LogRecord } from '../wire/index.js';
+} from '../state-machines/stream/index.js';
 import { firstOf, indexFrom } from './base/stream-group.js';
 import type { UnfinishedEvent, UnfinishedEvents } from './consumers/backlog/unfinished-events.js';
 import type { BackupHold, StreamOptions } from './context/stream-options.js';

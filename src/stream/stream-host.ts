@@ -1,9 +1,9 @@
 import { Semaphore, TimeSlicer } from '../async/index.js';
 import { type ActorId, FlotillaError, type GroupId, LIMITS, type Random } from '../base/index.js';
-import type { Proposed } from '../machine/index.js';
-import { STREAM_KIND, type StreamCommand } from '../machine/stream/index.js';
 import { type ActiveVersion, BASELINE } from '../operations/index.js';
 import type { Clock, CommandTransport, Deadlines, GroupHost, OwnOptions } from '../raft-group/index.js';
+import type { Proposed } from '../state-machines/index.js';
+import { STREAM_KIND, type StreamCommand } from '../state-machines/stream/index.js';
 import type { SubmittedBatch } from './base/ports.js';
 import { GroupMemory } from './context/group-memory.js';
 import { ListenerBuffer } from './context/listener-buffer.js';

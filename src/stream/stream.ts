@@ -1,5 +1,6 @@
 import { andThen, runSliced, type TimeSlices, withTimeout } from '../async/index.js';
 import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
+import { batchesOf, type EventRows, openingStoredBatch, type PackedBody, packBody } from '../codecs/index.js';
 import {
   DEAD_LETTERS_FLAG,
   ERASED_NAMESPACE,
@@ -9,7 +10,9 @@ import {
   type Query,
   timestampOfBatch,
 } from '../event/index.js';
-import type { Proposed } from '../machine/index.js';
+import { BASELINE } from '../operations/index.js';
+import { CommitWaiters } from '../raft-group/index.js';
+import type { Proposed } from '../state-machines/index.js';
 import {
   type CounterRange,
   checkSettingsChanges,
@@ -25,10 +28,7 @@ import {
   settingsCommand,
   type ValidationChanges,
   withImportStep,
-} from '../machine/stream/index.js';
-import { BASELINE } from '../operations/index.js';
-import { CommitWaiters } from '../raft-group/index.js';
-import { batchesOf, type EventRows, openingStoredBatch, type PackedBody, packBody } from '../wire/index.js';
+} from '../state-machines/stream/index.js';
 import { Tagger } from './added-tags/tagger.js';
 import { type UntaggedPage, type UntaggedRequest, untaggedEvents } from './added-tags/untagged-events.js';
 import { Appender } from './append/appender.js';

@@ -1,5 +1,5 @@
+import type { JobClock } from '../grpc-transport/index.js';
 import type { Clock, Timer } from '../raft-group/index.js';
-import type { JobClock } from '../rpc/index.js';
 
 /** The timers of workers with `maxRunMs`. They run on the stream clock, like the leases that they renew. */
 export class JobTimers implements JobClock {

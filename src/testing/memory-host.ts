@@ -1,8 +1,8 @@
 import { type ActorId, seededRandom } from '../base/index.js';
+import type { ChannelSecurity } from '../grpc-transport/index.js';
 import { formatAddress } from '../node/config/index.js';
 import { GuestNode, type ServerConfig, type Volume } from '../node/embedded/index.js';
 import type { Clock } from '../raft-group/index.js';
-import type { ChannelSecurity } from '../rpc/index.js';
 import { EventQueue, SimulatedDisk } from '../sim/index.js';
 import { type Ballast, openPrivateDirectory } from '../storage/index.js';
 import type { Stream } from '../stream/index.js';

@@ -1,6 +1,6 @@
 import { FlotillaError } from '../base/index.js';
-import { type ChannelSecurity, connectionError } from '../rpc/index.js';
-import { type LocalServer, localChannel } from '../rpc/server.js';
+import { type ChannelSecurity, connectionError } from '../grpc-transport/index.js';
+import { type LocalServer, localChannel } from '../grpc-transport/server.js';
 import type { MemoryHost } from './memory-host.js';
 
 /** Routes the calls of a test cluster's nodes and clients, and cuts those that cross a partition. */

@@ -1,9 +1,9 @@
 import { logIndex, type Member, term } from '../base/index.js';
 import { CLUSTER_GROUP_NAME } from '../cluster/index.js';
+import { type Checkpoint, EMPTY_LOG_TAIL, type Membership } from '../codecs/index.js';
 import { DEFAULT_STREAM } from '../event/index.js';
-import { ClusterMachine, UNPINNED } from '../machine/cluster/index.js';
+import { ClusterMachine, UNPINNED } from '../state-machines/cluster/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
-import { type Checkpoint, EMPTY_LOG_TAIL, type Membership } from '../wire/index.js';
 import { legacyMembersOf } from './legacy-members.js';
 
 /** The term of the entry that the checkpoint represents. Group 0 of a migrated node starts in it, without a leader. */

@@ -1,13 +1,13 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../base/index.js';
 import type { Cluster } from '../cluster/index.js';
-import { UNPINNED } from '../machine/cluster/index.js';
-import { LEGACY_RULES_END } from '../machine/stream/index.js';
+import { NodeKey } from '../codecs/index.js';
 import { MigratedKeys } from '../peer/index.js';
 import type { Logger, RecoveredGroup } from '../raft-group/index.js';
+import { UNPINNED } from '../state-machines/cluster/index.js';
+import { LEGACY_RULES_END } from '../state-machines/stream/index.js';
 import type { NodeDirectory } from '../storage/index.js';
 import type { StreamGroup } from '../stream/index.js';
-import { NodeKey } from '../wire/index.js';
 import { bootstrapCheckpoint } from './bootstrap-checkpoint.js';
 import { legacyMembersOf } from './legacy-members.js';
 

@@ -1,8 +1,9 @@
 import { join } from 'node:path';
 import { type ActorId, FlotillaError, messageOf, VERSION_4 } from '../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, MACHINES } from '../cluster/index.js';
-import { CLUSTER_KIND } from '../machine/cluster/index.js';
+import { NodeKey } from '../codecs/index.js';
 import { type Logger, type RecoveredGroup, systemClock } from '../raft-group/index.js';
+import { CLUSTER_KIND } from '../state-machines/cluster/index.js';
 import {
   groupsPathOf,
   KnownMembers,
@@ -16,7 +17,6 @@ import { guardFormatOf, unlessDataLoss } from '../storage/disk/index.js';
 import { type Disk, type LevelStorage, nodeDisk, openStorage } from '../storage/index.js';
 import { withMirror } from '../storage/level/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
-import { NodeKey } from '../wire/index.js';
 import { BOOTSTRAP_TERM } from './bootstrap-checkpoint.js';
 import { undoFalseQuarantine } from './false-quarantine.js';
 import { legacyMembersOf } from './legacy-members.js';

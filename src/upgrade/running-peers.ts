@@ -1,7 +1,7 @@
 import { FlotillaError, type Member } from '../base/index.js';
+import type { ChannelSecurity } from '../grpc-transport/index.js';
 import { BASELINE, versionHas } from '../operations/index.js';
 import { fetchIntroduction, RpcDiscoveryClient, unsupportedRelease } from '../peer/index.js';
-import type { ChannelSecurity } from '../rpc/index.js';
 import { readIdentity, readKnownMembers } from '../storage/directory/index.js';
 import { guardedVersionOf, unlessDataLoss } from '../storage/disk/index.js';
 import { nodeDisk } from '../storage/index.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { compileErasureSelector } from '../../src/codecs/index.js';
 import { eraseInBucket } from '../../src/offline/backup/backup-erasure.js';
-import { compileErasureSelector } from '../../src/wire/index.js';
 import { DAY_MS, Site } from './fixture.js';
 
 test('an event and its added tags leave a bucket together, although they are in different objects', async () => {

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import type { ContinuousBackupOptions } from '../../src/backup/bucket/continuous-backup.js';
 import { decodeObject } from '../../src/backup/bucket/object-format.js';
 import { type BucketStream, ContinuousBackup, chooseHistory, recordSuccessor } from '../../src/backup/index.js';
+import { batchesOf, eventsOf, type LogRecord } from '../../src/codecs/index.js';
 import { ERASED_NAMESPACE } from '../../src/event/index.js';
-import { batchesOf, eventsOf, type LogRecord } from '../../src/wire/index.js';
 import { MemoryObjects } from '../support/memory-objects.js';
 import { ModelCluster } from './model-cluster.js';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { chooseHistory, listHistories } from '../../src/backup/index.js';
-import { withEncryption } from '../../src/objects/encryption.js';
+import { compileErasureSelector } from '../../src/codecs/index.js';
+import { withEncryption } from '../../src/object-store/encryption.js';
 import { eraseInBucket } from '../../src/offline/backup/backup-erasure.js';
-import { compileErasureSelector } from '../../src/wire/index.js';
 import { DAY_MS, Site } from './fixture.js';
 
 const AMBIGUOUS = { code: 'INVALID_ARGUMENT', message: /several histories; choose one with --history/ };

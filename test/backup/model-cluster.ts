@@ -1,10 +1,5 @@
 import type { BackupSource, SourcePart } from '../../src/backup/bucket/backup-source.js';
 import { actorId, CounterSet, counter, FlotillaError, logIndex, term } from '../../src/base/index.js';
-import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from '../../src/event/index.js';
-import type { RecordKind } from '../../src/machine/index.js';
-import { type Erased, encodeAncestry, erasureCommand, logBeginCommand } from '../../src/machine/stream/index.js';
-import { encodeLinks } from '../../src/stream/event-index/links/links.js';
-import { purgeRecord } from '../../src/stream/index.js';
 import {
   EMPTY_LOG_TAIL,
   encodeCheckpoint,
@@ -15,7 +10,12 @@ import {
   sealRecord,
   sha256Hex,
   tailAfter,
-} from '../../src/wire/index.js';
+} from '../../src/codecs/index.js';
+import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from '../../src/event/index.js';
+import type { RecordKind } from '../../src/state-machines/index.js';
+import { type Erased, encodeAncestry, erasureCommand, logBeginCommand } from '../../src/state-machines/stream/index.js';
+import { encodeLinks } from '../../src/stream/event-index/links/links.js';
+import { purgeRecord } from '../../src/stream/index.js';
 import { membershipOf, stateAfter } from '../storage/fixture.js';
 
 const ACTOR = actorId(1);

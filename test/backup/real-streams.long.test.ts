@@ -7,7 +7,7 @@ import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import { decodeObject } from '../../src/backup/bucket/object-format.js';
 import { listHistories } from '../../src/backup/index.js';
-import { generateBackupKey, type ObjectStore, openObjectStore, readBackupKey } from '../../src/objects/index.js';
+import { generateBackupKey, type ObjectStore, openObjectStore, readBackupKey } from '../../src/object-store/index.js';
 import { backUp, backUpAll, backupsIn, listForBackup, verifyBackup } from '../../src/offline/index.js';
 import { versionIsActive } from '../features/erasure/fixture.js';
 import { linesOf, runNode } from '../offline/rescue-fixture.js';

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { BackupSource } from '../../src/backup/bucket/backup-source.js';
 import { type BucketStream, type ContinuousBackup, listHistories } from '../../src/backup/index.js';
 import { FlotillaError, type Random, seededRandom } from '../../src/base/index.js';
-import type { ObjectStore } from '../../src/objects/index.js';
+import type { ObjectStore } from '../../src/object-store/index.js';
 import { DAY_MS, HOUR_MS, MINUTE_MS, Site, textsOf } from './fixture.js';
 import type { ModelStream } from './model-cluster.js';
 import { ScheduledStore, type Task } from './scheduled-store.js';

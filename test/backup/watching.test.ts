@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { decodeObject, encodeObject } from '../../src/backup/bucket/object-format.js';
 import { chooseHistory } from '../../src/backup/index.js';
-import { withEncryption } from '../../src/objects/encryption.js';
+import { withEncryption } from '../../src/object-store/encryption.js';
 import { DAY_MS, Site } from './fixture.js';
 
 async function uploaded() {

@@ -5,11 +5,11 @@ import { withStorage } from '../../bench/aged/history.js';
 import { MAIL_GROUP, REFUNDS, REVENUE_PROJECTION, Shop } from '../../bench/aged/shop.js';
 import { writeAgedStore } from '../../bench/aged/store.js';
 import { FlotillaClient } from '../../src/client/index.js';
+import { eventsOf, type LogRecord, partsOf } from '../../src/codecs/index.js';
 import { PROGRESS_FLAG } from '../../src/event/index.js';
-import { StreamMachine } from '../../src/machine/stream/index.js';
 import { open } from '../../src/node/index.js';
 import { verifyNode } from '../../src/offline/index.js';
-import { eventsOf, type LogRecord, partsOf } from '../../src/wire/index.js';
+import { StreamMachine } from '../../src/state-machines/stream/index.js';
 import { readAll, scratchDirectory, segmentsPath } from '../storage/fixture.js';
 import { until } from '../support/until.js';
 

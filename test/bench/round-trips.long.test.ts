@@ -9,7 +9,7 @@ import * as v from 'valibot';
 import { times } from '../../bench/harness/load.js';
 import { LIMITS } from '../../src/base/index.js';
 import { defineEvents, FlotillaClient } from '../../src/client/index.js';
-import { ROUTED_CHANNEL } from '../../src/rpc/index.js';
+import { ROUTED_CHANNEL } from '../../src/grpc-transport/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
 import { simulateDistance } from '../support/fakes/distance.js';
 import { inSimulatedTime } from '../support/fakes/simulated-time.js';

@@ -10,7 +10,7 @@ import { randomGapMs, times } from '../../bench/harness/load.js';
 import { AGGREGATE_EVENTS, accountAt, type Backend, deposit, SUBSCRIPTIONS } from '../../bench/service/backend.js';
 import { backendOf } from '../../bench/service/flotilla-backend.js';
 import { seededRandom } from '../../src/base/index.js';
-import { CallPipe } from '../../src/rpc/local/call-pipe.js';
+import { CallPipe } from '../../src/grpc-transport/local/call-pipe.js';
 import { SimulatedDisk } from '../../src/sim/index.js';
 import { SimulatedDatabase } from '../../src/sim/runtime/disk-database.js';
 import { createTestCluster, type TestCluster } from '../../src/testing/index.js';

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { closeSync, openSync } from 'node:fs';
 import { after, before, beforeEach, test } from 'node:test';
 import { messageOf } from '../../src/base/index.js';
-import { checkPackedBody, packBody } from '../../src/wire/index.js';
+import { checkPackedBody, packBody } from '../../src/codecs/index.js';
 import { FakeLog } from '../support/fakes/fake-log.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
 import { needsLinux, needsPosix } from '../support/needs.js';

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { inspect } from 'node:util';
 import { FlotillaClient } from '../../src/client/index.js';
-import { fingerprintsOf } from '../../src/rpc/index.js';
+import { fingerprintsOf } from '../../src/grpc-transport/index.js';
 import { runCli } from '../support/processes/cli.js';
 import { Cluster } from '../support/processes/cluster.js';
 

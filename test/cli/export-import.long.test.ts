@@ -17,7 +17,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, beforeEach, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
-import { type EventJson, eventsOf, packBody } from '../../src/wire/index.js';
+import { type EventJson, eventsOf, packBody } from '../../src/codecs/index.js';
 import { anyMetadata } from '../support/event-attributes.js';
 import { FakeLog } from '../support/fakes/fake-log.js';
 import { FakeNode } from '../support/fakes/fake-node.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { packBody } from '../../src/codecs/index.js';
 import type { NewEvent } from '../../src/event/index.js';
-import { packBody } from '../../src/wire/index.js';
 import { FakeLog } from '../support/fakes/fake-log.js';
 import { FakeNode } from '../support/fakes/fake-node.js';
 import { callCli } from '../support/processes/in-process-cli.js';

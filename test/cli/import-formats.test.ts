@@ -4,7 +4,7 @@ import { cellsOf, parsedCells } from '../../cli/import/csv-cells.js';
 import { mapRulesOf } from '../../cli/import/map-rules.js';
 import { Omissions } from '../../cli/import/omissions.js';
 import { timeOf } from '../../cli/import/times.js';
-import { TimeZone } from '../../src/wire/index.js';
+import { TimeZone } from '../../src/codecs/index.js';
 import { fc } from '../support/fast-check.js';
 import { entriesOf, outcomeOf } from '../support/import-files.js';
 

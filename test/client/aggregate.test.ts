@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ClientOptions } from '../../src/client/index.js';
-import { packBody, proto } from '../../src/wire/index.js';
+import { packBody, proto } from '../../src/codecs/index.js';
 import { clientOf, cluster, code, only } from '../support/fakes/fake-cluster.js';
 import { FakeLog } from '../support/fakes/fake-log.js';
 

@@ -6,7 +6,7 @@ import { createServer, type Server } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
 import { FlotillaClient } from '../../src/client/index.js';
-import { packBody } from '../../src/wire/index.js';
+import { packBody } from '../../src/codecs/index.js';
 import { cluster, code, only } from '../support/fakes/fake-cluster.js';
 
 async function addressOf(context: TestContext, server: Server | ReturnType<typeof createHttp2Server>): Promise<string> {

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaClient } from '../../src/client/index.js';
-import { packBody } from '../../src/wire/index.js';
+import { packBody } from '../../src/codecs/index.js';
 import { cluster, only } from '../support/fakes/fake-cluster.js';
 import { LinkProxy } from '../support/faults/link-proxy.js';
 

@@ -25,7 +25,7 @@ export async function recordRelayedCalls(load: Load): Promise<RecordedCall[]> {
   const calls: RecordedCall[] = [];
   try {
     for (const host of cluster.network.hosts) record(serviceOf(host).relayedCalls, calls);
-    const nodes = new Nodes(cluster, await load('rpc/index.js'), await load('wire/index.js'));
+    const nodes = new Nodes(cluster, await load('grpc-transport/index.js'), await load('codecs/index.js'));
     const node = await nodes.withoutReplica();
     const ids = await events(node);
     await groups(node);

@@ -7,13 +7,13 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { ROOT, recordPath, releases } from '../../scripts/compat/records.js';
+import * as wire from '../../src/codecs/index.js';
+import * as rpc from '../../src/grpc-transport/index.js';
 import { OPERATIONS, type Operation } from '../../src/operations/index.js';
-import * as rpc from '../../src/rpc/index.js';
 import * as memoryCluster from '../../src/testing/memory-cluster.js';
-import * as wire from '../../src/wire/index.js';
 import { type RecordedCall, recordRelayedCalls } from './relay-scenario.js';
 
-const MODULES = { 'rpc/index.js': rpc, 'testing/memory-cluster.js': memoryCluster, 'wire/index.js': wire };
+const MODULES = { 'grpc-transport/index.js': rpc, 'testing/memory-cluster.js': memoryCluster, 'codecs/index.js': wire };
 const current = await recordRelayedCalls(async (path) => MODULES[path]);
 
 const CURRENT_PATH = join(ROOT, 'test/compat/relays.jsonl');

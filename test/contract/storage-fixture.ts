@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { FlotillaError, type LogIndex, logIndex, term } from '../../src/base/index.js';
+import { type Checkpoint, type LogRecord, tailAfter } from '../../src/codecs/index.js';
 import type { GroupLog, PersistRequest, Storage } from '../../src/raft-group/index.js';
-import { type Checkpoint, type LogRecord, tailAfter } from '../../src/wire/index.js';
 import { append, GROUP, INCARNATION, membershipOf, RecordChain, stateAfter } from '../storage/fixture.js';
 import type { StorageUnderTest } from './implementations.js';
 

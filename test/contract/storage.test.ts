@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { actorId, counter, logIndex, term } from '../../src/base/index.js';
-import { timeBound } from '../../src/machine/stream/index.js';
+import { RECORD_HEADER_BYTES } from '../../src/codecs/index.js';
 import type { PersistRequest } from '../../src/raft-group/index.js';
-import { RECORD_HEADER_BYTES } from '../../src/wire/index.js';
+import { timeBound } from '../../src/state-machines/stream/index.js';
 import { append, checksums, GROUP, INCARNATION, membershipOf, RecordChain } from '../storage/fixture.js';
 import { GROUPS, STORAGES } from './implementations.js';
 import {

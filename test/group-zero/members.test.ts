@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, type Member, present } from '../../src/base/index.js';
 import { CLUSTER_GROUP, type Cluster, type MemberReport } from '../../src/cluster/index.js';
-import type { ClusterState } from '../../src/machine/cluster/index.js';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
 import type { HostedGroup } from '../../src/raft-group/index.js';
-import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
+import type { ClusterState } from '../../src/state-machines/cluster/index.js';
 import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
 import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
 

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, FlotillaError, type GroupId, groupId, LIMITS, logIndex, present } from '../../src/base/index.js';
 import { CLUSTER_GROUP, type Cluster } from '../../src/cluster/index.js';
-import { clusterCommand, type NewStream } from '../../src/machine/cluster/index.js';
+import { packBody } from '../../src/codecs/index.js';
 import type { NodeMessage } from '../../src/sim/runtime/process.js';
-import { packBody } from '../../src/wire/index.js';
+import { clusterCommand, type NewStream } from '../../src/state-machines/cluster/index.js';
 import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
 import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
 

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, type Member } from '../../src/base/index.js';
 import { changesOf, type MemberReport, nextCommand } from '../../src/cluster/index.js';
-import type { ClusterMember, ClusterState } from '../../src/machine/cluster/index.js';
-import type { Membership } from '../../src/wire/index.js';
+import type { Membership } from '../../src/codecs/index.js';
+import type { ClusterMember, ClusterState } from '../../src/state-machines/cluster/index.js';
 
 const member = (actor: number, instance = String(actor).repeat(32).slice(0, 32)): Member => ({
   actor: actorId(actor),

@@ -4,9 +4,9 @@ import { type TestContext, test } from 'node:test';
 import { type ActorId, LIMITS } from '../../src/base/index.js';
 import { Replication } from '../../src/cluster/index.js';
 import { MembershipReconciler } from '../../src/cluster/membership-reconciler.js';
-import { ClusterAdmission } from '../../src/machine/cluster/cluster-kind.js';
-import type { ClusterState } from '../../src/machine/cluster/index.js';
 import { RaftGroup } from '../../src/raft-group/raft-group.js';
+import { ClusterAdmission } from '../../src/state-machines/cluster/cluster-kind.js';
+import type { ClusterState } from '../../src/state-machines/cluster/index.js';
 import { scaled } from '../support/scale.js';
 import { StreamHistory, smallHistory } from './stream-history.js';
 

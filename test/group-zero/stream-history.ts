@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { actorId, FlotillaError, logIndex, present, seededRandom } from '../../src/base/index.js';
 import { CLUSTER_GROUP, type Cluster } from '../../src/cluster/index.js';
-import type { ClusterState } from '../../src/machine/cluster/index.js';
+import type { ClusterState } from '../../src/state-machines/cluster/index.js';
 import { memberOf } from '../support/fakes/group-parts.js';
 import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
 import { REPLICAS, StreamInvariants } from './stream-invariants.js';

@@ -1,5 +1,5 @@
 import type { ActorId, GroupId } from '../../src/base/index.js';
-import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../../src/machine/cluster/index.js';
+import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../../src/state-machines/cluster/index.js';
 import type { StreamGroup } from '../../src/stream/index.js';
 import { GROUP, type TestCluster, type TestNode } from '../support/fakes/test-cluster.js';
 

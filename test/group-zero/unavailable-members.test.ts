@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId } from '../../src/base/index.js';
 import type { Cluster } from '../../src/cluster/index.js';
-import { type CatalogueEntry, clusterCommand } from '../../src/machine/cluster/index.js';
+import { type CatalogueEntry, clusterCommand } from '../../src/state-machines/cluster/index.js';
 import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 

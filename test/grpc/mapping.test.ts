@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
+import { packBody, proto } from '../../src/codecs/index.js';
 import { batchFromProto, numberedFromProto } from '../../src/grpc/batch-mapping.js';
 import { partToProto, readFromProto } from '../../src/grpc/event-handlers.js';
-import { packBody, proto } from '../../src/wire/index.js';
 import { readRequest } from '../support/fakes/read-request.js';
 
 const event = (parentId = ''): proto.NewEvent => ({

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
+import { decodeMessage, proto } from '../../src/codecs/index.js';
 import { type CarriedHandlers, sessionHandlers } from '../../src/grpc/session/server-session.js';
-import { CARRIED, frameOf, MESSAGE_BYTES_MAX, RpcClient, serialise } from '../../src/rpc/index.js';
-import { decodeMessage, proto } from '../../src/wire/index.js';
-import { produceRequest, startFixture } from '../rpc/rpc-fixture.js';
+import { CARRIED, frameOf, MESSAGE_BYTES_MAX, RpcClient, serialise } from '../../src/grpc-transport/index.js';
+import { produceRequest, startFixture } from '../grpc-transport/rpc-fixture.js';
 import { until } from '../support/until.js';
 
 const { FrameKind } = proto;

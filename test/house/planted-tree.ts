@@ -15,15 +15,15 @@ const CLEAN: Readonly<Record<string, string>> = {
   'src/raft/index.ts':
     "export { capacity } from '../event/index.js';\nexport const birth = (timestampMs: number): Date => new " +
     'Date(timestampMs);\n',
-  'src/machine/index.ts': 'export const applied = 0;\n',
-  'src/wire/index.ts': "import { Packr } from 'msgpackr';\n\nexport const packr = new Packr();\n",
-  'src/rpc/index.ts': "export { Server } from '@grpc/grpc-js';\n",
+  'src/state-machines/index.ts': 'export const applied = 0;\n',
+  'src/codecs/index.ts': "import { Packr } from 'msgpackr';\n\nexport const packr = new Packr();\n",
+  'src/grpc-transport/index.ts': "export { Server } from '@grpc/grpc-js';\n",
   'src/raft-group/index.ts': "export { capacity } from '../raft/index.js';\n",
   'src/storage/index.ts':
     "import { readFile } from 'node:fs/promises';\nimport { capacity } from '../raft-group/index.js';\n\n" +
     'export async function load(path: string): Promise<number> {\n  return (await readFile(path)).byteLength ' +
     '+ capacity;\n}\n',
-  'src/client/index.ts': "export { packr } from '../wire/index.js';\n",
+  'src/client/index.ts': "export { packr } from '../codecs/index.js';\n",
   'src/offline/index.ts': "export { load as inspect } from '../storage/index.js';\n",
   'src/node/index.ts': "export { load } from '../storage/index.js';\n",
   'cli/main.ts': "import { load } from '../src/node/index.js';\n\nexport const bytes = await load('/dev/null');\n",

@@ -1,9 +1,9 @@
 import ts from 'typescript';
 import { codeFiles, type Finding, read } from './tidy-rules.js';
 
-const PURE_FOLDERS = ['src/base', 'src/event', 'src/raft', 'src/machine'];
+const PURE_FOLDERS = ['src/base', 'src/event', 'src/raft', 'src/state-machines'];
 /** Folders whose decisions must depend only on their inputs. src/base only provides building blocks for them. */
-const DECIDING_FOLDERS = ['src/event', 'src/raft', 'src/machine'];
+const DECIDING_FOLDERS = ['src/event', 'src/raft', 'src/state-machines'];
 /** The only function type that may be injected. It is seeded, so it is deterministic. */
 const RANDOM_SOURCE = 'Random';
 

@@ -85,7 +85,7 @@ test('files named *.alone.test.ts run one at a time, after the others', async (c
     '});',
   );
   const house = plant(context, {
-    'test/wire/c.test.ts': noted,
+    'test/codecs/c.test.ts': noted,
     'test/cluster/a.alone.test.ts': noted,
     'test/cluster/b.alone.test.ts': noted,
   });

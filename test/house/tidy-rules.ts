@@ -9,7 +9,7 @@ const COLUMNS_MAX = 120;
 const VAGUE_NAMES = /^(utils?|helpers?|commons?|managers?|misc|stuff)$|[-.](utils?|helpers?|manager)$/;
 const CODE = new Set(['.ts', '.tsx', '.mjs', '.cjs', '.js']);
 const UNTRACKED = new Set(['node_modules', 'dist', '.git', '.setup', '.flotilla', 'coverage']);
-const GENERATED = /^(src\/wire|web)\/gen\//;
+const GENERATED = /^(src\/codecs|web)\/gen\//;
 
 /** Lists all files relative to `root`, except dependencies, build output and generated code. */
 export function houseFiles(root: string): string[] {
@@ -75,7 +75,7 @@ const REPORTED_ELSEWHERE = new Set([
   'src/node/embedded/store.ts',
   'src/peer/inbound-streams.ts',
   'src/peer/outbound-streams.ts',
-  'src/rpc/client-call.ts',
+  'src/grpc-transport/client-call.ts',
   'src/service/consumers/group-member.ts',
   'src/service/read/read-request.ts',
   'src/sim/simulation.ts',

@@ -57,29 +57,35 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
     "import type { load } from '../node/index.js';\nexport type Load = typeof load;\n",
     'no-upward-import-from-src-storage',
   ],
-  'src/storage/dials.ts': ["export { Server } from '@grpc/grpc-js';\n", 'only-src-rpc-imports--grpc-grpc-js'],
+  'src/storage/dials.ts': [
+    "export { Server } from '@grpc/grpc-js';\n",
+    'only-src-grpc-transport-imports--grpc-grpc-js',
+  ],
   'src/storage/log/by-the-side-door.ts': [
     "export { sealed } from '../segment/sealed.js';\n",
     'enter-storage-folders-through-index',
   ],
-  'src/storage/knows-machine.ts': ["export { applied } from '../machine/index.js';\n", 'storage-knows-no-machine'],
+  'src/storage/knows-machine.ts': [
+    "export { applied } from '../state-machines/index.js';\n",
+    'storage-knows-no-machine',
+  ],
   'src/node/loads-tools.ts': ["export { inspect } from '../offline/index.js';\n", 'only-tools-load-offline'],
   'cli/server/serve-with-tools.ts': ["export { inspect } from '../inspect.js';\n", 'only-tools-load-offline'],
-  'src/rpc/packs.ts': ["export { pack } from 'msgpackr';\n", 'only-src-wire-imports-msgpackr'],
+  'src/grpc-transport/packs.ts': ["export { pack } from 'msgpackr';\n", 'only-src-codecs-imports-msgpackr'],
   'src/node/tests-itself.ts': ["export { check } from 'fast-check';\n", 'no-development-dependency-in-production'],
-  'src/rpc/by-luck.ts': ["export { Root } from 'protobufjs';\n", 'no-undeclared-package'],
+  'src/grpc-transport/by-luck.ts': ["export { Root } from 'protobufjs';\n", 'no-undeclared-package'],
   'src/node/through-the-window.ts': ["export { LIMITS } from '../base/limits.js';\n", 'enter-through-index'],
   'cli/through-the-window.ts': ["export { LIMITS } from '../src/base/limits.js';\n", 'enter-through-index'],
-  'src/service/knows-grpc.ts': ["export { Server } from '../rpc/index.js';\n", 'service-without-transport'],
+  'src/service/knows-grpc.ts': ["export { Server } from '../grpc-transport/index.js';\n", 'service-without-transport'],
   'src/service/knows-http.ts': ["export { createServer } from 'node:http';\n", 'service-without-transport'],
   'src/client/knows-raft.ts': ["export { birth } from '../raft/index.js';\n", 'client-imports'],
-  'src/client/serves.ts': ["export { serve } from '../rpc/server.js';\n", 'client-loads-no-server'],
+  'src/client/serves.ts': ["export { serve } from '../grpc-transport/server.js';\n", 'client-loads-no-server'],
   'src/node/uses-test-code.ts': ["export { fixture } from '../../test/fixture.js';\n", 'no-test-code-in-production'],
-  'src/wire/egg.ts': [
+  'src/codecs/egg.ts': [
     "import { hen } from './hen.js';\nexport const egg = (): unknown => hen;\n",
     'no-circular-import',
   ],
-  'src/wire/tail.ts': [
+  'src/codecs/tail.ts': [
     "import type { Head } from './head.js';\nexport interface Tail {\n  readonly head: Head | undefined;\n}\n",
     'no-circular-import',
   ],
@@ -98,21 +104,22 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
     'no-upward-import-in-src-stream-from-base',
   ],
   'src/client/uses-new-folder.ts': ["export { extra } from './extras/extra.js';\n", 'known-layers-in-src-client'],
-  'src/wire/asks-nobody.ts': ["export { nothing } from './nowhere.js';\n", 'no-unresolvable-import'],
+  'src/codecs/asks-nobody.ts': ["export { nothing } from './nowhere.js';\n", 'no-unresolvable-import'],
 };
 test('the import rules detect each deliberately added violation', async () => {
   const companions = {
     'src/stream/event-index/tree/index-tree.ts': 'export const parts = [];\n',
     'src/client/typed/typed.ts': 'export const typed = true;\n',
     'src/client/extras/extra.ts': 'export const extra = true;\n',
-    'src/wire/hen.ts': "export { egg as hen } from './egg.js';\n",
+    'src/codecs/hen.ts': "export { egg as hen } from './egg.js';\n",
     'src/storage/segment/sealed.ts': 'export const sealed = true;\n',
     'cli/inspect.ts': "export { inspect } from '../src/offline/index.js';\n",
-    'src/wire/head.ts': "import type { Tail } from './tail.js';\nexport interface Head {\n  readonly tail: Tail;\n}\n",
+    'src/codecs/head.ts':
+      "import type { Tail } from './tail.js';\nexport interface Head {\n  readonly tail: Tail;\n}\n",
     'src/raft-group/storage.ts': "export { lag } from '../storage/lag.js';\n",
     'src/storage/lag.ts': "export { lag } from '../stream/index.js';\n",
     'src/stream/index.ts': 'export const lag = 1;\n',
-    'src/rpc/server.ts': 'export const serve = 1;\n',
+    'src/grpc-transport/server.ts': 'export const serve = 1;\n',
     'test/fixture.ts': 'export const fixture = 1;\n',
   };
   for (const [path, content] of Object.entries(companions)) plant(path, content);
@@ -170,18 +177,18 @@ test('every upward or sideways import between layers is detected', async () => {
 test('importing a package outside the folder that owns it is detected', async () => {
   const owners = RULES.filter(({ name }) => /^only-.*-imports-/.test(name)).map(({ name, to }) => ({
     name,
-    path: `src/machine/${name}.ts`,
+    path: `src/state-machines/${name}.ts`,
     package: /node_modules\/(.*)\/$/.exec(String(to.path))?.[1] ?? '',
   }));
   assert.ok(owners.length > 10, 'the rules are found by their names');
-  plant('src/machine/index.ts', '');
+  plant('src/state-machines/index.ts', '');
   for (const owner of owners) plant(owner.path, `import '${owner.package}';\n`);
   const output = await imports();
   for (const { name, path } of owners) {
     assert.ok(output.includes(`${name}: ${path}`), `${name} missed it:\n${output.slice(0, 2000)}`);
     remove(path);
   }
-  remove('src/machine/index.ts');
+  remove('src/state-machines/index.ts');
 });
 
 /** Extracts the directories from patterns such as `^src/api/` and `^(src/http|src/client)/`. */

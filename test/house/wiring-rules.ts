@@ -70,7 +70,7 @@ function visit(node: ts.Node, see: (node: ts.Node) => void): void {
 }
 
 function productionClasses(root: string): [path: string, node: ts.ClassDeclaration][] {
-  return ts.sys.readDirectory(root, ['.ts'], ['src/wire/gen'], ['src', 'cli']).flatMap((file) => {
+  return ts.sys.readDirectory(root, ['.ts'], ['src/codecs/gen'], ['src', 'cli']).flatMap((file) => {
     const path = relative(root, file);
     const source = ts.createSourceFile(file, readFileSync(file, 'utf8'), ts.ScriptTarget.Latest, true);
     return source.statements.filter(ts.isClassDeclaration).map((node): [string, ts.ClassDeclaration] => [path, node]);

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
+import { newEventFromHeaders } from '../../src/codecs/index.js';
 import { conditionsIn } from '../../src/http/events/append.js';
 import { forwardedPrefix, preferred, weightsIn } from '../../src/http/server/headers.js';
 import { decodeTarget } from '../../src/http/server/request-target.js';
 import { credentialIn } from '../../src/http/websocket/json-socket.js';
-import { newEventFromHeaders } from '../../src/wire/index.js';
 import { fc } from '../support/fast-check.js';
 
 const text = fc.oneof(fc.string(), fc.string({ unit: 'binary' }));

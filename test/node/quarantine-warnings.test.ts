@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, type GroupId, groupId, LIMITS, logIndex } from '../../src/base/index.js';
 import { QuarantineMonitor } from '../../src/cluster/index.js';
-import { ClusterMachine } from '../../src/machine/cluster/index.js';
+import { ClusterMachine } from '../../src/state-machines/cluster/index.js';
 import { SILENT_LOGGER } from '../support/fakes/group-parts.js';
 import { ManualClock } from '../support/fakes/manual-clock.js';
 

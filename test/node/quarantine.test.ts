@@ -6,12 +6,12 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { groupId, unrestricted } from '../../src/base/index.js';
 import { FlotillaClient } from '../../src/client/index.js';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
 import { resolveConfig } from '../../src/node/config/index.js';
 import { type RunningNode, startNode } from '../../src/node/node-supervisor.js';
 import { quarantinePolicy } from '../../src/node/quarantined-replicas.js';
 import type { LevelStorage } from '../../src/storage/index.js';
 import { createLogging, createMetrics } from '../../src/telemetry/index.js';
-import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import { freePorts } from '../support/processes/free-ports.js';
 import { until } from '../support/until.js';
 

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { LIMITS } from '../../src/base/index.js';
+import type { ScanTask } from '../../src/codecs/index.js';
 import type { BatchTask } from '../../src/grpc/decode-batch.js';
 import { ThreadPool, type ThreadPoolOptions } from '../../src/node/threads/thread-pool.js';
 import { createMetrics } from '../../src/telemetry/index.js';
-import type { ScanTask } from '../../src/wire/index.js';
 import { until } from '../support/until.js';
 
 type Action = 'wait' | 'crash' | 'exhaust';

@@ -1,8 +1,6 @@
 import { BackupFolder, type BackupManifest } from '../../src/backup/directory/backup-folder.js';
 import { BackupWriter } from '../../src/backup/directory/backup-writer.js';
 import { actorId, counter, logIndex, term } from '../../src/base/index.js';
-import { BATCH_HEADER_BYTES, writeBatchHeader } from '../../src/event/index.js';
-import type { Disk } from '../../src/storage/disk/disk.js';
 import {
   type Checkpoint,
   EMPTY_LOG_TAIL,
@@ -13,7 +11,9 @@ import {
   packBody,
   sealRecord,
   tailAfter,
-} from '../../src/wire/index.js';
+} from '../../src/codecs/index.js';
+import { BATCH_HEADER_BYTES, writeBatchHeader } from '../../src/event/index.js';
+import type { Disk } from '../../src/storage/disk/disk.js';
 import { CLUSTER, INCARNATION, membershipOf, stateAfter } from '../storage/fixture.js';
 
 export const SUBJECT = { stream: 'default', clusterId: CLUSTER, incarnation: INCARNATION };

@@ -3,11 +3,11 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { actorId } from '../../src/base/index.js';
+import type { Membership } from '../../src/codecs/index.js';
 import { inspectSurvivor, recoverSurvivor } from '../../src/offline/repair/force-new-cluster.js';
 import type { Disk } from '../../src/storage/index.js';
 import { nodeDisk } from '../../src/storage/level/node-disk.js';
 import { incarnationOf } from '../../src/stream/index.js';
-import type { Membership } from '../../src/wire/index.js';
 import { FailingDisk } from '../storage/failing-disk.js';
 import {
   append,

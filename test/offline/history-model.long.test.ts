@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { consecutive, LIMITS, seededRandom } from '../../src/base/index.js';
-import { Ancestry } from '../../src/machine/stream/index.js';
+import type { LogRecord, LogTail } from '../../src/codecs/index.js';
 import { InheritedErasures } from '../../src/offline/inherited-erasures.js';
 import { DescendantLog } from '../../src/offline/restore/inheritance.js';
-import type { LogRecord, LogTail } from '../../src/wire/index.js';
+import { Ancestry } from '../../src/state-machines/stream/index.js';
 import { scratchDirectory } from '../storage/fixture.js';
 import { scaled } from '../support/scale.js';
 import { type Format, World } from './history-steps.js';

@@ -4,7 +4,7 @@ import { basename, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import type { FlotillaClient } from '../../src/client/index.js';
-import { generateBackupKey, openObjectStore } from '../../src/objects/index.js';
+import { generateBackupKey, openObjectStore } from '../../src/object-store/index.js';
 import {
   listBackupHistories,
   previewRestore,

@@ -3,7 +3,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { openObjectStore } from '../../src/objects/index.js';
+import { openObjectStore } from '../../src/object-store/index.js';
 import { previewRestore, type RestoreOptions, restoreFrom, verifyBackupHistory } from '../../src/offline/index.js';
 import { HOUR_MS, MINUTE_MS, Site } from '../backup/fixture.js';
 import { scratchDirectory } from '../storage/fixture.js';

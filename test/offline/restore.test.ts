@@ -3,12 +3,12 @@ import { mkdir, readdir, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { BackupFolder } from '../../src/backup/directory/backup-folder.js';
+import { batchesOf, type LogRecord, NodeKey } from '../../src/codecs/index.js';
 import { parseEventId } from '../../src/event/index.js';
 import { type RestoredLog, restoreFrom } from '../../src/offline/restore/restore.js';
 import type { RestorePoint } from '../../src/offline/restore/restore-point.js';
 import type { Disk } from '../../src/storage/disk/disk.js';
 import { incarnationOf } from '../../src/stream/index.js';
-import { batchesOf, type LogRecord, NodeKey } from '../../src/wire/index.js';
 import { FailingDisk } from '../storage/failing-disk.js';
 import {
   checksums,

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { openObjectStore } from '../../src/objects/index.js';
+import { openObjectStore } from '../../src/object-store/index.js';
 import { openBucket } from '../../src/offline/restore/restore-bucket.js';
 import { RestoreWarnings } from '../../src/offline/restore/restore-source.js';
 import { Site } from '../backup/fixture.js';

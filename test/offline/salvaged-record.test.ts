@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { actorId, counter, present, term } from '../../src/base/index.js';
+import { EMPTY_LOG_TAIL, partsOf } from '../../src/codecs/index.js';
 import {
   BATCH_HEADER_BYTES,
   DIGESTS_FLAG,
@@ -16,7 +17,6 @@ import {
 import { examineRecord } from '../../src/offline/repair/salvage/found-records.js';
 import { resealed } from '../../src/offline/repair/salvage/placeholders.js';
 import { salvagedAfter } from '../../src/offline/repair/salvage/salvaged-record.js';
-import { EMPTY_LOG_TAIL, partsOf } from '../../src/wire/index.js';
 
 function part(flags: number, base: number, content: string | Uint8Array): Buffer {
   const body = Buffer.from(content);

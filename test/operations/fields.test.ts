@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { type MessageSchema, requestSchemas } from '../../src/codecs/protobuf/message-schema.js';
 import { CONDITION } from '../../src/http/events/append.js';
 import type { Schema } from '../../src/http/openapi/schema.js';
 import { apiRoutes } from '../../src/http/routes/api-routes.js';
 import { MESSAGES } from '../../src/http/websocket/socket-session.js';
 import { operationOfRpc } from '../../src/operations/index.js';
-import { type MessageSchema, requestSchemas } from '../../src/wire/protobuf/message-schema.js';
 import { stubService } from '../support/fakes/untouchable.js';
 import { type Decisions, HTTP_FIELDS, MESSAGE_FIELDS } from './field-decisions.js';
 

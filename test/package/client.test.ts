@@ -75,16 +75,16 @@ test('the client bundle includes only the expected source directories', () => {
   assert.deepEqual([...folders].sort(), [
     'async',
     'base',
+    'blocking-io',
     'client',
+    'codecs',
     'event',
-    'machine',
+    'grpc-transport',
     'operations',
-    'outside',
-    'rpc',
-    'wire',
+    'state-machines',
   ]);
   assert.deepEqual(
-    paths.filter((path) => /^(rpc\/(server|inbound)|machine\/(?!record-kinds))/.test(path)),
+    paths.filter((path) => /^(grpc-transport\/(server|inbound)|state-machines\/(?!record-kinds))/.test(path)),
     [],
   );
 });

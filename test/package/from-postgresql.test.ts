@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
 import { versionActive } from '../cluster/upgrade/releases.js';
 import { blocksOf } from '../support/docs.js';
 import { withReadyCluster } from '../support/processes/cluster.js';

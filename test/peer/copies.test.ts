@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Member } from '../../src/base/index.js';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
 import { RpcDiscoveryClient } from '../../src/peer/index.js';
-import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import { freePorts } from '../support/processes/free-ports.js';
 import {
   CLUSTER,

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { actorId, FlotillaError, LIMITS, type Member } from '../../src/base/index.js';
+import type { proto } from '../../src/codecs/index.js';
 import { type DiscoveryClient, PeerDiscovery } from '../../src/peer/index.js';
-import type { proto } from '../../src/wire/index.js';
 import { ManualClock } from '../support/fakes/manual-clock.js';
 import { CLUSTER, recordingLogger, silentLogger } from './peer-fixture.js';
 

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
 import { actorId, FlotillaError, type Member } from '../../src/base/index.js';
+import { NodeKey, proto, SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
+import { RpcServer } from '../../src/grpc-transport/server.js';
 import { memberFromProto } from '../../src/peer/discovery.js';
 import { Formation, type FormationStore, type Founded } from '../../src/peer/index.js';
-import { RpcServer } from '../../src/rpc/server.js';
-import { NodeKey, proto, SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import { freePort, freePorts } from '../support/processes/free-ports.js';
 import { recordingLogger, silentLogger, until } from './peer-fixture.js';
 

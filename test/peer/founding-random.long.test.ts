@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, FlotillaError, type Member, type Random, seededRandom } from '../../src/base/index.js';
+import { NodeKey, SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
 import { type DiscoveryClient, Formation, type Founded } from '../../src/peer/index.js';
-import { NodeKey, SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import { scaled } from '../support/scale.js';
 import { silentLogger } from './peer-fixture.js';
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { logIndex, type Member, term, type Voucher } from '../../src/base/index.js';
+import { vouch } from '../../src/codecs/index.js';
 import type { Logger } from '../../src/raft-group/index.js';
-import { vouch } from '../../src/wire/index.js';
 import { freePort } from '../support/processes/free-ports.js';
 import {
   CLUSTER,

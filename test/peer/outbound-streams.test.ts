@@ -11,8 +11,8 @@ import {
   logIndex,
   term,
 } from '../../src/base/index.js';
+import { type ClockMessage, checkPackedBody, type PackedBody, packBody } from '../../src/codecs/index.js';
 import { NO_PRODUCER, type ProducerStamp } from '../../src/event/index.js';
-import { type ClockMessage, checkPackedBody, type PackedBody, packBody } from '../../src/wire/index.js';
 import { GROUP, heartbeat, makeMembers, pair, startNode, until } from './peer-fixture.js';
 
 const bodyOf = (text: string): PackedBody => ({ body: Buffer.from(text), count: 1, checksum: crc32(text) });

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError, LIMITS, type Member } from '../../src/base/index.js';
+import { NodeKey, nodeHeartbeat, peerMessageToProto, proto, SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
+import { RpcClient } from '../../src/grpc-transport/index.js';
+import { RpcServer } from '../../src/grpc-transport/server.js';
 import { CallerHandshake } from '../../src/peer/handshake.js';
 import type { Hello } from '../../src/peer/hello.js';
-import { RpcClient } from '../../src/rpc/index.js';
-import { RpcServer } from '../../src/rpc/server.js';
-import { NodeKey, nodeHeartbeat, peerMessageToProto, proto, SUPPORTED_VERSIONS } from '../../src/wire/index.js';
 import {
   CLUSTER,
   GROUP,

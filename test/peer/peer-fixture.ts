@@ -10,11 +10,6 @@ import {
   term,
   type Voucher,
 } from '../../src/base/index.js';
-import { type BootRegistry, PeerLinks, type RelayHandler } from '../../src/peer/index.js';
-import type { Message } from '../../src/raft/index.js';
-import type { LinkState, Logger } from '../../src/raft-group/index.js';
-import { RpcServer } from '../../src/rpc/server.js';
-import type { PeerEvents } from '../../src/stream/index.js';
 import {
   EMPTY_LOG_TAIL,
   type LogRecord,
@@ -25,7 +20,12 @@ import {
   sealRecord,
   tailAfter,
   type VersionRange,
-} from '../../src/wire/index.js';
+} from '../../src/codecs/index.js';
+import { RpcServer } from '../../src/grpc-transport/server.js';
+import { type BootRegistry, PeerLinks, type RelayHandler } from '../../src/peer/index.js';
+import type { Message } from '../../src/raft/index.js';
+import type { LinkState, Logger } from '../../src/raft-group/index.js';
+import type { PeerEvents } from '../../src/stream/index.js';
 import { freePorts } from '../support/processes/free-ports.js';
 import { DEADLINE_MS } from '../support/until.js';
 

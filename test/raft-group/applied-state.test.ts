@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { counter, groupId, type LogIndex, logIndex, term } from '../../src/base/index.js';
-import type { CommittedRecord, StateMachine } from '../../src/machine/index.js';
+import type { LogRecord } from '../../src/codecs/index.js';
 import { Inbox } from '../../src/raft-group/inbox.js';
 import { AppliedState } from '../../src/raft-group/log/applied-state.js';
-import type { LogRecord } from '../../src/wire/index.js';
+import type { CommittedRecord, StateMachine } from '../../src/state-machines/index.js';
 import { ManualClock } from '../support/fakes/manual-clock.js';
 
 const STEPS = 3;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { groupId, logIndex, term } from '../../src/base/index.js';
-import type { StateMachine } from '../../src/machine/index.js';
+import { openRecord } from '../../src/codecs/index.js';
 import { CachedLog } from '../../src/raft-group/log/cached-log.js';
 import { CacheBudget } from '../../src/raft-group/log/record-cache.js';
 import type { GroupObserver } from '../../src/raft-group/ports.js';
-import { openRecord } from '../../src/wire/index.js';
+import type { StateMachine } from '../../src/state-machines/index.js';
 import { emptyGroupDisk, MemoryStorage } from '../support/fakes/memory-storage.js';
 import { fc } from '../support/fast-check.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, type LogIndex, logIndex, type Term, term } from '../../src/base/index.js';
-import type { Command, Proposed } from '../../src/machine/index.js';
 import { PendingProposals, type Proposal as Proposing } from '../../src/raft-group/requests/proposals.js';
+import type { Command, Proposed } from '../../src/state-machines/index.js';
 import { trackPromise } from '../support/fakes/group-parts.js';
 
 type Proposal = Proposing<Command>;

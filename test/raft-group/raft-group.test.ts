@@ -16,6 +16,11 @@ import {
   viewOf,
   writeUint64,
 } from '../../src/base/index.js';
+import type { LogRecord } from '../../src/codecs/index.js';
+import { ActiveVersion } from '../../src/operations/index.js';
+import type { Message } from '../../src/raft/index.js';
+import { Campaigns } from '../../src/raft-group/host/campaigns.js';
+import { CacheBudget, Deadlines, RaftGroup } from '../../src/raft-group/index.js';
 import type {
   Admission,
   Command,
@@ -24,12 +29,7 @@ import type {
   Decision,
   MachineKind,
   StateMachine,
-} from '../../src/machine/index.js';
-import { ActiveVersion } from '../../src/operations/index.js';
-import type { Message } from '../../src/raft/index.js';
-import { Campaigns } from '../../src/raft-group/host/campaigns.js';
-import { CacheBudget, Deadlines, RaftGroup } from '../../src/raft-group/index.js';
-import type { LogRecord } from '../../src/wire/index.js';
+} from '../../src/state-machines/index.js';
 import { memberOf, RecordingObserver, trackPromise } from '../support/fakes/group-parts.js';
 import { ManualClock } from '../support/fakes/manual-clock.js';
 import { emptyGroupDisk, MemoryStorage } from '../support/fakes/memory-storage.js';

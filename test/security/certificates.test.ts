@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { test } from 'node:test';
-import { NODE_NAME } from '../../src/rpc/index.js';
+import { NODE_NAME } from '../../src/grpc-transport/index.js';
 import { CertificateAuthority, ClusterKey } from '../../src/security/index.js';
 
 const key = ClusterKey.generate();

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { logIndex } from '../../src/base/index.js';
+import { decodeCheckpoint, type LogTail, openRecord, type proto, tailAfter } from '../../src/codecs/index.js';
 import { BackupUseCases, type LogPart, type LogRequest } from '../../src/service/backup/backup.js';
 import { BackupPace } from '../../src/service/backup/backup-pace.js';
 import { unrestricted } from '../../src/service/index.js';
 import { ReadResources } from '../../src/service/read/read-resources.js';
-import { decodeCheckpoint, type LogTail, openRecord, type proto, tailAfter } from '../../src/wire/index.js';
 import { singleNodeDispatcher } from '../support/fakes/calls.js';
 import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';

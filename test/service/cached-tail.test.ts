@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
+import { packBody } from '../../src/codecs/index.js';
 import { planRead, type ReadPart } from '../../src/service/read/read-request.js';
 import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
-import { packBody } from '../../src/wire/index.js';
 import { eventsIn, streamOf } from './read-fixture.js';
 
 test('a tail gets small batches from the cache, in order with partial batches and after a stall', async ({ mock }) => {

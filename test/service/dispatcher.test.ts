@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ActorId, actorId, type CallMeter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
-import { FIRST_NAMED_EPOCH } from '../../src/machine/stream/producers.js';
 import { OPERATIONS, type Operation } from '../../src/operations/index.js';
 import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
 import { type Call, Dispatcher } from '../../src/service/context/dispatcher.js';
 import { type Caller, type Relay, unrestricted } from '../../src/service/index.js';
+import { FIRST_NAMED_EPOCH } from '../../src/state-machines/stream/producers.js';
 import { dispatcherOver } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CounterSet, LIMITS, logIndex } from '../../src/base/index.js';
+import { compileErasureSelector } from '../../src/codecs/index.js';
 import { purgeRecord } from '../../src/stream/index.js';
-import { compileErasureSelector } from '../../src/wire/index.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 import { readWith } from './read-fixture.js';
 

@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
+import { packBody } from '../../src/codecs/index.js';
 import type { MemberStream } from '../../src/service/consumers/group-member.js';
 import { GroupUseCases } from '../../src/service/consumers/groups.js';
 import type { MemberAnswer, MemberRequest } from '../../src/service/consumers/member-messages.js';
@@ -11,7 +12,6 @@ import { type GroupStart, unrestricted } from '../../src/service/index.js';
 import { AppendAdmission } from '../../src/service/produce/append-admission.js';
 import { ReadResources } from '../../src/service/read/read-resources.js';
 import { createMetrics } from '../../src/telemetry/index.js';
-import { packBody } from '../../src/wire/index.js';
 import { dispatcherOver, singleNodeDispatcher } from '../support/fakes/calls.js';
 import { trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';

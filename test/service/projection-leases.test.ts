@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, logIndex, unrestricted } from '../../src/base/index.js';
-import { changedProjections, decodeProjectionChange, type Projection } from '../../src/machine/stream/index.js';
 import { refOfKey } from '../../src/service/auth/account-ref.js';
 import { ProjectionLeases } from '../../src/service/projections/projection-leases.js';
+import { changedProjections, decodeProjectionChange, type Projection } from '../../src/state-machines/stream/index.js';
 import { Projections } from '../../src/stream/projections/projections.js';
 
 const HOUR_MS = 3_600_000;

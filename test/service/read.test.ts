@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { counter, type ErrorCode, FlotillaError, LIMITS, logIndex, seededRandom } from '../../src/base/index.js';
+import { packBody } from '../../src/codecs/index.js';
 import type { Event } from '../../src/event/index.js';
 import { getEvent } from '../../src/service/events.js';
 import type { ReadRequest } from '../../src/service/read/read-request.js';
 import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
-import { packBody } from '../../src/wire/index.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 import { fc } from '../support/fast-check.js';
 import { RandomInputs } from '../support/selection/random-inputs.js';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { actorId, groupId, logIndex } from '../../src/base/index.js';
+import { batchesOf, encodeCheckpoint, type LogRecord } from '../../src/codecs/index.js';
 import { RestoredLog, type RestoredLogOptions } from '../../src/service/backup/restored-log.js';
-import { batchesOf, encodeCheckpoint, type LogRecord } from '../../src/wire/index.js';
 import { StreamLog } from '../offline/backup-fixture.js';
 import { FailingDisk } from '../storage/failing-disk.js';
 import { copyOf, newNode, openNode, RecordChain, scratchDirectory } from '../storage/fixture.js';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
+import { packBody } from '../../src/codecs/index.js';
 import { compileNamespaces, type Event } from '../../src/event/index.js';
-import { ResponseSender, UnsentResponses } from '../../src/rpc/server.js';
+import { ResponseSender, UnsentResponses } from '../../src/grpc-transport/server.js';
 import { planRead } from '../../src/service/read/read-request.js';
 import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
 import { ReadSession } from '../../src/service/read/read-session.js';
-import { packBody } from '../../src/wire/index.js';
 import { until } from '../support/until.js';
 import { streamOf } from './read-fixture.js';
 

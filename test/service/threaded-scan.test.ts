@@ -1,11 +1,6 @@
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
-import { BATCH_HEADER_BYTES, compileNamespaces, type Event, readBatch } from '../../src/event/index.js';
-import { planRead, type ReadPart, type ReadRequest } from '../../src/service/read/read-request.js';
-import { Reader, ReadResources, type ScanThreads } from '../../src/service/read/read-resources.js';
-import { ReadSession } from '../../src/service/read/read-session.js';
-import type { Stream } from '../../src/stream/index.js';
 import {
   compressBody,
   eventsOf,
@@ -15,7 +10,12 @@ import {
   runScan,
   type ScanResult,
   type ScanTask,
-} from '../../src/wire/index.js';
+} from '../../src/codecs/index.js';
+import { BATCH_HEADER_BYTES, compileNamespaces, type Event, readBatch } from '../../src/event/index.js';
+import { planRead, type ReadPart, type ReadRequest } from '../../src/service/read/read-request.js';
+import { Reader, ReadResources, type ScanThreads } from '../../src/service/read/read-resources.js';
+import { ReadSession } from '../../src/service/read/read-session.js';
+import type { Stream } from '../../src/stream/index.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 type Behavior = (task: ScanTask, number: number) => ScanResult | undefined;

@@ -3,11 +3,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, type Caller, counter, LIMITS } from '../../src/base/index.js';
+import { packBody } from '../../src/codecs/index.js';
 import type { NewEvent } from '../../src/event/index.js';
 import { unrestricted } from '../../src/service/index.js';
 import { ReadResources } from '../../src/service/read/read-resources.js';
 import { type TraceRequest, TraceUseCases } from '../../src/service/traces.js';
-import { packBody } from '../../src/wire/index.js';
 import { singleNodeDispatcher } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 

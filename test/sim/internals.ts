@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict';
 import { type ActorId, type LogIndex, logIndex, type Term } from '../../src/base/index.js';
-import type { Admission } from '../../src/machine/index.js';
-import { STREAM_KIND, type StreamCommand, type StreamMachine } from '../../src/machine/stream/index.js';
 import {
   type Configuration,
   committedIndex,
@@ -17,6 +15,8 @@ import type { GroupParts } from '../../src/raft-group/group-parts.js';
 import { AdmissionQueue } from '../../src/raft-group/requests/admission-queue.js';
 import { Proposer } from '../../src/raft-group/requests/proposer.js';
 import { HostClock } from '../../src/sim/runtime/time.js';
+import type { Admission } from '../../src/state-machines/index.js';
+import { STREAM_KIND, type StreamCommand, type StreamMachine } from '../../src/state-machines/stream/index.js';
 import { TwoSlotFile } from '../../src/storage/disk/two-slot-file.js';
 import { GroupStore } from '../../src/storage/log/group-store.js';
 import type { GroupWrite } from '../../src/storage/log/write-queue.js';

@@ -1,8 +1,8 @@
 import { FlotillaError, type LogIndex, logIndex } from '../../src/base/index.js';
+import { batchesOf, eventsOf } from '../../src/codecs/index.js';
 import { formatEventId } from '../../src/event/index.js';
-import type { Guard } from '../../src/machine/stream/index.js';
+import type { Guard } from '../../src/state-machines/stream/index.js';
 import type { Stream } from '../../src/stream/index.js';
-import { batchesOf, eventsOf } from '../../src/wire/index.js';
 import { admissionOf, partsOf } from './internals.js';
 import type { Planted } from './planted-bug.js';
 

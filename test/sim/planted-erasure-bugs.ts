@@ -1,11 +1,11 @@
 import { CounterSet } from '../../src/base/index.js';
+import { partsOf, withPurgedPayload } from '../../src/codecs/index.js';
 import { DIGESTS_FLAG } from '../../src/event/index.js';
 import type { PlantedBug } from '../../src/sim/index.js';
 import type { LevelStorage } from '../../src/storage/index.js';
 import type { GroupStore } from '../../src/storage/log/group-store.js';
 import { recordPurgeOf } from '../../src/stream/erasure/purged-record.js';
 import { DEFAULT_GROUP, type StoredPurge } from '../../src/stream/index.js';
-import { partsOf, withPurgedPayload } from '../../src/wire/index.js';
 import type { Planted } from './planted-bug.js';
 
 const STEPS = 6000;

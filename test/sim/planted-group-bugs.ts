@@ -1,5 +1,5 @@
-import { decodeProgress, encodeProgress } from '../../src/machine/stream/index.js';
 import type { PlantedBug } from '../../src/sim/index.js';
+import { decodeProgress, encodeProgress } from '../../src/state-machines/stream/index.js';
 import type { Runner } from '../../src/stream/consumers/running/runner.js';
 import type { Planted } from './planted-bug.js';
 

@@ -1,6 +1,6 @@
 import { FlotillaError } from '../../src/base/index.js';
 import type { ProducerStamp } from '../../src/event/index.js';
-import type { Proposed } from '../../src/machine/index.js';
+import type { Proposed } from '../../src/state-machines/index.js';
 import { admissionOf, coreOf, queueOf } from './internals.js';
 import type { Planted } from './planted-bug.js';
 

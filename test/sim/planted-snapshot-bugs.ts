@@ -1,6 +1,6 @@
+import type { Checkpoint } from '../../src/codecs/index.js';
 import type { PlantedBug } from '../../src/sim/index.js';
 import { DEFAULT_GROUP } from '../../src/stream/index.js';
-import type { Checkpoint } from '../../src/wire/index.js';
 import type { Planted } from './planted-bug.js';
 
 /**

@@ -1,8 +1,15 @@
 import { crc32 } from 'node:zlib';
 import { actorId, counter, seededRandom, term } from '../../src/base/index.js';
+import {
+  EMPTY_LOG_TAIL,
+  type LogRecord,
+  type LogTail,
+  packBody,
+  sealRecord,
+  tailAfter,
+} from '../../src/codecs/index.js';
 import { BATCH_HEADER_BYTES, type NewEvent, writeBatchHeader } from '../../src/event/index.js';
-import type { RecordKind } from '../../src/machine/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord, type LogTail, packBody, sealRecord, tailAfter } from '../../src/wire/index.js';
+import type { RecordKind } from '../../src/state-machines/index.js';
 
 export interface TestBatch {
   readonly events: readonly NewEvent[];

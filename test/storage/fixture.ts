@@ -12,18 +12,6 @@ import {
   term,
 } from '../../src/base/index.js';
 import { MACHINES } from '../../src/cluster/index.js';
-import type { RecordKind } from '../../src/machine/index.js';
-import { StreamMachine } from '../../src/machine/stream/index.js';
-import type { PersistRequest } from '../../src/raft-group/index.js';
-import { systemClock } from '../../src/raft-group/time/system-clock.js';
-import type { Disk } from '../../src/storage/disk/disk.js';
-import {
-  type LevelStorage,
-  type NodeDirectory,
-  openNodeDirectory,
-  openStorage,
-  type StorageOptions,
-} from '../../src/storage/index.js';
 import {
   EMPTY_LOG_TAIL,
   encodeMembership,
@@ -33,7 +21,19 @@ import {
   sealRecord,
   sha256Hex,
   tailAfter,
-} from '../../src/wire/index.js';
+} from '../../src/codecs/index.js';
+import type { PersistRequest } from '../../src/raft-group/index.js';
+import { systemClock } from '../../src/raft-group/time/system-clock.js';
+import type { RecordKind } from '../../src/state-machines/index.js';
+import { StreamMachine } from '../../src/state-machines/stream/index.js';
+import type { Disk } from '../../src/storage/disk/disk.js';
+import {
+  type LevelStorage,
+  type NodeDirectory,
+  openNodeDirectory,
+  openStorage,
+  type StorageOptions,
+} from '../../src/storage/index.js';
 import { scratchRoot } from '../support/scratch-root.js';
 
 export const GROUP: GroupId = groupId(1);

@@ -4,10 +4,10 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { actorId, logIndex } from '../../src/base/index.js';
+import type { LogRecord } from '../../src/codecs/index.js';
 import type { MachineKinds } from '../../src/raft-group/index.js';
 import { systemClock } from '../../src/raft-group/time/system-clock.js';
 import { openNodeDirectory, openStorage, type StorageOptions } from '../../src/storage/index.js';
-import type { LogRecord } from '../../src/wire/index.js';
 import { append, CLUSTER, GROUP, INCARNATION, membershipOf, RecordChain, scratchDirectory } from './fixture.js';
 
 /** A state machine that only counts events. */

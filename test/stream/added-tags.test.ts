@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, consecutive, counter, LIMITS, logIndex, term } from '../../src/base/index.js';
+import { compileErasureSelector, eventsInRows, packBody } from '../../src/codecs/index.js';
 import { type ConditionTerms, compileConditions, compileQuery, type QueryTerms } from '../../src/event/index.js';
-import { linkCommand, STREAM_KIND } from '../../src/machine/stream/index.js';
-import { compileErasureSelector, eventsInRows, packBody } from '../../src/wire/index.js';
+import { linkCommand, STREAM_KIND } from '../../src/state-machines/stream/index.js';
 import { readWith } from '../service/read-fixture.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 import { deposit, filled } from './event-index/filled-stream.js';

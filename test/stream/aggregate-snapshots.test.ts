@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { present } from '../../src/base/index.js';
-import { type AggregateSnapshot, type StreamSettings, snapshotCommand } from '../../src/machine/stream/index.js';
+import { packBody } from '../../src/codecs/index.js';
+import { type AggregateSnapshot, type StreamSettings, snapshotCommand } from '../../src/state-machines/stream/index.js';
 import type { SaveOutcome, Stream } from '../../src/stream/index.js';
-import { packBody } from '../../src/wire/index.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 class Harness {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, logIndex } from '../../src/base/index.js';
+import { batchesOf, compressBody, type LogRecord, packBody, plainSizeOf } from '../../src/codecs/index.js';
 import { compileGlob, isCompressed } from '../../src/event/index.js';
-import { batchesOf, compressBody, type LogRecord, packBody, plainSizeOf } from '../../src/wire/index.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 test('log entries and chunks of a read are limited by their decompressed size', async () => {

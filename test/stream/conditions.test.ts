@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, logIndex } from '../../src/base/index.js';
+import { packBody } from '../../src/codecs/index.js';
 import { type ConditionTerms, compileConditions, type EventId } from '../../src/event/index.js';
 import type { BatchOptions } from '../../src/stream/index.js';
-import { packBody } from '../../src/wire/index.js';
 import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import type { GroupSettings } from '../../src/machine/stream/index.js';
+import { packBody } from '../../src/codecs/index.js';
+import type { GroupSettings } from '../../src/state-machines/stream/index.js';
 import type { ConsumerHandle, Delivery } from '../../src/stream/index.js';
-import { packBody } from '../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../support/fakes/consumer-group.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
+import { batchesOf, openStoredBatch, packBody } from '../../src/codecs/index.js';
 import type { ProducerStamp } from '../../src/event/index.js';
-import type { ValidationChanges } from '../../src/machine/stream/index.js';
+import type { ValidationChanges } from '../../src/state-machines/stream/index.js';
 import type { OpenedProducer } from '../../src/stream/index.js';
-import { batchesOf, openStoredBatch, packBody } from '../../src/wire/index.js';
 import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 

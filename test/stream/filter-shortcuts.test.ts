@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { finish, seededRandom } from '../../src/base/index.js';
+import { compileFilter, type Filter } from '../../src/codecs/index.js';
 import {
   compileNamespaces,
   type Event,
@@ -19,7 +20,6 @@ import { keyOf, keyRangesOf } from '../../src/stream/event-index/keys/keys.js';
 import { Shapes, shapeOfGlob } from '../../src/stream/event-index/keys/shapes.js';
 import { dueCopiesOf, withDueCopies } from '../../src/stream/lookup/due-copies.js';
 import { FilterTrie } from '../../src/stream/matching/filter-trie.js';
-import { compileFilter, type Filter } from '../../src/wire/index.js';
 import { scaled } from '../support/scale.js';
 import { RandomInputs } from '../support/selection/random-inputs.js';
 import { asDelivered, referenceFilter, scheduledNamespaceOf } from '../support/selection/reference-filter.js';

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, groupId, LIMITS, logIndex, seededRandom, term } from '../../src/base/index.js';
-import { STREAM_KIND } from '../../src/machine/stream/index.js';
+import { STREAM_KIND } from '../../src/state-machines/stream/index.js';
 import { RecordingObserver, trackPromise } from '../support/fakes/group-parts.js';
 import { emptyGroupDisk } from '../support/fakes/memory-storage.js';
 import { batch, SETTINGS, TestCluster, type TestClusterOptions } from '../support/fakes/test-cluster.js';

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CounterSet, counter, finish, logIndex, present } from '../../src/base/index.js';
+import { compileErasureSelector, compressBody, sealRecord } from '../../src/codecs/index.js';
 import { BlankCheck } from '../../src/stream/erasure/blank-check.js';
 import { HiddenEvents } from '../../src/stream/erasure/hidden-events.js';
 import { asRestored, findingBlanks, purgeRecord } from '../../src/stream/erasure/purged-record.js';
 import { UNSLICED } from '../../src/stream/index.js';
-import { compileErasureSelector, compressBody, sealRecord } from '../../src/wire/index.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 /** One compressed batch of five events. The second and then the fourth are erased. */

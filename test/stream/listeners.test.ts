@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
+import { compileFilter, packBody } from '../../src/codecs/index.js';
 import type { Listener, ListenerDelivery, Stream } from '../../src/stream/index.js';
-import { compileFilter, packBody } from '../../src/wire/index.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 
 const DATA = Buffer.alloc(LIMITS.publishedBytes / 2);

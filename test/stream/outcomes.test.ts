@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, term } from '../../src/base/index.js';
-import type { Proposed } from '../../src/machine/index.js';
+import type { Proposed } from '../../src/state-machines/index.js';
 import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { packBody } from '../../src/codecs/index.js';
 import { compileConditions } from '../../src/event/index.js';
-import { packBody } from '../../src/wire/index.js';
 import { trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, FlotillaError, logIndex, term } from '../../src/base/index.js';
-import { decodeProgress, type GroupProgress, type Progress } from '../../src/machine/stream/index.js';
+import { packBody } from '../../src/codecs/index.js';
 import { systemClock } from '../../src/raft-group/index.js';
+import { decodeProgress, type GroupProgress, type Progress } from '../../src/state-machines/stream/index.js';
 import { DeferredProgress } from '../../src/stream/base/deferred-progress.js';
 import type { OpenEvent } from '../../src/stream/consumers/base/open-event.js';
 import { ProgressCommitter } from '../../src/stream/consumers/base/progress-committer.js';
-import { packBody } from '../../src/wire/index.js';
 import { groupAt, openEvent } from '../support/fakes/consumer-group.js';
 
 const deferred = new DeferredProgress(systemClock);

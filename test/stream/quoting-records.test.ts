@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, term } from '../../src/base/index.js';
-import { appendCommand, encodeProgress, type GroupProgress, NO_EVENTS } from '../../src/machine/stream/index.js';
+import { appendCommand, encodeProgress, type GroupProgress, NO_EVENTS } from '../../src/state-machines/stream/index.js';
 import { mayQuoteEvents } from '../../src/stream/erasure/quoting-records.js';
 import { sealedCommand } from './sealed-command.js';
 

@@ -1,10 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS, logIndex, term } from '../../src/base/index.js';
-import { appendCommand, encodeScheduleUpdate, StreamAdmission, StreamMachine } from '../../src/machine/stream/index.js';
+import { packBody } from '../../src/codecs/index.js';
+import {
+  appendCommand,
+  encodeScheduleUpdate,
+  StreamAdmission,
+  StreamMachine,
+} from '../../src/state-machines/stream/index.js';
 import { firstOccurrence, occurrencesAround } from '../../src/stream/schedule/occurrences.js';
 import { requireRoom } from '../../src/stream/schedule/recurring-definition.js';
-import { packBody } from '../../src/wire/index.js';
 import { expectedTimes, RULES, ZONES } from '../support/clock-changes.js';
 
 const HOUR = 3_600_000;

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { actorId, counter, present } from '../../src/base/index.js';
+import { packBody } from '../../src/codecs/index.js';
 import {
   type ConditionTerms,
   compileConditions,
@@ -13,7 +14,6 @@ import {
 import { eventAt, startPosition } from '../../src/service/read/read-position.js';
 import { GroupFeed } from '../../src/stream/consumers/reading/feed.js';
 import { type Stream, UNSLICED } from '../../src/stream/index.js';
-import { packBody } from '../../src/wire/index.js';
 import { readWith } from '../service/read-fixture.js';
 import { groupAt } from '../support/fakes/consumer-group.js';
 import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';

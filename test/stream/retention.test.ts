@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NO_BOUND, type SettingsChanges } from '../../src/machine/stream/index.js';
+import { NO_BOUND, type SettingsChanges } from '../../src/state-machines/stream/index.js';
 import { trackPromise } from '../support/fakes/group-parts.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 

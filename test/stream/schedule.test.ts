@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS, present } from '../../src/base/index.js';
+import { packBody } from '../../src/codecs/index.js';
 import type { Event, NewEvent, ScheduleKey } from '../../src/event/index.js';
-import { type GroupSettings, StreamMachine } from '../../src/machine/stream/index.js';
+import { type GroupSettings, StreamMachine } from '../../src/state-machines/stream/index.js';
 import { type Stream, UNSLICED } from '../../src/stream/index.js';
-import { packBody } from '../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../support/fakes/consumer-group.js';
 import { GROUP, TestCluster } from '../support/fakes/test-cluster.js';
 import { fc } from '../support/fast-check.js';

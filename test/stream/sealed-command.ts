@@ -1,6 +1,6 @@
 import { term } from '../../src/base/index.js';
-import { STREAM_KIND } from '../../src/machine/stream/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord, sealRecord } from '../../src/wire/index.js';
+import { EMPTY_LOG_TAIL, type LogRecord, sealRecord } from '../../src/codecs/index.js';
+import { STREAM_KIND } from '../../src/state-machines/stream/index.js';
 
 /** The first record of a log, with one command. */
 export function sealedCommand(command: Parameters<typeof STREAM_KIND.write>[1][number]): LogRecord {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
-import { type ChannelChange, channelCommand } from '../../src/machine/stream/index.js';
+import { type ChannelChange, channelCommand } from '../../src/state-machines/stream/index.js';
 import { Subscribers } from '../../src/stream/matching/subscribers.js';
 import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
+import { compileErasureSelector } from '../../src/codecs/index.js';
 import { parseEventId } from '../../src/event/index.js';
-import type { GroupSettings, Webhook } from '../../src/machine/stream/index.js';
+import type { GroupSettings, Webhook } from '../../src/state-machines/stream/index.js';
 import type { WebhookResponse, WebhookTransport } from '../../src/stream/index.js';
-import { compileErasureSelector } from '../../src/wire/index.js';
 import { GROUP_SETTINGS, WEBHOOK } from '../support/fakes/consumer-group.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, LIMITS } from '../../src/base/index.js';
-import { batchesOf, type LogRecord } from '../../src/wire/index.js';
+import { batchesOf, type LogRecord } from '../../src/codecs/index.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 
 const HOUR_MS = 3_600_000;

@@ -1,4 +1,4 @@
-import type { Definition } from '../../src/machine/stream/index.js';
+import type { Definition } from '../../src/state-machines/stream/index.js';
 
 export function definitionWith(fields: Partial<Definition>): Definition {
   return {

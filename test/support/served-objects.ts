@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import type { TestContext } from 'node:test';
-import type { ObjectStore } from '../../src/objects/index.js';
+import type { ObjectStore } from '../../src/object-store/index.js';
 import { loopbackVariables } from './s3-servers.js';
 
 /**

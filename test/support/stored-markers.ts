@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
+import { batchesOf, eventsOf, type LogRecord, openRecord, RECORD_HEADER_BYTES } from '../../src/codecs/index.js';
 import { recordsInDatabase } from '../../src/offline/repair/salvage/found-records.js';
 import { piecesOfDatabase } from '../../src/storage/level/raw-scan.js';
-import { batchesOf, eventsOf, type LogRecord, openRecord, RECORD_HEADER_BYTES } from '../../src/wire/index.js';
 import { leavesOf } from './index-leaves.js';
 
 /** A text that no compressor shortens and that occurs nowhere by chance. */

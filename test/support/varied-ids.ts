@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { counter } from '../../src/base/index.js';
-import { encodeAncestry } from '../../src/machine/stream/index.js';
+import { encodeAncestry } from '../../src/state-machines/stream/index.js';
 import { type Stream, StreamHost } from '../../src/stream/index.js';
 import { FIRST_ACTOR, GAP } from './ids.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId } from '../../src/base/index.js';
-import { ClusterMachine } from '../../src/machine/cluster/index.js';
+import { ClusterMachine } from '../../src/state-machines/cluster/index.js';
 import { bootstrapCheckpoint } from '../../src/upgrade/index.js';
 import { memberOf } from '../support/fakes/group-parts.js';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { SUPPORTED_VERSIONS } from '../../src/wire/index.js';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
 import { flotilla } from '../support/processes/command-process.js';
 import { until } from '../support/until.js';
 import type { Unpacked } from './fixtures.js';

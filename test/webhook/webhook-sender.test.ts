@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
 import { LIMITS } from '../../src/base/index.js';
-import type { Webhook } from '../../src/machine/stream/index.js';
-import { NameLookups } from '../../src/outside/index.js';
+import { NameLookups } from '../../src/blocking-io/index.js';
+import type { EventJson } from '../../src/codecs/index.js';
+import type { Webhook } from '../../src/state-machines/stream/index.js';
 import type { WebhookResponse } from '../../src/stream/index.js';
 import { AddressGuard, checkHeaders, newSecret, parseNetwork, WebhookSender } from '../../src/webhook/index.js';
-import type { EventJson } from '../../src/wire/index.js';
 import { Receiver, verified } from '../support/clients/receiver.js';
 import { until } from '../support/until.js';
 

@@ -1,6 +1,6 @@
 import { type ChannelInterface, connectivityState } from '@grpc/grpc-js';
-import type { ChannelSecurity } from '../../../src/rpc/index.js';
-import { type LocalServer, localChannel } from '../../../src/rpc/server.js';
+import type { ChannelSecurity } from '../../../src/grpc-transport/index.js';
+import { type LocalServer, localChannel } from '../../../src/grpc-transport/server.js';
 import { type Link, type LinkFault, NetworkCall } from './network-call.js';
 
 /** Connects nodes and clients, over links that can go silent. */

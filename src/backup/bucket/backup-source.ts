@@ -1,5 +1,5 @@
-import type { DeletedEnd } from '../../machine/cluster/index.js';
-import type { CatalogueCopy, CopiedStream, LogRecord, LogTail } from '../../wire/index.js';
+import type { CatalogueCopy, CopiedStream, LogRecord, LogTail } from '../../codecs/index.js';
+import type { DeletedEnd } from '../../state-machines/cluster/index.js';
 
 export interface TimedCatalogue {
   readonly copy: CatalogueCopy;

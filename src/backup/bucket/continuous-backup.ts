@@ -1,7 +1,7 @@
 import { LIMITS } from '../../base/index.js';
-import type { DeletedEnd } from '../../machine/cluster/index.js';
-import { Ancestry } from '../../machine/stream/index.js';
-import type { CatalogueCopy, LogTail } from '../../wire/index.js';
+import type { CatalogueCopy, LogTail } from '../../codecs/index.js';
+import type { DeletedEnd } from '../../state-machines/cluster/index.js';
+import { Ancestry } from '../../state-machines/stream/index.js';
 import type { BackupGap } from '../model/chunk-builder.js';
 import type { BackupSource } from './backup-source.js';
 import { withEnd } from './deltas.js';

@@ -1,6 +1,11 @@
-import type { DeletedEnd } from '../../machine/cluster/index.js';
-import { type CounterRange, type RecurringErasure, withLinkExtent, without } from '../../machine/stream/index.js';
-import { isSamePosition } from '../../wire/index.js';
+import { isSamePosition } from '../../codecs/index.js';
+import type { DeletedEnd } from '../../state-machines/cluster/index.js';
+import {
+  type CounterRange,
+  type RecurringErasure,
+  withLinkExtent,
+  without,
+} from '../../state-machines/stream/index.js';
 import { type CheckpointNotes, type ChunkNotes, unexplainedBlanks } from '../model/chunk-builder.js';
 import type { HistoryObjects } from './history-objects.js';
 import {

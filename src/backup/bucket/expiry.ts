@@ -1,5 +1,4 @@
 import type { Work } from '../../base/index.js';
-import { StreamMachine, without } from '../../machine/stream/index.js';
 import {
   type Checkpoint,
   decodeMembership,
@@ -7,7 +6,8 @@ import {
   type LogRecord,
   sha256Hex,
   tailAfter,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { StreamMachine, without } from '../../state-machines/stream/index.js';
 import type { Generation } from './generation.js';
 import type { HistoryObjects } from './history-objects.js';
 import {

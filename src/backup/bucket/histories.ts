@@ -1,5 +1,5 @@
 import { invalidArgument } from '../../base/index.js';
-import type { ObjectStore } from '../../objects/index.js';
+import type { ObjectStore } from '../../object-store/index.js';
 import { History, type LoadedHistory } from './history.js';
 import { HistoryObjects } from './history-objects.js';
 import type { Origin } from './history-state.js';

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { FlotillaError } from '../../base/index.js';
-import type { ObjectStore } from '../../objects/index.js';
+import type { ObjectStore } from '../../object-store/index.js';
 import type { Removal } from '../model/lineage.js';
 import { DeltaWriter } from './delta-writer.js';
 import { HistoryObjects } from './history-objects.js';

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { runSliced, TimeSlicer } from '../../async/index.js';
 import { FlotillaError, ignoreFailure, LIMITS, type Work } from '../../base/index.js';
-import type { ObjectStore } from '../../objects/index.js';
-import { type Checkpoint, decodeCheckpoint, type LogRecord } from '../../wire/index.js';
+import { type Checkpoint, decodeCheckpoint, type LogRecord } from '../../codecs/index.js';
+import type { ObjectStore } from '../../object-store/index.js';
 import { corruptionError, openingChunk } from '../model/chunks.js';
 import type { Chunk, Extent } from './history-state.js';
 import { decodeObject, encodeObject, type ObjectContent } from './object-format.js';

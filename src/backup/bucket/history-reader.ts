@@ -1,5 +1,4 @@
 import { FlotillaError, firstWhere, ignoreFailure, present } from '../../base/index.js';
-import { isDataLoss } from '../../storage/disk/index.js';
 import {
   type CatalogueCopy,
   type Checkpoint,
@@ -8,7 +7,8 @@ import {
   type LogRecord,
   type LogTail,
   tailAfter,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { isDataLoss } from '../../storage/disk/index.js';
 import { initialCheckpoint, piecesOfChunk, type Span } from '../model/chunks.js';
 import type { HistoryObjects } from './history-objects.js';
 import { runAt, type StoredCatalogue, streamIn } from './history-state.js';

@@ -1,20 +1,20 @@
 import type { LogIndex } from '../../base/index.js';
 import {
-  Ancestry,
-  type CounterRange,
-  type LinkExtent,
-  type LogBegin,
-  mergeRanges,
-  type RecurringErasure,
-} from '../../machine/stream/index.js';
-import {
   type CatalogueCopy,
   EMPTY_LOG_TAIL,
   type LogRecord,
   type LogTail,
   sha256Hex,
   tailAfter,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import {
+  Ancestry,
+  type CounterRange,
+  type LinkExtent,
+  type LogBegin,
+  mergeRanges,
+  type RecurringErasure,
+} from '../../state-machines/stream/index.js';
 import { type BackupGap, gapOf } from '../model/chunk-builder.js';
 import type { Span } from '../model/chunks.js';
 

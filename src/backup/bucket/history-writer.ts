@@ -5,7 +5,7 @@ import {
   decodeCheckpoint,
   isSamePosition,
   type LogTail,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
 import { ChunkBuilder, checkpointNotesOf } from '../model/chunk-builder.js';
 import type { BackupSource, TimedCatalogue } from './backup-source.js';
 import { DeltaWriter, type NewPiece } from './delta-writer.js';

@@ -1,7 +1,7 @@
 import { type CounterSet, FlotillaError, type LogIndex, messageOf } from '../../base/index.js';
-import { Ancestry, type RecurringErasure } from '../../machine/stream/index.js';
+import { batchesOf, type CatalogueCopy, type CopiedStream, type LogRecord } from '../../codecs/index.js';
+import { Ancestry, type RecurringErasure } from '../../state-machines/stream/index.js';
 import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
-import { batchesOf, type CatalogueCopy, type CopiedStream, type LogRecord } from '../../wire/index.js';
 import type { BackedUpRun, BackedUpStream } from '../model/backed-up-stream.js';
 import type { BackupGap } from '../model/chunk-builder.js';
 import { bytesOf } from '../model/chunks.js';

@@ -1,6 +1,6 @@
 import { CounterSet, FlotillaError } from '../../base/index.js';
-import { Ancestry, type CounterRange, recurringRecordsOf, without } from '../../machine/stream/index.js';
-import type { ObjectStore } from '../../objects/index.js';
+import type { ObjectStore } from '../../object-store/index.js';
+import { Ancestry, type CounterRange, recurringRecordsOf, without } from '../../state-machines/stream/index.js';
 import type { StreamIdentity } from '../model/backed-up-stream.js';
 import { lastSearchedBy, sharedRemoval } from '../model/lineage.js';
 import { HistoryObjects } from './history-objects.js';

@@ -1,5 +1,5 @@
 import { type FlotillaError, LIMITS } from '../../base/index.js';
-import type { CatalogueCopy } from '../../wire/index.js';
+import type { CatalogueCopy } from '../../codecs/index.js';
 import { audit, objectsOf } from './audit.js';
 import { emptied, expired, hasExpired, withFewerBegins } from './expiry.js';
 import { Generation } from './generation.js';

@@ -1,6 +1,6 @@
 import { logIndex } from '../../base/index.js';
-import { type Erased, mergeRanges, recurringRecordsOf, without } from '../../machine/stream/index.js';
-import { encodeCheckpoint } from '../../wire/index.js';
+import { encodeCheckpoint } from '../../codecs/index.js';
+import { type Erased, mergeRanges, recurringRecordsOf, without } from '../../state-machines/stream/index.js';
 import { BACKUP_VERSION } from '../model/backup-version.js';
 import { mayHoldErased, purgeCheckpoint, purgingChunk } from '../model/chunk-purge.js';
 import type { Generation } from './generation.js';

@@ -1,7 +1,7 @@
 import { logIndex } from '../../base/index.js';
-import { type Erased, recurringRecordsOf } from '../../machine/stream/index.js';
+import { type Checkpoint, isSamePosition, type LogRecord, tailAfter } from '../../codecs/index.js';
+import { type Erased, recurringRecordsOf } from '../../state-machines/stream/index.js';
 import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
-import { type Checkpoint, isSamePosition, type LogRecord, tailAfter } from '../../wire/index.js';
 import { purgeCheckpoint, purgingChunk } from '../model/chunk-purge.js';
 import { replayed } from './expiry.js';
 import type { HistoryObjects } from './history-objects.js';

@@ -1,5 +1,5 @@
+import { type CatalogueCopy, encodeCheckpoint } from '../../codecs/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
-import { type CatalogueCopy, encodeCheckpoint } from '../../wire/index.js';
 import type { Generation } from './generation.js';
 import {
   type Chunk,

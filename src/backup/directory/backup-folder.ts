@@ -1,7 +1,8 @@
 import { join, resolve } from 'node:path';
 import { FlotillaError, finish } from '../../base/index.js';
-import { Ancestry, type CounterRange, type LinkExtent } from '../../machine/stream/index.js';
-import { isObjectUrl } from '../../objects/index.js';
+import { type Checkpoint, decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../codecs/index.js';
+import { isObjectUrl } from '../../object-store/index.js';
+import { Ancestry, type CounterRange, type LinkExtent } from '../../state-machines/stream/index.js';
 import { lockDirectory, makeDirectories } from '../../storage/directory/index.js';
 import {
   type Disk,
@@ -11,7 +12,6 @@ import {
   replaceCheckedFile,
 } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
-import { type Checkpoint, decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../wire/index.js';
 import type { BackedUpRun, BackedUpStream, StreamIdentity } from '../model/backed-up-stream.js';
 import { BACKUP_VERSION } from '../model/backup-version.js';
 import { corruptionError, openingChunk, piecesOfChunk } from '../model/chunks.js';

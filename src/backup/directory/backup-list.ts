@@ -1,5 +1,6 @@
 import { join, resolve } from 'node:path';
 import { invalidArgument } from '../../base/index.js';
+import type { CatalogueCopy, CopiedStream } from '../../codecs/index.js';
 import { lockDirectory, makeDirectories } from '../../storage/directory/index.js';
 import {
   guardFormatOf,
@@ -9,7 +10,6 @@ import {
   unlessDataLoss,
 } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
-import type { CatalogueCopy, CopiedStream } from '../../wire/index.js';
 import { BACKUP_VERSION } from '../model/backup-version.js';
 import { BackupFolder } from './backup-folder.js';
 

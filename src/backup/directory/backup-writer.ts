@@ -1,8 +1,8 @@
 import { basename, join } from 'node:path';
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { Ancestry, withLinkExtent } from '../../machine/stream/index.js';
+import { decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../codecs/index.js';
+import { Ancestry, withLinkExtent } from '../../state-machines/stream/index.js';
 import { replaceFile } from '../../storage/disk/index.js';
-import { decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../wire/index.js';
 import { ChunkBuilder, checkpointNotesOf, unexplainedBlanks } from '../model/chunk-builder.js';
 import { planMerges } from '../model/chunks.js';
 import {

@@ -1,5 +1,5 @@
-import type { Ancestry } from '../../machine/stream/index.js';
-import type { Checkpoint, LogRecord, LogTail } from '../../wire/index.js';
+import type { Checkpoint, LogRecord, LogTail } from '../../codecs/index.js';
+import type { Ancestry } from '../../state-machines/stream/index.js';
 
 export interface StreamIdentity {
   readonly incarnation: string;

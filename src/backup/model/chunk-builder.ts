@@ -1,4 +1,5 @@
 import { finish, type LogIndex } from '../../base/index.js';
+import { type Checkpoint, type LogRecord, type LogTail, tailAfter } from '../../codecs/index.js';
 import {
   Ancestry,
   type CounterRange,
@@ -12,9 +13,8 @@ import {
   type RecurringErasure,
   StreamMachine,
   without,
-} from '../../machine/stream/index.js';
+} from '../../state-machines/stream/index.js';
 import { findingBlanks } from '../../stream/index.js';
-import { type Checkpoint, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
 import { BACKUP_VERSION } from './backup-version.js';
 import type { Span } from './chunks.js';
 

@@ -1,7 +1,7 @@
 import type { Work } from '../../base/index.js';
-import { type Erased, type LinkExtent, mayHoldLinks, StreamMachine } from '../../machine/stream/index.js';
+import { type Checkpoint, type LogRecord, sha256Hex } from '../../codecs/index.js';
+import { type Erased, type LinkExtent, mayHoldLinks, StreamMachine } from '../../state-machines/stream/index.js';
 import { purgingRecord } from '../../stream/index.js';
-import { type Checkpoint, type LogRecord, sha256Hex } from '../../wire/index.js';
 import type { Span } from './chunks.js';
 
 /** Whether a purge must read a chunk. Records up to `purgedThrough` have already lost their derived data. */

@@ -1,6 +1,4 @@
 import { FlotillaError, messageOf, viewOf, type Work } from '../../base/index.js';
-import { StreamMachine } from '../../machine/stream/index.js';
-import { isDataLoss } from '../../storage/disk/index.js';
 import {
   type Checkpoint,
   EMPTY_LOG_TAIL,
@@ -10,7 +8,9 @@ import {
   openRecord,
   RECORD_HEADER_BYTES,
   tailAfter,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { StreamMachine } from '../../state-machines/stream/index.js';
+import { isDataLoss } from '../../storage/disk/index.js';
 
 /*
  * A chunk is consecutive log records, concatenated in their stored encoding. It is a file of a backup directory, or a

@@ -1,6 +1,6 @@
 /** Decides how far an erasure in one stream applies to another with a common ancestor. */
 import { CounterSet } from '../../base/index.js';
-import { type Erased, type Lineage, sharedThrough } from '../../machine/stream/index.js';
+import { type Erased, type Lineage, sharedThrough } from '../../state-machines/stream/index.js';
 import type { StreamIdentity } from './backed-up-stream.js';
 
 /** The events that an erasure removes, and the indexes of the `recurring` records that lose theirs. */

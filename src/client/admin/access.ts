@@ -8,10 +8,16 @@ import {
   LIMITS,
   namesGroups,
 } from '../../base/index.js';
+import { proto } from '../../codecs/index.js';
 import { checkTokenLimits } from '../../event/index.js';
+import {
+  type ChannelSecurity,
+  channelSecurity,
+  type Identity,
+  NO_SECURITY,
+  ROUTED_CHANNEL,
+} from '../../grpc-transport/index.js';
 import type { ConnectionString } from '../../operations/index.js';
-import { type ChannelSecurity, channelSecurity, type Identity, NO_SECURITY, ROUTED_CHANNEL } from '../../rpc/index.js';
-import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';

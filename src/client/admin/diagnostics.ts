@@ -1,5 +1,5 @@
 import { type Finding, invalidArgument, shellCommand, toFlotillaError } from '../../base/index.js';
-import { findingFromProto, proto } from '../../wire/index.js';
+import { findingFromProto, proto } from '../../codecs/index.js';
 import { callNode, callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';

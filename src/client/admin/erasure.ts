@@ -1,13 +1,5 @@
 import { CounterSet, FlotillaError, invalidArgument, LIMITS, messageOf, present } from '../../base/index.js';
 import {
-  checkRestriction,
-  checkSelection,
-  itemsWith,
-  optionOfType,
-  orSingle,
-  type TermChecks,
-} from '../../event/index.js';
-import {
   ancestorsIn,
   checkExclusions,
   compileErasureSelector,
@@ -17,7 +9,15 @@ import {
   type StreamAncestor,
   sha256Hex,
   skippedEventsWarning,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import {
+  checkRestriction,
+  checkSelection,
+  itemsWith,
+  optionOfType,
+  orSingle,
+  type TermChecks,
+} from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, pause, signalOf, throwIfAborted } from '../connection/signals.js';

@@ -1,5 +1,4 @@
 import { FlotillaError, invalidArgument, LIMITS, type RecurringPause, resetsTimeZone } from '../../base/index.js';
-import { checkRecurringName } from '../../event/index.js';
 import {
   newEventFromJson,
   newEventFromProto,
@@ -7,7 +6,8 @@ import {
   proto,
   type UntimedEventJson,
   untimedEventToJson,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { checkRecurringName } from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import { type ClientContext, reportLabels } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';

@@ -1,7 +1,7 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
+import { type LogRecord, proto } from '../../codecs/index.js';
 import { checkStreamName } from '../../event/index.js';
-import { type ClientDuplex, RpcClient } from '../../rpc/index.js';
-import { type LogRecord, proto } from '../../wire/index.js';
+import { type ClientDuplex, RpcClient } from '../../grpc-transport/index.js';
 import { withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { connected } from '../connection/connected.js';

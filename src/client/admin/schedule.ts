@@ -1,6 +1,6 @@
 import { LIMITS, present } from '../../base/index.js';
+import { eventFromProto, proto } from '../../codecs/index.js';
 import { parseEventId } from '../../event/index.js';
-import { eventFromProto, proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';

@@ -10,7 +10,6 @@ import {
   UNLIMITED_HOLD_WARNING,
   type UnfinishedState,
 } from '../../base/index.js';
-import { checkStreamName } from '../../event/index.js';
 import {
   ancestorsIn,
   encodePayload,
@@ -18,7 +17,8 @@ import {
   misspelledKeywordIn,
   proto,
   type StreamAncestor,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { checkStreamName } from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';

@@ -1,6 +1,6 @@
 import { FlotillaError, invalidArgument, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
+import { proto } from '../../codecs/index.js';
 import { checkWebhookGlobs } from '../../event/index.js';
-import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';

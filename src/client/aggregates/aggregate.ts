@@ -1,6 +1,6 @@
 import { invalidArgument } from '../../base/index.js';
+import { occurrenceBoundFrom } from '../../codecs/index.js';
 import { hasEventIdForm } from '../../event/index.js';
-import { occurrenceBoundFrom } from '../../wire/index.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck } from '../options/option-check.js';
 import { idOf } from '../read/bounds.js';

@@ -1,6 +1,6 @@
 import { isAscii } from 'node:buffer';
+import { AttributeReader, type Attributes, eventWith } from '../../codecs/index.js';
 import { type EventId, type Event as PlainEvent, sizeOf } from '../../event/index.js';
-import { AttributeReader, type Attributes, eventWith } from '../../wire/index.js';
 import { Event, type EventSource, plainEvent } from '../read/event.js';
 
 /** The approximate memory that an event uses besides the bytes of its strings and data. */

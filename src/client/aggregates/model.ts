@@ -1,6 +1,6 @@
 import { invalidArgument } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
-import type { proto } from '../../wire/index.js';
 import { wordOf } from '../options/arguments.js';
 import type { KindsOf } from '../options/option-check.js';
 import { optionsCheck } from '../options/option-check.js';

@@ -1,4 +1,5 @@
 import { invalidArgument } from '../../base/index.js';
+import { compileFilter, filterToProto, type proto } from '../../codecs/index.js';
 import type { EmptySelections } from '../../event/index.js';
 import {
   compileQuery,
@@ -8,7 +9,6 @@ import {
   type QueriedFields,
   type Query,
 } from '../../event/index.js';
-import { compileFilter, filterToProto, type proto } from '../../wire/index.js';
 import { checkTexts } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import { warnOfTemplate } from '../options/template-warning.js';

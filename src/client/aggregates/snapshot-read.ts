@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import { isQuery, parseEventId } from '../../event/index.js';
-import type { proto } from '../../wire/index.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import type { ReadOptions } from '../read/read-options.js';

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { invalidArgument, LIMITS, messageOf, toFlotillaError } from '../../base/index.js';
+import { proto, unpackState } from '../../codecs/index.js';
 import { checkProjectionName } from '../../event/index.js';
-import { proto, unpackState } from '../../wire/index.js';
 import { callNode, callWithRetry } from '../connection/call-with-retry.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';

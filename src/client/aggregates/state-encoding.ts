@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { LIMITS } from '../../base/index.js';
-import { packState, unpackState } from '../../wire/index.js';
+import { packState, unpackState } from '../../codecs/index.js';
 import { isTypedEvent, withDefaultOccurrence } from '../options/default-occurrence.js';
 import { withJsonForm } from '../options/metadata.js';
 import { isFrozenConstant, isObject } from './state-copy.js';

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../base/index.js';
-import type { ClusterPin } from '../../rpc/index.js';
+import type { ClusterPin } from '../../grpc-transport/index.js';
 
 /** The longest delay, as a share of the outage so far. */
 const OUTAGE_SHARE = 1 / 6;

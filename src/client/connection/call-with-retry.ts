@@ -1,6 +1,6 @@
 import { type FlotillaError, present, toFlotillaError } from '../../base/index.js';
+import type { MethodNames, RequestOf, ResponseOf, RpcService } from '../../grpc-transport/index.js';
 import { operationOfRpc } from '../../operations/index.js';
-import type { MethodNames, RequestOf, ResponseOf, RpcService } from '../../rpc/index.js';
 import type { ClientContext } from './client-context.js';
 import { plainUnary, probeConnection } from './plain-calls.js';
 import { type AttemptOptions, RetryState } from './retry-state.js';

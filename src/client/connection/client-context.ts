@@ -1,6 +1,6 @@
+import type { proto } from '../../codecs/index.js';
 import type { EmptySelections, MissingLabels } from '../../event/index.js';
-import type { ClusterPin } from '../../rpc/index.js';
-import type { proto } from '../../wire/index.js';
+import type { ClusterPin } from '../../grpc-transport/index.js';
 import type { ConnectionPool } from './connection-pool.js';
 import type { Hosts } from './hosts.js';
 import type { IncarnationPin } from './incarnation-pin.js';

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import { LIMITS } from '../../base/index.js';
-import { CARRIED, type CarriedMethod, type ClusterPin, RpcClient } from '../../rpc/index.js';
-import { proto } from '../../wire/index.js';
+import { proto } from '../../codecs/index.js';
+import { CARRIED, type CarriedMethod, type ClusterPin, RpcClient } from '../../grpc-transport/index.js';
 import { type DuplexCall, type DuplexEvents, plainCall } from './duplex-call.js';
 import { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';

@@ -1,5 +1,5 @@
 import { FlotillaError, toFlotillaError } from '../../base/index.js';
-import type { ClientDuplex, RpcClient, RpcService } from '../../rpc/index.js';
+import type { ClientDuplex, RpcClient, RpcService } from '../../grpc-transport/index.js';
 import { connected } from './connected.js';
 
 export interface DuplexEvents<Response> {

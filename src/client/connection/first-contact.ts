@@ -1,6 +1,6 @@
 import { toFlotillaError } from '../../base/index.js';
-import { type ClusterPin, RpcClient } from '../../rpc/index.js';
-import { proto } from '../../wire/index.js';
+import { proto } from '../../codecs/index.js';
+import { type ClusterPin, RpcClient } from '../../grpc-transport/index.js';
 import type { Hosts } from './hosts.js';
 import { linkSignals } from './signals.js';
 

@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import type { RpcClient, RpcService } from '../../rpc/index.js';
-import { proto } from '../../wire/index.js';
+import { proto } from '../../codecs/index.js';
+import type { RpcClient, RpcService } from '../../grpc-transport/index.js';
 import type { Hosts } from './hosts.js';
 
 /** How often the member list is refreshed, on new and long-lived connections alike. */

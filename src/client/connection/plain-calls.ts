@@ -1,5 +1,6 @@
 /** Calls that have a gRPC stream of their own, on a pooled connection. */
 import { FlotillaError, LIMITS } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import {
   type MethodNames,
   type RequestOf,
@@ -7,8 +8,7 @@ import {
   type RpcClient,
   type RpcService,
   responseTimeoutError,
-} from '../../rpc/index.js';
-import type { proto } from '../../wire/index.js';
+} from '../../grpc-transport/index.js';
 import { connected } from './connected.js';
 import type { Hosts } from './hosts.js';
 import { refreshMembersDuring } from './member-discovery.js';

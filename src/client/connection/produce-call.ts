@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { MESSAGE_BYTES_MAX } from '../../rpc/index.js';
-import { failureFromProto, failureToProto, type proto } from '../../wire/index.js';
+import { failureFromProto, failureToProto, type proto } from '../../codecs/index.js';
+import { MESSAGE_BYTES_MAX } from '../../grpc-transport/index.js';
 import { type DuplexCall, type DuplexEvents, isUnserved } from './duplex-call.js';
 import { ResponseTimer } from './response-timer.js';
 

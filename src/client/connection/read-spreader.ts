@@ -1,5 +1,5 @@
 import { LIMITS } from '../../base/index.js';
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
 import type { NodeRecords } from './node-records.js';
 
 /** A node that serves some of a client's small reads. */

@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
-import { CARRIED } from '../../rpc/index.js';
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
+import { CARRIED } from '../../grpc-transport/index.js';
 import type { ClientContext } from './client-context.js';
 import type { PlainAttempt, Responses } from './plain-calls.js';
 import { RequestCall } from './session/session-call.js';

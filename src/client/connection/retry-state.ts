@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { summaryOfFailure } from '../../rpc/index.js';
+import { summaryOfFailure } from '../../grpc-transport/index.js';
 import { AdaptiveTimeout, blockedMsOf } from './adaptive-timeout.js';
 import { BackOff } from './back-off.js';
 import type { ClientContext } from './client-context.js';

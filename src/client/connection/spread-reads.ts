@@ -1,5 +1,5 @@
 import { LIMITS, toFlotillaError } from '../../base/index.js';
-import { proto } from '../../wire/index.js';
+import { proto } from '../../codecs/index.js';
 import { callNode } from './call-with-retry.js';
 import type { ClientContext } from './client-context.js';
 import type { Responses } from './plain-calls.js';

@@ -1,4 +1,4 @@
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
 import type { Responses } from './plain-calls.js';
 import { eventResponses, type ReadAttempt } from './read-transports.js';
 import { mayLeaveHome, recordTargets } from './spread-reads.js';

@@ -1,4 +1,4 @@
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
 
 /** The progress of a finite read by tag. */
 export interface TagRead {

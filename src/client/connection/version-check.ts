@@ -1,6 +1,6 @@
 import { FlotillaError, toFlotillaError, VERSION_8 } from '../../base/index.js';
-import { type CallOptions, probeError, type RpcClient, type RpcService } from '../../rpc/index.js';
-import { proto } from '../../wire/index.js';
+import { proto } from '../../codecs/index.js';
+import { type CallOptions, probeError, type RpcClient, type RpcService } from '../../grpc-transport/index.js';
 
 type Connection = Pick<RpcClient<RpcService>, 'address' | 'unaryOf'>;
 

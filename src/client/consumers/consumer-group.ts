@@ -1,8 +1,8 @@
 import { inspect } from 'node:util';
 import type { JobState } from '../../base/index.js';
 import { invalidArgument, LIMITS } from '../../base/index.js';
+import { proto } from '../../codecs/index.js';
 import { compileNamespaces, patternsOf } from '../../event/index.js';
-import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { clientClosed } from '../connection/retry-state.js';

@@ -1,5 +1,5 @@
 import { LIMITS, toFlotillaError } from '../../base/index.js';
-import { proto } from '../../wire/index.js';
+import { proto } from '../../codecs/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { pause } from '../connection/signals.js';

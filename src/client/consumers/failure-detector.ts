@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS, present, toFlotillaError } from '../../base/index.js';
-import type { RpcClient, RpcService } from '../../rpc/index.js';
-import { proto } from '../../wire/index.js';
+import { proto } from '../../codecs/index.js';
+import type { RpcClient, RpcService } from '../../grpc-transport/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { tryRefreshMembers } from '../connection/member-discovery.js';
 

@@ -1,5 +1,5 @@
+import type { proto } from '../../codecs/index.js';
 import type { NamespacePatterns, OrderRule } from '../../event/index.js';
-import type { proto } from '../../wire/index.js';
 import type { Event } from '../read/event.js';
 
 /** What a consumer group or a projection needs from the definitions of a typed client. */

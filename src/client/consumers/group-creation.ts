@@ -1,6 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
+import { orderRulesFromProto, orderRulesToProto, proto } from '../../codecs/index.js';
 import { excerpt, orderAdviceFor, patternsOf, rulesOrdering } from '../../event/index.js';
-import { orderRulesFromProto, orderRulesToProto, proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { warnOnce } from '../options/warnings.js';

@@ -1,5 +1,5 @@
 import { FlotillaError, GROUP_ORDERS, type GroupRateLimit } from '../../base/index.js';
-import { orderRulesFromProto, proto } from '../../wire/index.js';
+import { orderRulesFromProto, proto } from '../../codecs/index.js';
 import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
 import type { OrderKey } from './group-options.js';
 

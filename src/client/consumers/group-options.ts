@@ -7,9 +7,9 @@ import {
   mapSettings,
   SHARED_SETTING_NAMES,
 } from '../../base/index.js';
+import { orderRulesToProto, proto } from '../../codecs/index.js';
 import type { EmptySelections } from '../../event/index.js';
 import { checkedOrderRules, formatEventId, type OrderRule, parseEventId } from '../../event/index.js';
-import { orderRulesToProto, proto } from '../../wire/index.js';
 import type { CallOptions } from '../connection/signals.js';
 import { wordOf } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';

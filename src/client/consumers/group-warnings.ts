@@ -1,4 +1,4 @@
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
 import { warnOnce } from '../options/warnings.js';
 
 /** Emits the process warnings that the leader has attached to a message for a consumer. */

@@ -1,6 +1,6 @@
 import { BoundedQueue, FlotillaError, GROUP_ORDERS, type GroupOrder, LIMITS } from '../../base/index.js';
+import { orderRulesFromProto, type proto } from '../../codecs/index.js';
 import { Ordering } from '../../event/index.js';
-import { orderRulesFromProto, type proto } from '../../wire/index.js';
 import { type ConsumerSession, connectionLost, leaseExpired } from './consumer-session.js';
 import type { Delivered } from './delivery.js';
 import { Job } from './job.js';

@@ -1,5 +1,5 @@
 import { type FlotillaError, toFlotillaError } from '../../base/index.js';
-import type { JobClock } from '../../rpc/index.js';
+import type { JobClock } from '../../grpc-transport/index.js';
 import type { ConsumerSession, Failures } from './consumer-session.js';
 import type { Delivered } from './delivery.js';
 import { isLeaderLost, Job } from './job.js';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { JobClock } from '../../rpc/index.js';
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
+import type { JobClock } from '../../grpc-transport/index.js';
 import { type ConsumerSession, connectionLost, type Failures, jobCancelled, leaseExpired } from './consumer-session.js';
 import type { Delivered } from './delivery.js';
 import type { Job } from './job.js';

@@ -1,6 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
+import { eventFromProto, proto } from '../../codecs/index.js';
 import { checkRestriction, orSingle, requireValue } from '../../event/index.js';
-import { eventFromProto, proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { plainResponses, type Responses } from '../connection/plain-calls.js';

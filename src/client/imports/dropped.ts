@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
+import { decodePayload } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
-import { decodePayload } from '../../wire/index.js';
 import { EVENT_KEYS, type EventInput } from '../produce/event-input.js';
 
 /** Counts what an import leaves out, by reason. */

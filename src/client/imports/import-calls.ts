@@ -1,5 +1,5 @@
 import { FlotillaError, toFlotillaError } from '../../base/index.js';
-import { proto } from '../../wire/index.js';
+import { proto } from '../../codecs/index.js';
 import { callNode, callWithRetry, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';

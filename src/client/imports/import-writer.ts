@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { actorId, counter, FlotillaError, invalidArgument, present } from '../../base/index.js';
+import { compressBody, type PackedBody, packBody, type proto } from '../../codecs/index.js';
 import { type EventId, type NewEvent, parseEventId } from '../../event/index.js';
-import { compressBody, type PackedBody, packBody, type proto } from '../../wire/index.js';
 import { type ClientContext, reportLabels } from '../connection/client-context.js';
 import { Dropped } from './dropped.js';
 import { appendToImport, listImports } from './import-calls.js';

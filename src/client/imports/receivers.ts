@@ -1,6 +1,6 @@
 import { actorId, counter, FlotillaError, finish } from '../../base/index.js';
+import { compileStoredFilter, type Filter, proto } from '../../codecs/index.js';
 import { dueMsOf, encodeSchedule, type NewEvent } from '../../event/index.js';
-import { compileStoredFilter, type Filter, proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import type { CallOptions } from '../connection/signals.js';

@@ -1,7 +1,7 @@
 /** Validates the rows of a source, and encodes their cursors and events. */
 import { FlotillaError, invalidArgument, LIMITS, present, rejectedEventOf } from '../../base/index.js';
+import { occurredAtFrom } from '../../codecs/index.js';
 import { checkProjectionName, givenOccurrenceOf, type NewEvent, shorten } from '../../event/index.js';
-import { occurredAtFrom } from '../../wire/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { checkText } from '../options/arguments.js';
 import type { Metadata } from '../options/metadata.js';

@@ -1,7 +1,7 @@
 import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
-import type { proto } from '../../wire/index.js';
 import { Alarm } from '../connection/alarm.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { uploadMsOf } from '../connection/produce-call.js';

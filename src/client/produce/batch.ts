@@ -1,6 +1,6 @@
 import { counter, FlotillaError, LIMITS, rejectedEventOf } from '../../base/index.js';
+import { compressBody, type PackedBody, packBody, type proto } from '../../codecs/index.js';
 import { isCompressed, type NewEvent, parseEventId, plainLengthOf } from '../../event/index.js';
-import { compressBody, type PackedBody, packBody, type proto } from '../../wire/index.js';
 import { type AppendTerms, NO_TERMS } from './append-options.js';
 import { rejectInCaller } from './caller-stack.js';
 import type { BatchNumber } from './producer-identity.js';

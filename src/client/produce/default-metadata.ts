@@ -1,5 +1,6 @@
 /** The metadata that a view from `withMetadata()` adds to the events that it appends. */
 import { finish, invalidArgument } from '../../base/index.js';
+import { digesting, openBody, packBody } from '../../codecs/index.js';
 import {
   CLOUD_EVENT_TIME_KEY,
   COMPATIBLE_KEY,
@@ -8,7 +9,6 @@ import {
   type NewEvent,
   VERSION_KEY,
 } from '../../event/index.js';
-import { digesting, openBody, packBody } from '../../wire/index.js';
 import { isMetadata, type Metadata, mapOf } from '../options/metadata.js';
 import type { AppendTerms } from './append-options.js';
 import { checkCallSize } from './event-input.js';

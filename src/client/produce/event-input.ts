@@ -1,4 +1,5 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { encodePayload, invalidPayload, occurredAtFrom, scheduleFrom } from '../../codecs/index.js';
 import {
   checkNewEvent,
   type EventId,
@@ -12,7 +13,6 @@ import {
   withGivenOccurrence,
   withTags,
 } from '../../event/index.js';
-import { encodePayload, invalidPayload, occurredAtFrom, scheduleFrom } from '../../wire/index.js';
 import { hasDefaultOccurrence } from '../options/default-occurrence.js';
 import { isMetadata, type Metadata, mapOf } from '../options/metadata.js';
 import { type KindsOf, optionsCheck } from '../options/option-check.js';

@@ -1,5 +1,5 @@
+import { proto } from '../../codecs/index.js';
 import { checkIdempotencyKey } from '../../event/index.js';
-import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type Receipt, receiptFromProto } from './receipt.js';

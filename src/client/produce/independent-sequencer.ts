@@ -1,4 +1,4 @@
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
 import type { Batch } from './batch.js';
 import { ProducerIdentity } from './producer-identity.js';
 import type { Sequencer } from './sequencer.js';

@@ -1,5 +1,5 @@
 import { FlotillaError } from '../../base/index.js';
-import { conditionsToProto, failureFromProto, type proto } from '../../wire/index.js';
+import { conditionsToProto, failureFromProto, type proto } from '../../codecs/index.js';
 import { type ClientContext, reportLabels } from '../connection/client-context.js';
 import type { ProduceCall } from '../connection/produce-call.js';
 import type { Batch } from './batch.js';

@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
+import { proto } from '../../codecs/index.js';
 import { checkProducerName } from '../../event/index.js';
-import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 

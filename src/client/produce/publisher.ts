@@ -1,7 +1,7 @@
 import { SerialQueue } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { packBody, proto } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
-import { packBody, proto } from '../../wire/index.js';
 import { probeNode, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { probeConnection } from '../connection/plain-calls.js';

@@ -1,5 +1,5 @@
 import { FlotillaError } from '../../base/index.js';
-import { filterToProto } from '../../wire/index.js';
+import { filterToProto } from '../../codecs/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { readEach } from '../connection/resumable-read.js';
 import type { Event } from '../read/event.js';

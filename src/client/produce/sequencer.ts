@@ -1,6 +1,6 @@
 import type { FlotillaError } from '../../base/index.js';
+import type { PackedBody, proto } from '../../codecs/index.js';
 import { plainChecksumOf, plainLengthOf } from '../../event/index.js';
-import type { PackedBody, proto } from '../../wire/index.js';
 import type { Batch } from './batch.js';
 import type { PendingBatches } from './pending-batches.js';
 import { type BatchNumber, ProducerIdentity } from './producer-identity.js';

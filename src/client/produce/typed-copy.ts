@@ -1,8 +1,8 @@
 /** Detects the copies of typed events that would not mean the same as their originals. */
 import { crc32 } from 'node:zlib';
 import { invalidArgument } from '../../base/index.js';
+import { STRING_TYPE } from '../../codecs/index.js';
 import { fitsTemplate } from '../../event/index.js';
-import { STRING_TYPE } from '../../wire/index.js';
 import { warnOnce } from '../options/warnings.js';
 
 /**

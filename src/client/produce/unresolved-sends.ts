@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { LIMITS, toFlotillaError } from '../../base/index.js';
+import { packBody } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
-import { packBody } from '../../wire/index.js';
 import type { Carrier } from '../tracing/telemetry.js';
 
 interface Unresolved {

@@ -1,5 +1,5 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
 import type { ApplicationCalls } from './application-calls.js';
 import { type Lease, Superseded } from './lease.js';

@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import { compileNamespaces, type NamespaceFilter, patternsOf } from '../../event/index.js';
-import type { proto } from '../../wire/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
 import { onAbort } from '../connection/signals.js';

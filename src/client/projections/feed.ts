@@ -1,7 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { Wakeup } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import type { Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';

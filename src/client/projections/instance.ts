@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
 import { FlotillaError, LIMITS, messageOf, oneLine } from '../../base/index.js';
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
 import { clientClosed } from '../connection/retry-state.js';

@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
 import { callNode, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { pause } from '../connection/signals.js';

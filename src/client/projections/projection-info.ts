@@ -1,6 +1,6 @@
 import { actorId, counter, FlotillaError, type ProjectionState } from '../../base/index.js';
+import { proto } from '../../codecs/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
-import { proto } from '../../wire/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { resumableRead } from '../connection/resumable-read.js';

@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { type CatalogueCopy, proto } from '../../wire/index.js';
+import { type CatalogueCopy, proto } from '../../codecs/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { plainResponses, type Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';

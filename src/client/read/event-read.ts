@@ -1,6 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
+import { eventFromProto, nonDurableFromProto, type proto, wrapRows } from '../../codecs/index.js';
 import { parseEventId } from '../../event/index.js';
-import { eventFromProto, nonDurableFromProto, type proto, wrapRows } from '../../wire/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import type { Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';

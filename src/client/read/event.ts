@@ -2,15 +2,6 @@ import { setImmediate as turn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
 import { actorId, counter, FlotillaError, messageOf } from '../../base/index.js';
 import {
-  type EventId,
-  formatEventId,
-  givenOccurrenceOf,
-  NO_TAGS,
-  type Event as PlainEvent,
-  type NonDurableEvent as PlainNonDurableEvent,
-  readBatch,
-} from '../../event/index.js';
-import {
   AttributeReader,
   decodePayload,
   type EventJson,
@@ -19,7 +10,16 @@ import {
   type NonDurableEventJson,
   nonDurableToJson,
   openStoredBatch,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import {
+  type EventId,
+  formatEventId,
+  givenOccurrenceOf,
+  NO_TAGS,
+  type Event as PlainEvent,
+  type NonDurableEvent as PlainNonDurableEvent,
+  readBatch,
+} from '../../event/index.js';
 import { withJsonForm } from '../options/metadata.js';
 
 /** The source from which an event's fields are lazily decoded. Positions are zero-based. */

@@ -1,4 +1,5 @@
 import { invalidArgument } from '../../base/index.js';
+import { checkFilterToStore, compileFilter, filterToProto, type proto, withoutEmptyLists } from '../../codecs/index.js';
 import {
   type EmptySelections,
   emptyTermOf,
@@ -7,7 +8,6 @@ import {
   requiredTextsFrom,
   type TermKeys,
 } from '../../event/index.js';
-import { checkFilterToStore, compileFilter, filterToProto, type proto, withoutEmptyLists } from '../../wire/index.js';
 import { checkTexts } from '../options/arguments.js';
 import { emptySelectionsOf } from '../options/empty-selections.js';
 import type { KindsOf } from '../options/option-check.js';

@@ -1,6 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
+import { eventFromProto, proto } from '../../codecs/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
-import { eventFromProto, proto } from '../../wire/index.js';
 import { callNode, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';

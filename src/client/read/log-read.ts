@@ -7,7 +7,7 @@ import {
   openRecord,
   proto,
   tailAfter,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
 import { plainResponses, type Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
 import type { ResumableRead } from '../connection/resumable-read.js';

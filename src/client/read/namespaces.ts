@@ -1,6 +1,6 @@
 import { invalidArgument } from '../../base/index.js';
+import { proto } from '../../codecs/index.js';
 import { compileGlob } from '../../event/index.js';
-import { proto } from '../../wire/index.js';
 import { plainResponses, type Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
 import type { ResumableRead } from '../connection/resumable-read.js';

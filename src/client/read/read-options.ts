@@ -1,7 +1,7 @@
 import type { FlotillaError } from '../../base/index.js';
+import { occurrenceRangeFrom, portableTerm, proto } from '../../codecs/index.js';
 import type { EmptySelections } from '../../event/index.js';
 import { checkChannelName } from '../../event/index.js';
-import { occurrenceRangeFrom, portableTerm, proto } from '../../wire/index.js';
 import { wordOf } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import { countOf, idOf, timeOf } from './bounds.js';

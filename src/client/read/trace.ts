@@ -1,6 +1,6 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
+import { proto } from '../../codecs/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
-import { proto } from '../../wire/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { plainResponses, type Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';

@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { invalidArgument } from '../../base/index.js';
+import { decodePayload, encodePayload, invalidPayload, STRING_TYPE } from '../../codecs/index.js';
 import {
   COMPATIBLE_KEY,
   escapeParameter,
@@ -10,7 +11,6 @@ import {
   VERSION_KEY,
   withDataVersion,
 } from '../../event/index.js';
-import { decodePayload, encodePayload, invalidPayload, STRING_TYPE } from '../../wire/index.js';
 import { checkTexts } from '../options/arguments.js';
 import { withDefaultOccurrence } from '../options/default-occurrence.js';
 import { isMetadata, type Metadata, mapOf } from '../options/metadata.js';

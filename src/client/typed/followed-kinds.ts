@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import { globsOfPatterns, mayLieBelow, type NamespacePatterns, type OrderRule, RuleIndex } from '../../event/index.js';
-import type { proto } from '../../wire/index.js';
 import type { FollowedDefinitions } from '../consumers/followed-definitions.js';
 import { warnOnce } from '../options/warnings.js';
 import type { Event } from '../read/event.js';

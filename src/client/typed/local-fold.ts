@@ -1,6 +1,6 @@
 import { actorId, counter, FlotillaError, invalidArgument } from '../../base/index.js';
+import { newEventFromJson, occurredAtFrom } from '../../codecs/index.js';
 import { excerpt, type NewEvent, parseEventId } from '../../event/index.js';
-import { newEventFromJson, occurredAtFrom } from '../../wire/index.js';
 import { storedAs } from '../aggregates/history.js';
 import { Fold, type Model } from '../aggregates/model.js';
 import { Scope, type Selector } from '../aggregates/scope.js';

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { decodePayload, encodePayload } from '../../wire/index.js';
+import { decodePayload, encodePayload } from '../../codecs/index.js';
 import { isPlain } from '../options/plain-values.js';
 import { type StandardSchema, validate } from './standard-schema.js';
 

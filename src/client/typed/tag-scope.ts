@@ -1,6 +1,6 @@
 import { invalidArgument } from '../../base/index.js';
+import { compileFilter, filterToProto, type proto } from '../../codecs/index.js';
 import { compileQuery, matchesQuery, type NewEvent } from '../../event/index.js';
-import { compileFilter, filterToProto, type proto } from '../../wire/index.js';
 import type { IsSelected, Model, NewEventsCheck } from '../aggregates/model.js';
 import { checkTexts } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';

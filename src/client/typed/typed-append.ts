@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { FlotillaError } from '../../base/index.js';
+import { TRACE_CONTEXT } from '../../codecs/index.js';
 import {
   COMPATIBLE_KEY,
   dueMsOf,
@@ -10,7 +11,6 @@ import {
   parseEventId,
   VERSION_KEY,
 } from '../../event/index.js';
-import { TRACE_CONTEXT } from '../../wire/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import type { Metadata } from '../options/metadata.js';
 import { nameOf } from '../options/tag-terms.js';

@@ -1,5 +1,6 @@
 import { type SerialQueue, Wakeup } from '../../async/index.js';
 import { type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { encodeMessage, failureToProto, proto } from '../../codecs/index.js';
 import {
   CARRIED,
   type CallContext,
@@ -12,8 +13,7 @@ import {
   type ResponseStream,
   serialise,
   weightOf,
-} from '../../rpc/index.js';
-import { encodeMessage, failureToProto, proto } from '../../wire/index.js';
+} from '../../grpc-transport/index.js';
 import { CALL_ENDED, decodeCharged, NestedDuplex, owned } from './nested-duplex.js';
 import { RequestParts } from './request-parts.js';
 import type { SessionResponses } from './session-responses.js';

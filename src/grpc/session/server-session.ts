@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { SerialQueue, withTimeout } from '../../async/index.js';
 import { callerGone, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { proto } from '../../codecs/index.js';
 import {
   CARRIED,
   type CallContext,
@@ -8,8 +9,7 @@ import {
   type Handlers,
   type NestedCalls,
   SESSION_HEADER,
-} from '../../rpc/index.js';
-import { proto } from '../../wire/index.js';
+} from '../../grpc-transport/index.js';
 import { CarriedCall, type Carrier, type Route } from './carried-call.js';
 import { SessionResponses } from './session-responses.js';
 

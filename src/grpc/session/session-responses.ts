@@ -1,7 +1,7 @@
 import { Wakeup } from '../../async/index.js';
 import { LIMITS } from '../../base/index.js';
-import { type FrameQueue, type NestedCalls, Outbox, type OutboxOptions } from '../../rpc/index.js';
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
+import { type FrameQueue, type NestedCalls, Outbox, type OutboxOptions } from '../../grpc-transport/index.js';
 
 /** How long a frame that is not urgent waits for others to share its message. */
 const LINGER_MS = 5;

@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { FlotillaError } from '../../base/index.js';
-import { packageFile } from '../../rpc/server.js';
+import { packageFile } from '../../grpc-transport/server.js';
 import type { Route, RouteResponse } from '../routes/route.js';
 
 const FONT_TYPE = 'font/woff2';

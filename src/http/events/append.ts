@@ -1,5 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
+import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../codecs/index.js';
 import {
   type ConditionTerms,
   checkIdempotencyKey,
@@ -10,7 +11,6 @@ import {
   requiredTextsFrom,
 } from '../../event/index.js';
 import { type BatchContent, firstSentAfter, type NewBatch, type Receipt, type Service } from '../../service/index.js';
-import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../wire/index.js';
 import { ANY_OF, SUBTREES, TAGS } from '../openapi/query-schemas.js';
 import { PUBLISHED, RECEIPT } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';

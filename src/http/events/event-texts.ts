@@ -1,4 +1,4 @@
-import { newEventFromCloudEvent, type SentEvent, sentEventFromJson } from '../../wire/index.js';
+import { newEventFromCloudEvent, type SentEvent, sentEventFromJson } from '../../codecs/index.js';
 import { JSON_TYPE, type JsonText, NDJSON_TYPE } from './json-texts.js';
 
 export const CLOUD_EVENT_TYPE = 'application/cloudevents+json';

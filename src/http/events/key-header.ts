@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
+import { decodeHeader } from '../../codecs/index.js';
 import type { EventUseCases } from '../../service/index.js';
-import { decodeHeader } from '../../wire/index.js';
 import type { Request } from '../routes/route.js';
 
 /**

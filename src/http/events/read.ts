@@ -1,7 +1,4 @@
 import { invalidArgument, LIMITS, messageOf } from '../../base/index.js';
-import { type Event, type EventId, formatEventId, type QueryItem } from '../../event/index.js';
-import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.js';
-import type { ListenerDelivery } from '../../stream/index.js';
 import {
   type EventJson,
   eventsToText,
@@ -10,7 +7,10 @@ import {
   occurrenceRangeFrom,
   parsePointInTime,
   queryItemsFromJson,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { type Event, type EventId, formatEventId, type QueryItem } from '../../event/index.js';
+import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.js';
+import type { ListenerDelivery } from '../../stream/index.js';
 import { EVENTS_END } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import { type QueryOf, templateWarning } from '../openapi/schema.js';

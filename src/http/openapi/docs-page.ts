@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { packageFile } from '../../rpc/server.js';
+import { packageFile } from '../../grpc-transport/server.js';
 import type { Route, RouteResponse } from '../routes/route.js';
 
 /** The API reference page. It needs only one script and sends requests only to this server. */

@@ -11,7 +11,7 @@ import {
   RECURRING_PAUSES,
   SHARED_SETTING_NAMES,
 } from '../../base/index.js';
-import { UNDELIVERABLE, WEBHOOK_FORMATS } from '../../machine/stream/index.js';
+import { UNDELIVERABLE, WEBHOOK_FORMATS } from '../../state-machines/stream/index.js';
 import { EVENT, UNTIMED_EVENT } from './event-json-schema.js';
 import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from './query-schemas.js';
 import type { Schema } from './schema.js';

@@ -1,8 +1,8 @@
 import { ACTIONS_AND_ROLES, formatRateLimit, LIMITS, present } from '../../base/index.js';
 import { checkTokenLimits, emptyListWarning, grantsFrom } from '../../event/index.js';
-import type { ApiKey, User } from '../../machine/cluster/index.js';
 import { formatConnectionString, OPERATIONS, streamForKey } from '../../operations/index.js';
 import type { Revocation, Service } from '../../service/index.js';
+import type { ApiKey, User } from '../../state-machines/cluster/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';

@@ -1,6 +1,6 @@
+import type { proto } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { NodeStatus, Service } from '../../service/index.js';
-import type { proto } from '../../wire/index.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { ValueOf } from '../openapi/schema.js';

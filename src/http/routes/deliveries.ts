@@ -1,8 +1,8 @@
 import { invalidArgument, LIMITS } from '../../base/index.js';
+import { elementTexts, eventToJson, sentEventFromJson, valueText } from '../../codecs/index.js';
 import { checkIdempotencyKey } from '../../event/index.js';
 import type { JobResponse } from '../../service/index.js';
 import type { Delivery, Settlement } from '../../stream/index.js';
-import { elementTexts, eventToJson, sentEventFromJson, valueText } from '../../wire/index.js';
 import { CONDITIONS, conditionsOf } from '../events/append.js';
 import { DELIVERY } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';

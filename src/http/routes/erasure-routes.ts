@@ -1,7 +1,7 @@
 import { CounterSet } from '../../base/index.js';
+import { ancestorsIn, type proto, skippedEventsWarning } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Service } from '../../service/index.js';
-import { ancestorsIn, type proto, skippedEventsWarning } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';

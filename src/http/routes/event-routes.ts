@@ -1,8 +1,8 @@
 import { LIMITS } from '../../base/index.js';
+import { eventToJson } from '../../codecs/index.js';
 import { formatEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Service, TracedEvent } from '../../service/index.js';
-import { eventToJson } from '../../wire/index.js';
 import { append } from '../events/append.js';
 import { CLOUD_EVENT_TYPE, CLOUD_EVENTS_TYPE } from '../events/event-texts.js';
 import { JSON_TYPE, NDJSON_TYPE } from '../events/json-texts.js';

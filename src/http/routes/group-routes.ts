@@ -1,11 +1,11 @@
 import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, LIMITS, mapSettings } from '../../base/index.js';
+import { decodeHeader, eventToJson } from '../../codecs/index.js';
 import type { ParkedEvent } from '../../event/index.js';
 import { emptyTermOf, formatEventId, orderAdviceFor, parseEventId, patternsOf } from '../../event/index.js';
-import type { Channel } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { JobResponse } from '../../service/index.js';
 import { backlogOf, type GroupInfo, type GroupStart, parkedLossOf, type Service } from '../../service/index.js';
-import { decodeHeader, eventToJson } from '../../wire/index.js';
+import type { Channel } from '../../state-machines/stream/index.js';
 import { receiptToJson } from '../events/append.js';
 import { asHeaderText, warningsIn } from '../events/definition-warnings.js';
 import { JSON_TYPE } from '../events/json-texts.js';

@@ -1,8 +1,8 @@
 import { invalidArgument, present } from '../../base/index.js';
+import { filterToProto } from '../../codecs/index.js';
 import { parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { ProjectionStatus, Service } from '../../service/index.js';
-import { filterToProto } from '../../wire/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';

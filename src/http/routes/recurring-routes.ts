@@ -1,7 +1,7 @@
 import { LIMITS, resetsTimeZone } from '../../base/index.js';
+import { newEventFromJson, untimedEventToJson, valueText } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { RecurringStatus, Service } from '../../service/index.js';
-import { newEventFromJson, untimedEventToJson, valueText } from '../../wire/index.js';
 import { receiptToJson } from '../events/append.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { NEW_UNTIMED_EVENT } from '../openapi/event-json-schema.js';

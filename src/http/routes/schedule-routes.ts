@@ -1,7 +1,7 @@
 import { LIMITS } from '../../base/index.js';
+import { eventToJson } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Service } from '../../service/index.js';
-import { eventToJson } from '../../wire/index.js';
 import * as responses from '../openapi/response-schemas.js';
 import { apiRoute } from './api-route.js';
 import type { Route } from './route.js';

@@ -7,11 +7,11 @@ import {
   schemaNestingProblem,
   UNLIMITED_HOLD_WARNING,
 } from '../../base/index.js';
+import { ancestorsIn, misspelledKeywordIn } from '../../codecs/index.js';
 import { excerpt, formatEventId } from '../../event/index.js';
-import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { NamespaceSummary, Service, StreamInfo, StreamSummary } from '../../service/index.js';
-import { ancestorsIn, misspelledKeywordIn } from '../../wire/index.js';
+import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../state-machines/stream/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';

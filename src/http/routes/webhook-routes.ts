@@ -1,8 +1,8 @@
 import { GROUP_ORDERS, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
 import { checkWebhookGlobs } from '../../event/index.js';
-import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { backlogOf, parkedLossOf, type Service, type WebhookInfo } from '../../service/index.js';
+import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../state-machines/stream/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';

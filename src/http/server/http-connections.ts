@@ -1,6 +1,11 @@
 import type { Socket } from 'node:net';
 import { descriptorBudget } from '../../base/index.js';
-import { budgetExhausted, type ConnectionBudgetOptions, ConnectionShare, PortConnections } from '../../rpc/server.js';
+import {
+  budgetExhausted,
+  type ConnectionBudgetOptions,
+  ConnectionShare,
+  PortConnections,
+} from '../../grpc-transport/server.js';
 
 export type RequestKind = 'http_requests' | 'sse_connections' | 'websockets';
 

@@ -10,8 +10,8 @@ import {
 import { createServer as createSecureServer } from 'node:https';
 import { isIPv6, type Socket } from 'node:net';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
+import { limitHandshakes, type ServerCertificates, type TrustedProxies } from '../../grpc-transport/server.js';
 import type { Logger } from '../../raft-group/index.js';
-import { limitHandshakes, type ServerCertificates, type TrustedProxies } from '../../rpc/server.js';
 import { consoleRoutes } from '../console/console-routes.js';
 import { apiRoutes } from '../routes/api-routes.js';
 import { json, type Route, type RouteResponse } from '../routes/route.js';

@@ -2,7 +2,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Writable } from 'node:stream';
 import { constants, gzipSync } from 'node:zlib';
 import { callerGone, FlotillaError, LIMITS } from '../../base/index.js';
-import { ResponseSender, type UnsentResponses } from '../../rpc/server.js';
+import { ResponseSender, type UnsentResponses } from '../../grpc-transport/server.js';
 import { EVENT_STREAM_TYPE, isEventSource } from '../events/read.js';
 import type { RouteResponse, Send } from '../routes/route.js';
 import { acceptsGzip, gzipTo } from './compression.js';

@@ -1,8 +1,8 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { TimeSlicer } from '../../async/index.js';
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { decodeText, redactedSyntaxProblem, repeatedKey, Utf8Converter } from '../../codecs/index.js';
 import { excerpt } from '../../event/index.js';
-import { decodeText, redactedSyntaxProblem, repeatedKey, Utf8Converter } from '../../wire/index.js';
 import {
   JSON_TYPE,
   type JsonSplitter,

@@ -10,11 +10,11 @@ import {
   LIMITS,
   UNAUTHENTICATED_CALLER,
 } from '../../base/index.js';
+import { cloudEventWarning } from '../../codecs/index.js';
 import { type EmptySelections, refuseEmptyList } from '../../event/index.js';
+import { type OnConnected, type TrustedProxies, UnsentResponses, whenExpired } from '../../grpc-transport/server.js';
 import type { Logger } from '../../raft-group/index.js';
-import { type OnConnected, type TrustedProxies, UnsentResponses, whenExpired } from '../../rpc/server.js';
 import type { Service } from '../../service/index.js';
-import { cloudEventWarning } from '../../wire/index.js';
 import { acceptsEventStream } from '../events/read.js';
 import { type CallName, type Request, type Route, Router, type Upgrade } from '../routes/route.js';
 import { credentialIn } from '../websocket/json-socket.js';

@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { decodeHeader, decodePercent } from '../../wire/index.js';
+import { decodeHeader, decodePercent } from '../../codecs/index.js';
 import type { Request } from '../routes/route.js';
 import { forwardedPrefix } from './headers.js';
 

@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { ResponseSender, type UnsentResponses } from '../../rpc/server.js';
+import { ResponseSender, type UnsentResponses } from '../../grpc-transport/server.js';
 import { problemOf } from '../server/problem.js';
 
 /** The subprotocol that a browser sends along with its credential, because it cannot set other headers. */

@@ -7,9 +7,9 @@ import {
   LIMITS,
   UNAUTHENTICATED_CALLER,
 } from '../../base/index.js';
+import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../codecs/index.js';
 import { emptyTermOf } from '../../event/index.js';
 import type { Service } from '../../service/index.js';
-import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../wire/index.js';
 import { contentOf } from '../events/append.js';
 import { READ_QUERY, readOf } from '../events/read.js';
 import { ANY_OF, TAGS } from '../openapi/query-schemas.js';

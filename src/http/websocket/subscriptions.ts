@@ -1,8 +1,8 @@
 import { type Caller, FlotillaError, invalidArgument } from '../../base/index.js';
+import { eventToJson, nonDurableToJson } from '../../codecs/index.js';
 import { type Event, formatEventId } from '../../event/index.js';
 import type { JobResponse, MemberAnswer, MemberRequest, ReadRequest, Receipt, Service } from '../../service/index.js';
 import type { Settlement } from '../../stream/index.js';
-import { eventToJson, nonDurableToJson } from '../../wire/index.js';
 import { receiptToJson } from '../events/append.js';
 import { warningsIn } from '../events/definition-warnings.js';
 import { type TailSink, tailAcrossGaps } from '../events/gaps.js';

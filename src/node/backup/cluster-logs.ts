@@ -1,7 +1,7 @@
 import type { BackupSource, SourcePart } from '../../backup/index.js';
 import { type ActorId, FlotillaError, type GroupId, ignoreFailure, toFlotillaError } from '../../base/index.js';
+import { type LogTail, openRecord } from '../../codecs/index.js';
 import type { LogPart, ReplicaHead } from '../../service/index.js';
-import { type LogTail, openRecord } from '../../wire/index.js';
 import type { BackupParts } from './backup-parts.js';
 
 type SourceStream = Parameters<BackupSource['readLog']>[0];

@@ -1,8 +1,8 @@
 import { type Caller, counter, FlotillaError, unrestricted } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
-import { hasBackup } from '../../machine/cluster/index.js';
 import { BASELINE } from '../../operations/index.js';
 import type { BackupAgent, ReplicaHead, Service, StreamLag, UploaderState } from '../../service/index.js';
+import { hasBackup } from '../../state-machines/cluster/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { ClusterMember } from '../cluster-member.js';
 import type { NodeParts } from '../node-parts.js';

@@ -1,4 +1,4 @@
-import type { BackupPosition } from '../../machine/cluster/index.js';
+import type { BackupPosition } from '../../state-machines/cluster/index.js';
 import type { SpaceGuard } from '../../storage/index.js';
 import type { BackupHold } from '../../stream/index.js';
 

@@ -2,9 +2,9 @@ import { randomBytes } from 'node:crypto';
 import { withTimeout } from '../../async/index.js';
 import { type BackupWarning, ContinuousBackup } from '../../backup/index.js';
 import { FlotillaError, ignoreFailure, messageOf } from '../../base/index.js';
-import type { BackupChange, ClusterState, UploadedStream } from '../../machine/cluster/index.js';
-import { openObjectStore } from '../../objects/index.js';
+import { openObjectStore } from '../../object-store/index.js';
 import { catalogueCopyOf } from '../../service/index.js';
+import type { BackupChange, ClusterState, UploadedStream } from '../../state-machines/cluster/index.js';
 import type { BackupParts } from './backup-parts.js';
 import { ClusterLogs } from './cluster-logs.js';
 

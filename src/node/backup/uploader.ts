@@ -1,7 +1,7 @@
 import { SerialQueue, withTimeout } from '../../async/index.js';
 import { type ActorId, ignoreFailure, LIMITS, messageOf } from '../../base/index.js';
+import { outsideFiles } from '../../blocking-io/index.js';
 import { BASELINE } from '../../operations/index.js';
-import { outsideFiles } from '../../outside/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { UploaderState } from '../../service/index.js';
 import { readRestoreNotes } from '../../storage/directory/index.js';

@@ -8,9 +8,9 @@ import {
   maskSecrets,
   messageOf,
 } from '../../base/index.js';
-import { plainSettings } from '../../machine/stream/index.js';
-import { isBackupKey, readBackupKey } from '../../objects/index.js';
+import { isBackupKey, readBackupKey } from '../../object-store/index.js';
 import { ClusterKey } from '../../security/index.js';
+import { plainSettings } from '../../state-machines/stream/index.js';
 import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from './addresses.js';
 import { ENVIRONMENT_PREFIX, environmentName, OPTION_NAMES, type OptionName, optionOf } from './options.js';
 import { isPem, OwnCertificate, validityProblem } from './own-certificate.js';

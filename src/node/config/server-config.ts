@@ -1,6 +1,6 @@
 import type { ActorId, RateLimit } from '../../base/index.js';
-import type { StreamSettings } from '../../machine/stream/index.js';
 import type { ClusterKey } from '../../security/index.js';
+import type { StreamSettings } from '../../state-machines/stream/index.js';
 import type { LogDestination, LogLevels } from '../../telemetry/index.js';
 import type { Network } from '../../webhook/index.js';
 import type { Address } from './addresses.js';

@@ -14,7 +14,7 @@ import {
   type Units,
 } from '../../base/index.js';
 import { checkStreamName, DEFAULT_STREAM, EMPTY_SELECTIONS, type EmptySelections } from '../../event/index.js';
-import { isObjectUrl, openObjectStore } from '../../objects/index.js';
+import { isObjectUrl, openObjectStore } from '../../object-store/index.js';
 import { LOG_LEVELS, LOG_MODULES, type LogLevel, type LogLevels, type LogModule } from '../../telemetry/index.js';
 import { type Network, parseNetwork } from '../../webhook/index.js';
 import { type Address, formatAddress, parseAddress, parseHost, parsePort } from './addresses.js';

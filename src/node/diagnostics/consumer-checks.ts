@@ -1,5 +1,5 @@
 import { type Finding, LIMITS, type RetentionHold, retentionHoldText, shellCommand } from '../../base/index.js';
-import { type ConsumerGroup, failingCountOf, type ParkedLoss, pauseOf } from '../../machine/stream/index.js';
+import { type ConsumerGroup, failingCountOf, type ParkedLoss, pauseOf } from '../../state-machines/stream/index.js';
 import type { ConsumerGroupStats, Stream } from '../../stream/index.js';
 import { checkRecurring } from './recurring-checks.js';
 

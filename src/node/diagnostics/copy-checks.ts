@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Finding, ignoreFailure, shellCommand } from '../../base/index.js';
-import { pauseOf } from '../../machine/stream/index.js';
+import { pauseOf } from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { ClusterMember } from '../cluster-member.js';
 import { DirectoryOrigin, signsOfCopy } from '../directory-origin.js';

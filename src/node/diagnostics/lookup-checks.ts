@@ -1,5 +1,5 @@
 import type { Finding } from '../../base/index.js';
-import { nameLookups } from '../../outside/index.js';
+import { nameLookups } from '../../blocking-io/index.js';
 import type { NodeParts } from '../node-parts.js';
 
 /** A receiver chooses the host of a redirect, which may hold personal data, so webhook hosts are only counted. */

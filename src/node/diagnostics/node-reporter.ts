@@ -7,9 +7,9 @@ import {
   LIMITS,
   shellCommand,
 } from '../../base/index.js';
+import { SUPPORTED_VERSIONS } from '../../codecs/index.js';
 import type { BackupAgent, NodeReport } from '../../service/index.js';
 import { describeLost, type Stream } from '../../stream/index.js';
-import { SUPPORTED_VERSIONS } from '../../wire/index.js';
 import type { ClusterMember } from '../cluster-member.js';
 import { indexBuilds } from '../index-builds.js';
 import type { NodeParts } from '../node-parts.js';

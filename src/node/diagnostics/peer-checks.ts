@@ -1,6 +1,6 @@
 import { type Finding, ignoreFailure, shellCommand } from '../../base/index.js';
-import { RpcClient } from '../../rpc/index.js';
-import { proto } from '../../wire/index.js';
+import { proto } from '../../codecs/index.js';
+import { RpcClient } from '../../grpc-transport/index.js';
 import type { ClusterMember } from '../cluster-member.js';
 import type { NodeParts } from '../node-parts.js';
 

@@ -1,5 +1,5 @@
 import { type Finding, shellCommand } from '../../base/index.js';
-import type { Projection } from '../../machine/stream/index.js';
+import type { Projection } from '../../state-machines/stream/index.js';
 import type { ProjectionHealth, Stream } from '../../stream/index.js';
 
 /** Checks the projections of a stream that this node leads. */

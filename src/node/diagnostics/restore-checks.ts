@@ -1,5 +1,5 @@
 import { type Finding, shellCommand } from '../../base/index.js';
-import { hasBackup } from '../../machine/cluster/index.js';
+import { hasBackup } from '../../state-machines/cluster/index.js';
 import { type RestoreNotes, readRestoreNotes, restoreNotePath } from '../../storage/directory/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { ClusterMember } from '../cluster-member.js';

@@ -1,5 +1,5 @@
 import { type FlotillaError, toFlotillaError } from '../../base/index.js';
-import type { LocalServer } from '../../rpc/server.js';
+import type { LocalServer } from '../../grpc-transport/server.js';
 import { createLogging, createMetrics } from '../../telemetry/index.js';
 import type { ClusterMember } from '../cluster-member.js';
 import type { ServerConfig } from '../config/index.js';

@@ -1,6 +1,6 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
+import { type ChannelSecurity, ROUTED_CHANNEL } from '../../grpc-transport/index.js';
 import { isConnectionString } from '../../operations/index.js';
-import { type ChannelSecurity, ROUTED_CHANNEL } from '../../rpc/index.js';
 import { type ClientOptions, FlotillaClient } from './client-entry.js';
 
 const NETWORK_OPTIONS = ['hosts', 'ca', 'apiKey', 'token', 'identity'] as const;

@@ -8,8 +8,8 @@ import {
   toFlotillaError,
   type WarningCode,
 } from '../../base/index.js';
-import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../rpc/index.js';
-import { localChannel } from '../../rpc/server.js';
+import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../grpc-transport/index.js';
+import { localChannel } from '../../grpc-transport/server.js';
 import { HOST, type NodeEnvironment } from '../environment.js';
 import type { FlotillaClient } from './client-entry.js';
 import { GuestNode } from './guest-node.js';

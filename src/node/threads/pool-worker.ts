@@ -2,9 +2,9 @@
 import { getHeapStatistics } from 'node:v8';
 import { Tinypool } from 'tinypool';
 import { LIMITS } from '../../base/index.js';
+import { runScan, type ScanTask } from '../../codecs/index.js';
 import type { BatchTask } from '../../grpc/decode-batch.js';
 import { collectGarbage } from '../../platform/index.js';
-import { runScan, type ScanTask } from '../../wire/index.js';
 
 /** Completes as soon as a thread has loaded this module. */
 export function start(): boolean {

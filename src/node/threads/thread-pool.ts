@@ -2,10 +2,10 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Tinypool } from 'tinypool';
 import { SerialQueue } from '../../async/index.js';
 import { FlotillaError, ignoreFailure, LIMITS } from '../../base/index.js';
+import type { ScanResult, ScanTask } from '../../codecs/index.js';
 import { type BatchResult, type BatchTask, runBatchTask } from '../../grpc/decode-batch.js';
 import type { ScanThreads } from '../../service/index.js';
 import type { Metrics } from '../../telemetry/index.js';
-import type { ScanResult, ScanTask } from '../../wire/index.js';
 import { WritesFirstQueue } from './task-queue.js';
 
 export interface ThreadPoolOptions {

@@ -16,8 +16,8 @@ import {
 import { checkpointNotesOf } from '../../backup/index.js';
 import { FlotillaError, ignoreFailure, toFlotillaError } from '../../base/index.js';
 import type { FlotillaClient, StreamSummary } from '../../client/index.js';
+import type { CatalogueCopy } from '../../codecs/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
-import type { CatalogueCopy } from '../../wire/index.js';
 import { type BackupRun, backUpAfter } from './backup.js';
 
 /**

@@ -2,15 +2,15 @@ import { resolve } from 'node:path';
 import { BackupFolder, backupsIn, lockBackupFolder } from '../../backup/directory/index.js';
 import { ancestorsOf, chooseHistory, eraseInHistory, listHistories, type Removal } from '../../backup/index.js';
 import { FlotillaError, invalidArgument } from '../../base/index.js';
-import { checkSelection, DEFAULT_STREAM, optionOfType, type TermChecks } from '../../event/index.js';
-import { isObjectUrl, type ObjectStore } from '../../objects/index.js';
 import {
   compileErasureSelector,
   ERASURE_CHECKS,
   type ErasureSelector,
   type ErasureTerms,
   requireAtMost,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { checkSelection, DEFAULT_STREAM, optionOfType, type TermChecks } from '../../event/index.js';
+import { isObjectUrl, type ObjectStore } from '../../object-store/index.js';
 import { storeAt } from '../restore/restore-histories.js';
 import { isNamed } from '../restore/restore-source.js';
 import { purgeBackup, removeEvents, removeFromAncestor } from './directory-purge.js';

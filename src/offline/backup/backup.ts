@@ -11,8 +11,8 @@ import { type BackedUpRun, type BackupGap, gapOf } from '../../backup/index.js';
 import { FlotillaError, messageOf } from '../../base/index.js';
 import type { FlotillaClient, LogStart } from '../../client/index.js';
 import { warnIfRejected } from '../../client/options/index.js';
-import { type Ancestry, without } from '../../machine/stream/index.js';
-import type { LogTail } from '../../wire/index.js';
+import type { LogTail } from '../../codecs/index.js';
+import { type Ancestry, without } from '../../state-machines/stream/index.js';
 import { extentOf } from '../counter-extent.js';
 import { purgeBackup } from './directory-purge.js';
 

@@ -9,10 +9,10 @@ import {
 } from '../../backup/directory/index.js';
 import { mayHoldErased, purgeCheckpoint, purgingChunk, type Removal, sharedRemoval } from '../../backup/index.js';
 import { CounterSet, finish, logIndex } from '../../base/index.js';
-import type { Erased } from '../../machine/stream/index.js';
+import { encodeCheckpoint, type LogRecord, sha256Hex } from '../../codecs/index.js';
+import type { Erased } from '../../state-machines/stream/index.js';
 import { replaceFile } from '../../storage/disk/index.js';
 import { countBlanks } from '../../stream/index.js';
-import { encodeCheckpoint, type LogRecord, sha256Hex } from '../../wire/index.js';
 import { erasedBy } from '../erased-data.js';
 import { InheritedErasures } from '../inherited-erasures.js';
 import { ancestorFolders } from './directory-relatives.js';

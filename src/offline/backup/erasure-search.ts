@@ -1,8 +1,8 @@
 import { type BackedUpStream, lastShared, type Removal, sharedRemoval } from '../../backup/index.js';
 import { CounterSet } from '../../base/index.js';
-import { type RecurringEvent, recurringEventIn, StreamMachine } from '../../machine/stream/index.js';
+import { batchesOf, type ErasureSelector, eventsOf, type LogRecord } from '../../codecs/index.js';
+import { type RecurringEvent, recurringEventIn, StreamMachine } from '../../state-machines/stream/index.js';
 import { ErasureMatcher, parseRecurringEvent, selectsOccurrences } from '../../stream/index.js';
-import { batchesOf, type ErasureSelector, eventsOf, type LogRecord } from '../../wire/index.js';
 
 /** Finds the events, copies and recurring schedules that a selector covers in the incarnations of a stream. */
 export class ErasureSearch {

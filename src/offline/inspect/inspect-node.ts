@@ -11,9 +11,10 @@ import {
   messageOf,
   type Term,
 } from '../../base/index.js';
+import type { LogTail, Membership } from '../../codecs/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
-import { type ClusterState, streamOf } from '../../machine/cluster/index.js';
 import type { HardState } from '../../raft/index.js';
+import { type ClusterState, streamOf } from '../../state-machines/cluster/index.js';
 import {
   groupIdsAmong,
   groupsPathOf,
@@ -25,7 +26,6 @@ import { listIfPresent, rethrowEnvironmentFailure, unlessDataLoss } from '../../
 import { nodeDisk } from '../../storage/level/index.js';
 import { hardStateOf, type Marker, readJournal } from '../../storage/log/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
-import type { LogTail, Membership } from '../../wire/index.js';
 import { type StoppedNodeAddress, withLockedNode } from '../locked-node.js';
 import { storedClusterState } from './dump.js';
 import { contentOf, type Found, type FoundSegment, viewGroup } from './group-view.js';

@@ -1,7 +1,7 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex, messageOf } from '../../base/index.js';
+import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../codecs/index.js';
 import { type DatabaseEntry, rethrowEnvironmentFailure } from '../../storage/disk/index.js';
 import { databasePath, SegmentContents } from '../../storage/segment/index.js';
-import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
 import { withDatabase } from '../locked-node.js';
 
 /** A range of corrupt or missing records in a segment. */

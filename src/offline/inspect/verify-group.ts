@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { FlotillaError, type LogIndex, messageOf } from '../../base/index.js';
 import { warnIfRejected } from '../../client/options/index.js';
+import type { LogRecord, LogTail } from '../../codecs/index.js';
 import { rethrowEnvironmentFailure } from '../../storage/disk/index.js';
 import {
   describeIncarnationMismatch,
@@ -17,7 +18,6 @@ import {
   type SegmentHeader,
 } from '../../storage/segment/index.js';
 import { BlankLedger, describeLost } from '../../stream/index.js';
-import type { LogRecord, LogTail } from '../../wire/index.js';
 import { contentOf, type FoundSegment, type FoundSlots, type GroupView } from './group-view.js';
 import { SegmentScan } from './segment-scan.js';
 

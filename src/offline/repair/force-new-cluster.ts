@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../cluster/index.js';
-import { countUnusedErasures, type ExportedErasure, lastUnsearched } from '../../machine/stream/index.js';
+import type { Membership } from '../../codecs/index.js';
 import { isOnlyVoter } from '../../raft/index.js';
+import { countUnusedErasures, type ExportedErasure, lastUnsearched } from '../../state-machines/stream/index.js';
 import { groupsPathOf, readPlan, readRestoreNotes, writeRestoreNotes } from '../../storage/directory/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../../stream/index.js';
 import { legacyMembersOf, migrateDirectory, needsMigration } from '../../upgrade/index.js';
-import type { Membership } from '../../wire/index.js';
 import { withLockedNode } from '../locked-node.js';
 import { isMember, latestOf, type StoppedFolder } from '../new-cluster-membership.js';
 import { type Inventory, type LostStream, takeInventory } from './rebuild/inventory.js';

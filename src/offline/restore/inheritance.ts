@@ -1,5 +1,6 @@
 import { purgeCheckpoint, type Removal } from '../../backup/index.js';
 import { CounterSet, type LogIndex, logIndex } from '../../base/index.js';
+import type { Checkpoint, LogRecord, LogTail } from '../../codecs/index.js';
 import {
   type AncestorLog,
   type Ancestry,
@@ -12,9 +13,8 @@ import {
   type RecurringSchedule,
   recurringRecordsOf,
   StreamMachine,
-} from '../../machine/stream/index.js';
+} from '../../state-machines/stream/index.js';
 import { asRestored, purgeRecord } from '../../stream/index.js';
-import type { Checkpoint, LogRecord, LogTail } from '../../wire/index.js';
 import { ancestryRecord } from '../ancestry-record.js';
 import { InheritedErasures } from '../inherited-erasures.js';
 import { tailAfterAll } from '../new-cluster-membership.js';

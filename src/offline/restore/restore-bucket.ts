@@ -2,9 +2,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type BucketRun, type BucketStream, chooseHistory, type History, recordSuccessor } from '../../backup/index.js';
 import { CounterSet, FlotillaError, invalidArgument, logIndex } from '../../base/index.js';
-import { type Accounts, type ApiKey, accountNamed, type User } from '../../machine/cluster/index.js';
-import { recurringRecordsOf, without } from '../../machine/stream/index.js';
-import type { CopiedStream } from '../../wire/index.js';
+import type { CopiedStream } from '../../codecs/index.js';
+import { type Accounts, type ApiKey, accountNamed, type User } from '../../state-machines/cluster/index.js';
+import { recurringRecordsOf, without } from '../../state-machines/stream/index.js';
 import { coverageWarnings, coveredMsOf } from './restore-coverage.js';
 import { storeAt, summaryOfRun } from './restore-histories.js';
 import { timeOf } from './restore-point.js';

@@ -1,8 +1,8 @@
 import { CounterSet, finish, type LogIndex } from '../../base/index.js';
+import { type Checkpoint, type LogRecord, type LogTail, sha256Hex, tailAfter } from '../../codecs/index.js';
 import { originalDigestsIn } from '../../event/index.js';
-import { type CounterRange, StreamMachine, type StreamSettings } from '../../machine/stream/index.js';
+import { type CounterRange, StreamMachine, type StreamSettings } from '../../state-machines/stream/index.js';
 import { findingBlanks } from '../../stream/index.js';
-import { type Checkpoint, type LogRecord, type LogTail, sha256Hex, tailAfter } from '../../wire/index.js';
 import { extentOf } from '../counter-extent.js';
 
 /** What a restored stream holds. The counts include system events, such as parked copies, but no erased events. */

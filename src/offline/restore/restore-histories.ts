@@ -10,7 +10,7 @@ import {
 } from '../../backup/index.js';
 import { CounterSet, invalidArgument, LIMITS, processWarning } from '../../base/index.js';
 import { warnIfRejected } from '../../client/options/index.js';
-import { isObjectUrl, type ObjectStore, openObjectStore, readBackupKey } from '../../objects/index.js';
+import { isObjectUrl, type ObjectStore, openObjectStore, readBackupKey } from '../../object-store/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
 import { type BackupSummary, extentOfRun } from '../backup/backup.js';
 import { runAt } from './restore-source.js';

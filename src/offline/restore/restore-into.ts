@@ -1,7 +1,7 @@
 import { present } from '../../base/index.js';
 import type { FlotillaClient } from '../../client/index.js';
-import { countUnusedErasures } from '../../machine/stream/index.js';
-import { encodeCheckpoint } from '../../wire/index.js';
+import { encodeCheckpoint } from '../../codecs/index.js';
+import { countUnusedErasures } from '../../state-machines/stream/index.js';
 import type { RestoredLog } from './restore.js';
 import { checkRestoreOptions } from './restore-options.js';
 import { concludeRestore, planRestore, type RestoreReport } from './restore-plan.js';

@@ -1,5 +1,5 @@
 import { invalidArgument, processWarning } from '../../base/index.js';
-import { isObjectUrl } from '../../objects/index.js';
+import { isObjectUrl } from '../../object-store/index.js';
 import type { RestoreSelection } from './restore-source.js';
 
 /** The options of all three calls, so that one object can serve the preview and the restore. */

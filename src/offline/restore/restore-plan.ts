@@ -1,9 +1,9 @@
 import type { ClusterBackupSummary } from '../../backup/directory/index.js';
 import { invalidArgument } from '../../base/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
-import type { Accounts } from '../../machine/cluster/index.js';
-import { countUnusedErasures } from '../../machine/stream/index.js';
-import { isObjectUrl } from '../../objects/index.js';
+import { isObjectUrl } from '../../object-store/index.js';
+import type { Accounts } from '../../state-machines/cluster/index.js';
+import { countUnusedErasures } from '../../state-machines/stream/index.js';
 import { openBucket } from './restore-bucket.js';
 import { openDirectory } from './restore-directory.js';
 import { checkRestoreOptions } from './restore-options.js';

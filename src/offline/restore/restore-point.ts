@@ -1,8 +1,8 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { type LogRecord, type LogTail, partsOf, sealRecord, tailAfter } from '../../codecs/index.js';
 import { DIGESTS_FLAG, type EventId, formatEventId, type StoredBatch } from '../../event/index.js';
-import type { RecordKind } from '../../machine/index.js';
-import { decodeSettings } from '../../machine/stream/index.js';
-import { type LogRecord, type LogTail, partsOf, sealRecord, tailAfter } from '../../wire/index.js';
+import type { RecordKind } from '../../state-machines/index.js';
+import { decodeSettings } from '../../state-machines/stream/index.js';
 import type { BackupSummary } from '../backup/backup.js';
 
 /** The last event or time to restore. */

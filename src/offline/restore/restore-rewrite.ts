@@ -1,21 +1,21 @@
 /** Changes records of a backup while it is restored. Each record keeps its index, because others refer to it. */
 import { actorId } from '../../base/index.js';
 import {
-  decodeErasure,
-  decodeSettings,
-  encodeErasure,
-  limitsRemoved,
-  StreamMachine,
-  settingsCommand,
-} from '../../machine/stream/index.js';
-import {
   type Checkpoint,
   type LogRecord,
   type LogTail,
   sealRecord,
   tailAfter,
   withPurgedPayload,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import {
+  decodeErasure,
+  decodeSettings,
+  encodeErasure,
+  limitsRemoved,
+  StreamMachine,
+  settingsCommand,
+} from '../../state-machines/stream/index.js';
 import type { RecordChunks } from './restore-point.js';
 
 type Content = Pick<LogRecord, 'kind' | 'payload'>;

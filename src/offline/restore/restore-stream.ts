@@ -1,8 +1,8 @@
 import { invalidArgument, LIMITS, present } from '../../base/index.js';
 import { warnIfRejected } from '../../client/options/index.js';
-import { decodeErasure, type Lineage, lastUnsearched, type StreamMachine } from '../../machine/stream/index.js';
+import type { Checkpoint, LogRecord } from '../../codecs/index.js';
+import { decodeErasure, type Lineage, lastUnsearched, type StreamMachine } from '../../state-machines/stream/index.js';
 import { isDataLoss } from '../../storage/disk/index.js';
-import type { Checkpoint, LogRecord } from '../../wire/index.js';
 import type { BackupSummary } from '../backup/backup.js';
 import { Inheritance } from './inheritance.js';
 import { RestoreCensus, type RestoredEvents } from './restore-census.js';

@@ -11,10 +11,11 @@ import {
   term,
 } from '../../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../cluster/index.js';
+import { EMPTY_LOG_TAIL, type LogRecord, sealRecord } from '../../codecs/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
-import { type CatalogueEntry, CLUSTER_KIND, encodeContent, type Founding } from '../../machine/cluster/index.js';
-import type { RecordKind } from '../../machine/index.js';
-import { STREAM_KIND } from '../../machine/stream/index.js';
+import { type CatalogueEntry, CLUSTER_KIND, encodeContent, type Founding } from '../../state-machines/cluster/index.js';
+import type { RecordKind } from '../../state-machines/index.js';
+import { STREAM_KIND } from '../../state-machines/stream/index.js';
 import {
   groupEntriesAmong,
   groupsPathOf,
@@ -33,7 +34,6 @@ import type { LevelStorage } from '../../storage/index.js';
 import { nodeDisk, pathExists } from '../../storage/level/index.js';
 import { IndexWriter } from '../../stream/event-index/index.js';
 import { DEFAULT_GROUP, incarnationOf, PurgeProof } from '../../stream/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord, sealRecord } from '../../wire/index.js';
 import {
   beginNewCluster,
   openFolder,

@@ -1,7 +1,7 @@
 import { type ActorId, type GroupId, LIMITS, type LogIndex, type NodeInstance } from '../../base/index.js';
-import type { Command, StateMachine } from '../../machine/index.js';
+import type { ClockMessage, LogRecord } from '../../codecs/index.js';
 import type { DiskPressure, Message } from '../../raft/index.js';
-import type { ClockMessage, LogRecord } from '../../wire/index.js';
+import type { Command, StateMachine } from '../../state-machines/index.js';
 import type { MachineOptions, OwnOptions, SharedOptions } from '../group-parts.js';
 import { CacheBudget } from '../log/record-cache.js';
 import type { Members } from '../members.js';

@@ -1,6 +1,6 @@
 import { advanced, FlotillaError, type GroupId, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import type { MachineKind, StateMachine } from '../../machine/index.js';
-import { type Checkpoint, type LogRecord, plainSizeOf, sha256Hex } from '../../wire/index.js';
+import { type Checkpoint, type LogRecord, plainSizeOf, sha256Hex } from '../../codecs/index.js';
+import type { MachineKind, StateMachine } from '../../state-machines/index.js';
 import type { Inbox } from '../inbox.js';
 import type { Clock, GroupLog, IndexedState, RecoveredGroup, Storage } from '../ports.js';
 import { IndexWaiters } from '../requests/waiters.js';

@@ -7,7 +7,7 @@ import {
   tailAfter,
   type UnsealedRecord,
   withOwnMemory,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
 import type { GroupLog, GroupObserver } from '../ports.js';
 import { type CacheBudget, RecordCache } from './record-cache.js';
 

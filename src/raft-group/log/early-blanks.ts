@@ -1,5 +1,5 @@
 import { FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import type { LogRecord } from '../../codecs/index.js';
 import type { GroupParts } from '../group-parts.js';
 
 /**

@@ -1,6 +1,6 @@
 import { type ActorId, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import { encodeMembership, entryInfoOf, type LogRecord } from '../../codecs/index.js';
 import type { AppendPlan, OwnEntry, PersistStep } from '../../raft/index.js';
-import { encodeMembership, entryInfoOf, type LogRecord } from '../../wire/index.js';
 import type { GroupParts } from '../group-parts.js';
 import { membershipOf } from '../members.js';
 import type { Deadline } from '../time/deadlines.js';

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
+import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from '../../codecs/index.js';
 import type { RaftOutput, SnapshotChunk, SnapshotPlan } from '../../raft/index.js';
-import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from '../../wire/index.js';
 import type { GroupParts } from '../group-parts.js';
 
 /** Sends snapshots to followers that need compacted records, and installs the snapshots that a leader sends. */

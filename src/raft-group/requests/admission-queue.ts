@@ -1,5 +1,12 @@
 import { assert, BoundedQueue, FlotillaError, LIMITS, type LogIndex, messageOf, type Term } from '../../base/index.js';
-import type { Admission, Command, CommandPosition, Decision, Proposed, StateMachine } from '../../machine/index.js';
+import type {
+  Admission,
+  Command,
+  CommandPosition,
+  Decision,
+  Proposed,
+  StateMachine,
+} from '../../state-machines/index.js';
 import type { GroupParts } from '../group-parts.js';
 import { nothingProposed, notLeader, type Proposal } from './proposals.js';
 

@@ -1,5 +1,5 @@
 import { FlotillaError, type LogIndex } from '../../base/index.js';
-import type { Command, StateMachine } from '../../machine/index.js';
+import type { Command, StateMachine } from '../../state-machines/index.js';
 import type { Clock } from '../ports.js';
 import type { RaftGroup } from '../raft-group.js';
 import type { Deadline, Deadlines } from '../time/deadlines.js';

@@ -1,7 +1,13 @@
 import { CoalescedTask } from '../../async/index.js';
 import { counter, FlotillaError, LIMITS, type LogIndex, type Term } from '../../base/index.js';
-import { type Command, type Proposed, rejectionOfKind, type StateMachine, traitsOf } from '../../machine/index.js';
 import { isVoter } from '../../raft/index.js';
+import {
+  type Command,
+  type Proposed,
+  rejectionOfKind,
+  type StateMachine,
+  traitsOf,
+} from '../../state-machines/index.js';
 import type { GroupParts } from '../group-parts.js';
 import type { Timer } from '../ports.js';
 import type { TimeStamp } from '../time/group-time.js';

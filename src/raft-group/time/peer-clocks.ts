@@ -1,5 +1,5 @@
 import { type ActorId, LIMITS } from '../../base/index.js';
-import type { ClockMessage } from '../../wire/index.js';
+import type { ClockMessage } from '../../codecs/index.js';
 import type { Clock, LinkState } from '../ports.js';
 import { type Deadline, type Deadlines, nextAlignedMs } from './deadlines.js';
 

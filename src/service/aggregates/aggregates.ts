@@ -1,8 +1,8 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { compileFilter } from '../../codecs/index.js';
 import { parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { SaveOutcome } from '../../stream/index.js';
-import { compileFilter } from '../../wire/index.js';
 import { accountRefOf } from '../auth/account-ref.js';
 import { authorizeCall } from '../context/authorize.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';

@@ -8,8 +8,8 @@ import {
   UNNAMED_PRINCIPALS,
   unrestricted,
 } from '../../base/index.js';
-import { type Accounts, type ApiKey, accountNamed, type User } from '../../machine/cluster/index.js';
 import type { TokenKeys } from '../../security/index.js';
+import { type Accounts, type ApiKey, accountNamed, type User } from '../../state-machines/cluster/index.js';
 import { refOfKey, refOfUser } from './account-ref.js';
 
 /** The credentials that a caller presents, over any transport. */

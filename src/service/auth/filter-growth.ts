@@ -5,7 +5,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { type Caller, FlotillaError } from '../../base/index.js';
 import { compileGlob, patternsOf } from '../../event/index.js';
-import type { ConsumerGroup, FilterOrigin, Projection, StoredFilter } from '../../machine/stream/index.js';
+import type { ConsumerGroup, FilterOrigin, Projection, StoredFilter } from '../../state-machines/stream/index.js';
 import { isPermitted, namespacesFor, type Scope, scopeOf, uncounted } from '../context/authorize.js';
 import { selectsWithin } from './query-scope.js';
 import { addedNamespaces, grownFilter, hasOnlyTemplates } from './stored-filter.js';

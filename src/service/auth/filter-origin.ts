@@ -4,7 +4,7 @@
  * are stored with the filter as `limitedTo`.
  */
 import { FlotillaError } from '../../base/index.js';
-import type { FilterOrigin, StoredFilter } from '../../machine/stream/index.js';
+import type { FilterOrigin, StoredFilter } from '../../state-machines/stream/index.js';
 import { isCoveredBy, type Scope, scopeOf } from '../context/authorize.js';
 
 /** Returns the `limitedTo` restrictions to store with a filter chosen by a caller with this scope. */

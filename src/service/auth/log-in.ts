@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
-import { type Accounts, accountNamed, type User, wrongPassword } from '../../machine/cluster/index.js';
 import type { Passwords } from '../../security/index.js';
+import { type Accounts, accountNamed, type User, wrongPassword } from '../../state-machines/cluster/index.js';
 import { LogInLimit } from './log-in-limit.js';
 
 /** Authenticates users by password. */

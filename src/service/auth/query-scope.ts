@@ -1,5 +1,6 @@
 /** Decides which filters and conditions a caller may use if it is restricted to some namespaces. */
 import { FlotillaError } from '../../base/index.js';
+import type { FilterTerms } from '../../codecs/index.js';
 import {
   type ConditionTerms,
   compileGlob,
@@ -10,7 +11,6 @@ import {
   type QueryTerms,
   selectsNamespaces,
 } from '../../event/index.js';
-import type { FilterTerms } from '../../wire/index.js';
 import { isCovered, isCoveredBy, type Scope } from '../context/authorize.js';
 
 /** Whether the filter can select only events within the scope. */

@@ -1,7 +1,7 @@
 import { LIMITS } from '../../base/index.js';
+import { compileStoredFilter, type FilterTerms, portableTerm } from '../../codecs/index.js';
 import { canonicalTags, patternsOf, patternsWithout, type QueryItem } from '../../event/index.js';
-import type { StoredFilter } from '../../machine/stream/index.js';
-import { compileStoredFilter, type FilterTerms, portableTerm } from '../../wire/index.js';
+import type { StoredFilter } from '../../state-machines/stream/index.js';
 
 /**
  * Validates a filter and fills in its defaults, so that equivalent filters compare equal. Terms of the `existing`

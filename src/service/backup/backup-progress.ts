@@ -1,9 +1,9 @@
 import { withTimeout } from '../../async/index.js';
 import { type ActorId, type Caller, FlotillaError, invalidArgument } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import { DEFAULT_STREAM } from '../../event/index.js';
-import type { BackupChange } from '../../machine/cluster/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import type { proto } from '../../wire/index.js';
+import type { BackupChange } from '../../state-machines/cluster/index.js';
 import type { BackupAgent, ReplicaHead, StreamLag, UploaderState } from '../cluster/backup-agent.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { authorizeCall, uncounted } from '../context/authorize.js';

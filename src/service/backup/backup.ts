@@ -1,8 +1,8 @@
 import { advanced, FlotillaError, ignoreFailure, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import { encodeCheckpoint, type LogTail, type proto, tailAfter } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { type GroupLog, type Storage, systemClock } from '../../raft-group/index.js';
 import type { Stream } from '../../stream/index.js';
-import { encodeCheckpoint, type LogTail, type proto, tailAfter } from '../../wire/index.js';
 import type { Dispatcher, StreamingCall } from '../context/dispatcher.js';
 import type { Sink } from '../context/sink.js';
 import { findStream, requireIncarnation, type Streams } from '../context/streams.js';

@@ -1,7 +1,7 @@
 import { type Caller, FlotillaError } from '../../base/index.js';
-import { type ClusterState, isHeldBy } from '../../machine/cluster/index.js';
+import type { CatalogueCopy } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import type { CatalogueCopy } from '../../wire/index.js';
+import { type ClusterState, isHeldBy } from '../../state-machines/cluster/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { authorizeCall } from '../context/authorize.js';
 import { requireCluster } from '../context/members.js';

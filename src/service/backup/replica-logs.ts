@@ -1,7 +1,7 @@
 import { type ActorId, type Caller, logIndex } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
-import type { proto } from '../../wire/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { authorizeCall } from '../context/authorize.js';
 import { pulled, type Sink } from '../context/sink.js';

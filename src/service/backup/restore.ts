@@ -1,8 +1,8 @@
 import { type Caller, FlotillaError, ignoreFailure, invalidArgument, messageOf } from '../../base/index.js';
-import type { CatalogueEntry } from '../../machine/cluster/index.js';
+import type { proto } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { GroupRestoring } from '../../raft-group/index.js';
-import type { proto } from '../../wire/index.js';
+import type { CatalogueEntry } from '../../state-machines/cluster/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { authorizeCall } from '../context/authorize.js';
 import type { Streams } from '../context/streams.js';

@@ -1,8 +1,4 @@
 import { FlotillaError, invalidArgument, LIMITS, logIndex, messageOf, type NodeInstance } from '../../base/index.js';
-import type { CatalogueEntry } from '../../machine/cluster/index.js';
-import { LEGACY_RULES_END, LEGACY_RULES_START, rulesAfter, STREAM_KIND } from '../../machine/stream/index.js';
-import type { GroupRestoring, UnfinishedGroup } from '../../raft-group/index.js';
-import { asRestored } from '../../stream/index.js';
 import {
   decodeCheckpoint,
   follows,
@@ -13,7 +9,11 @@ import {
   sealRecord,
   sha256Hex,
   tailAfter,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import type { GroupRestoring, UnfinishedGroup } from '../../raft-group/index.js';
+import type { CatalogueEntry } from '../../state-machines/cluster/index.js';
+import { LEGACY_RULES_END, LEGACY_RULES_START, rulesAfter, STREAM_KIND } from '../../state-machines/stream/index.js';
+import { asRestored } from '../../stream/index.js';
 
 export interface RestoredLogOptions {
   readonly storage: GroupRestoring;

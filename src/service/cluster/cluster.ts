@@ -7,12 +7,12 @@ import {
   unrestricted,
 } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
-import type { StreamMove } from '../../machine/cluster/index.js';
+import type { proto } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { type Configuration, isVoter } from '../../raft/index.js';
 import type { HostedGroup, LinkState } from '../../raft-group/index.js';
+import type { StreamMove } from '../../state-machines/cluster/index.js';
 import type { Stream } from '../../stream/index.js';
-import type { proto } from '../../wire/index.js';
 import { authorizeCall, uncounted } from '../context/authorize.js';
 import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
 import { asActor, type MembersView, removeMember, transferLeadership } from '../context/members.js';

@@ -1,6 +1,6 @@
 import { type ActorId, FlotillaError, LIMITS, unrestricted } from '../../base/index.js';
-import type { StoredMebibytes } from '../../machine/cluster/index.js';
 import { OPERATIONS } from '../../operations/index.js';
+import type { StoredMebibytes } from '../../state-machines/cluster/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
 import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
 import type { ClusterView } from './cluster.js';

@@ -1,5 +1,7 @@
 import { type ActorId, type Caller, FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
+import { OPERATIONS } from '../../operations/index.js';
+import type { HostedGroup } from '../../raft-group/index.js';
 import {
   availabilityOf,
   balanced,
@@ -7,9 +9,7 @@ import {
   type StreamMove,
   streamOf,
   successorsOf,
-} from '../../machine/cluster/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { HostedGroup } from '../../raft-group/index.js';
+} from '../../state-machines/cluster/index.js';
 import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
 import { findMember, type MembersView, requireCluster } from '../context/members.js';
 

@@ -3,7 +3,7 @@
  * that it has never seen comes from a new release. One that it has replaced comes from an old instance.
  */
 import { grownRules, type OrderRule, orderIdentityOf, RuleIndex, rulesOrdering } from '../../event/index.js';
-import type { ConsumerGroup } from '../../machine/stream/index.js';
+import type { ConsumerGroup } from '../../state-machines/stream/index.js';
 import { isKnown, type WorkerDefinitions } from '../read/worker-definitions.js';
 
 interface Worker {

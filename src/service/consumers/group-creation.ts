@@ -2,7 +2,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { checkedOrderRules, checkGroupName, type OrderRule } from '../../event/index.js';
-import type { ConsumerGroup, GroupSettings } from '../../machine/stream/index.js';
+import type { ConsumerGroup, GroupSettings } from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import { grownGroupFilter } from '../auth/filter-growth.js';
 import { originOf, requireAdoptable } from '../auth/filter-origin.js';

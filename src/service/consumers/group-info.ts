@@ -9,6 +9,7 @@ import {
   logIndex,
   mapSettings,
 } from '../../base/index.js';
+import type { FilterTerms } from '../../codecs/index.js';
 import { areSameRules, checkedOrderRules, type EventId, globsOfPatterns, patternsOf } from '../../event/index.js';
 import {
   type ConsumerGroup,
@@ -16,9 +17,8 @@ import {
   type GroupSettings,
   missedSpansOf,
   pauseOf,
-} from '../../machine/stream/index.js';
+} from '../../state-machines/stream/index.js';
 import { type BacklogStats, type ConsumerGroupStats, type Stream, unknownGroup } from '../../stream/index.js';
-import type { FilterTerms } from '../../wire/index.js';
 import { storedFilter } from '../auth/stored-filter.js';
 import { requireIncarnation } from '../context/streams.js';
 import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.js';

@@ -1,9 +1,9 @@
 /** A caller restricted to some namespaces sees only the consumer groups whose filters lie within them. */
 
 import { type Caller, FlotillaError } from '../../base/index.js';
-import type { ConsumerGroup } from '../../machine/stream/index.js';
+import type { FilterTerms } from '../../codecs/index.js';
+import type { ConsumerGroup } from '../../state-machines/stream/index.js';
 import { type Stream, unknownGroup } from '../../stream/index.js';
-import type { FilterTerms } from '../../wire/index.js';
 import { narrowedToScope, selectsWithin } from '../auth/query-scope.js';
 import { actionOf, isPermitted, namespacesFor, type Scope, uncounted } from '../context/authorize.js';
 import type { StreamContext } from '../context/dispatcher.js';

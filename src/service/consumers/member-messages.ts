@@ -1,5 +1,5 @@
 import type { FlotillaError } from '../../base/index.js';
-import type { GroupSettings } from '../../machine/stream/index.js';
+import type { GroupSettings } from '../../state-machines/stream/index.js';
 import type { Delivery, Settlement, WorkerJoined } from '../../stream/index.js';
 import type { NewBatch, Receipt } from '../produce/append-admission.js';
 import type { GroupInfo } from './group-info.js';

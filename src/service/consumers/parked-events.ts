@@ -13,7 +13,7 @@ import {
   mergeRanges,
   type Unparking,
   without,
-} from '../../machine/stream/index.js';
+} from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { Scope } from '../context/authorize.js';
 import { committedEnd } from '../read/read-position.js';

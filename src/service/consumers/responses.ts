@@ -1,9 +1,9 @@
 /** Atomic responses for consumers that send JSON, whose events the leader completes and encodes. */
 import { type Caller, FlotillaError, finish, present } from '../../base/index.js';
+import { digesting, openBody } from '../../codecs/index.js';
 import type { ConditionTerms, NewEvent } from '../../event/index.js';
-import type { Proposed } from '../../machine/index.js';
+import type { Proposed } from '../../state-machines/index.js';
 import type { ConsumerHandle, Stream, SubmittedBatch } from '../../stream/index.js';
-import { digesting, openBody } from '../../wire/index.js';
 import type { AppendAdmission, Receipt } from '../produce/append-admission.js';
 
 /** Acknowledges one delivery and appends events. Their parent defaults to the delivered event. */

@@ -10,6 +10,7 @@ import {
   type SharedSettingName,
 } from '../../base/index.js';
 import { checkGroupName } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import {
   isWebhook,
   pauseOf,
@@ -19,8 +20,7 @@ import {
   type WebhookAttempt,
   type WebhookGroup,
   type WebhookSecret,
-} from '../../machine/stream/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+} from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import { checkHeaders, checkSecret, newSecret } from '../../webhook/index.js';
 import { type AccountRef, accountOf, accountRefOf, currentRef, isSameAccount } from '../auth/account-ref.js';

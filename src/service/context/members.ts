@@ -10,17 +10,17 @@ import {
   type VoucherClaim,
 } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
+import type { Membership } from '../../codecs/index.js';
+import { type Configuration, changeConfiguration, isJoint, isQuorum } from '../../raft/index.js';
+import type { HostedGroup } from '../../raft-group/index.js';
 import {
   type CatalogueEntry,
   type ClusterState,
   isDrained,
   mayListMember,
   streamOf,
-} from '../../machine/cluster/index.js';
-import { type Configuration, changeConfiguration, isJoint, isQuorum } from '../../raft/index.js';
-import type { HostedGroup } from '../../raft-group/index.js';
+} from '../../state-machines/cluster/index.js';
 import type { Stream } from '../../stream/index.js';
-import type { Membership } from '../../wire/index.js';
 import { type QuarantinedOn, requireIntactMajorities } from './removal-quarantine.js';
 
 /** The node state that membership changes need. */

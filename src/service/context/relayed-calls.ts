@@ -1,6 +1,6 @@
 import { type ActorId, assert, type Caller, FlotillaError, knownPermission, LIMITS } from '../../base/index.js';
+import { permissionToProto } from '../../codecs/index.js';
 import type { InboundRelay, OutboundRelay, RelayedCall, RelayOptions } from '../../peer/index.js';
-import { permissionToProto } from '../../wire/index.js';
 import { CallerShares } from './caller-shares.js';
 
 /** The transport for forwarding calls to other nodes. */

@@ -7,11 +7,11 @@ import {
   logIndex,
   type Member,
 } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../../event/index.js';
-import { type CatalogueEntry, isHeldBy } from '../../machine/cluster/index.js';
-import type { LimitName } from '../../machine/stream/index.js';
+import { type CatalogueEntry, isHeldBy } from '../../state-machines/cluster/index.js';
+import type { LimitName } from '../../state-machines/stream/index.js';
 import type { Stream, StreamGroup } from '../../stream/index.js';
-import type { proto } from '../../wire/index.js';
 
 /** Something that has a Raft leader: a stream or the cluster's metadata. */
 export interface LeaderScope {

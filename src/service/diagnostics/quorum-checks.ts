@@ -1,6 +1,6 @@
 import type { Finding } from '../../base/index.js';
 import { CLUSTER_GROUP } from '../../cluster/index.js';
-import type { proto } from '../../wire/index.js';
+import type { proto } from '../../codecs/index.js';
 import { isRunning, type NodeReport, type Survey } from './survey.js';
 
 interface Replica extends proto.ReplicaReport {

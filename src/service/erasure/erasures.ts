@@ -11,9 +11,6 @@ import {
   logIndex,
 } from '../../base/index.js';
 import { deletedGroups } from '../../cluster/index.js';
-import { checkSelection, optionOfType, type TermChecks } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import { type Erasure, FORWARDABLE, type Stream } from '../../stream/index.js';
 import {
   compileErasureSelector,
   ERASURE_CHECKS,
@@ -21,7 +18,10 @@ import {
   filterToProto,
   type proto,
   requireAtMost,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { checkSelection, optionOfType, type TermChecks } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
+import { type Erasure, FORWARDABLE, type Stream } from '../../stream/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { uncounted } from '../context/authorize.js';
 import type { Call, Dispatcher, NodeRequest, StreamContext } from '../context/dispatcher.js';

@@ -1,4 +1,5 @@
 import { type Caller, counter, FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../base/index.js';
+import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../codecs/index.js';
 import type { MissingLabels } from '../../event/index.js';
 import {
   type AppendCondition,
@@ -15,11 +16,10 @@ import {
   type ProducerStamp,
   plainLengthOf,
 } from '../../event/index.js';
-import type { Proposed } from '../../machine/index.js';
-import { isFirstOfUnnamed } from '../../machine/stream/index.js';
+import type { Proposed } from '../../state-machines/index.js';
+import { isFirstOfUnnamed } from '../../state-machines/stream/index.js';
 import type { Stream, SubmittedBatch } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
-import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../wire/index.js';
 import { conditionsWithin } from '../auth/query-scope.js';
 import { namespacesFor, requireWithin, type Scope } from '../context/authorize.js';
 import { requireIncarnation } from '../context/streams.js';

@@ -1,9 +1,9 @@
 /** Compares a caller's events with the stream's recorded definitions. The result only serves a warning. */
 import { runSliced } from '../../async/index.js';
 import type { Caller, Work } from '../../base/index.js';
+import { openingBody, type PackedBody } from '../../codecs/index.js';
 import { DefinitionCheck, type LabeledEvent, type MissingLabels } from '../../event/index.js';
 import type { Stream } from '../../stream/index.js';
-import { openingBody, type PackedBody } from '../../wire/index.js';
 import { isPermitted, namespacesFor, uncounted } from '../context/authorize.js';
 
 export type LabelCheck = (event: LabeledEvent) => MissingLabels | undefined;

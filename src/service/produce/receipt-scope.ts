@@ -1,7 +1,7 @@
 /** Idempotency keys belong to an account's name, which callers with different namespaces can share. */
 import { type Caller, FlotillaError } from '../../base/index.js';
-import { type Accounts, accountNamed } from '../../machine/cluster/index.js';
-import type { Proposed } from '../../machine/index.js';
+import { type Accounts, accountNamed } from '../../state-machines/cluster/index.js';
+import type { Proposed } from '../../state-machines/index.js';
 import type { Stream } from '../../stream/index.js';
 import { accountOf, accountRefOf } from '../auth/account-ref.js';
 import { isWithin } from '../auth/filter-origin.js';

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { UNNAMED_EPOCH } from '../../machine/stream/index.js';
+import { UNNAMED_EPOCH } from '../../state-machines/stream/index.js';
 import type { OpenedProducer } from '../../stream/index.js';
 
 /**

@@ -1,8 +1,8 @@
 import { FlotillaError } from '../../base/index.js';
+import type { FilterTerms } from '../../codecs/index.js';
 import { checkProjectionName } from '../../event/index.js';
-import type { Projection, StoredFilter } from '../../machine/stream/index.js';
+import type { Projection, StoredFilter } from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
-import type { FilterTerms } from '../../wire/index.js';
 import { narrowedToScope, selectsWithin } from '../auth/query-scope.js';
 import { storedFilter } from '../auth/stored-filter.js';
 import type { Scope } from '../context/authorize.js';

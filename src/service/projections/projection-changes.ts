@@ -1,6 +1,7 @@
 /** The calls that change which events a projection handles next. */
 
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
 import {
   type Coverage,
@@ -8,9 +9,8 @@ import {
   type FilterOrigin,
   type Projection,
   type StoredFilter,
-} from '../../machine/stream/index.js';
+} from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
-import type { proto } from '../../wire/index.js';
 import { originOf } from '../auth/filter-origin.js';
 import { addedNamespaces, grownFilter, isSameFilter } from '../auth/stored-filter.js';
 import type { StreamContext } from '../context/dispatcher.js';

@@ -1,7 +1,7 @@
 /** Finds the event ids for checkpoints of which only the counter is known. */
 import { actorId } from '../../base/index.js';
 import { formatEventId, parseEventId } from '../../event/index.js';
-import type { Projection } from '../../machine/stream/index.js';
+import type { Projection } from '../../state-machines/stream/index.js';
 import { retryIfOvertaken, type Stream } from '../../stream/index.js';
 
 /**

@@ -10,7 +10,7 @@ import {
   type Projection,
   retainedFrom,
   withEntries,
-} from '../../machine/stream/index.js';
+} from '../../state-machines/stream/index.js';
 import { outcomesIn, type Stream } from '../../stream/index.js';
 import { addedNamespaces } from '../auth/stored-filter.js';
 

@@ -1,5 +1,5 @@
 import { type Caller, FlotillaError, isInProcess, LIMITS } from '../../base/index.js';
-import type { Projection } from '../../machine/stream/index.js';
+import type { Projection } from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import { type AccountRef, accountRefOf, CLUSTER_ACCOUNT, isValidAccount } from '../auth/account-ref.js';
 import { requireCluster, type VersionView } from '../context/members.js';

@@ -3,6 +3,7 @@
  * settled. The ordinary checkpoint therefore makes it resumable and exactly once.
  */
 import { FlotillaError, LIMITS } from '../../base/index.js';
+import { compileStoredFilter, filterToProto, type proto } from '../../codecs/index.js';
 import { compileNamespaces, type Event, Ordering, patternsOf } from '../../event/index.js';
 import {
   type Coverage,
@@ -11,9 +12,8 @@ import {
   type Projection,
   withEntries,
   withMissedDropped,
-} from '../../machine/stream/index.js';
+} from '../../state-machines/stream/index.js';
 import { outcomesIn, type Stream } from '../../stream/index.js';
-import { compileStoredFilter, filterToProto, type proto } from '../../wire/index.js';
 import type { StreamContext } from '../context/dispatcher.js';
 import { findProjection } from './projection-access.js';
 import { checkpointThrough } from './projection-checkpoints.js';

@@ -1,6 +1,6 @@
-import { acceptsGap, type Projection, resumableCounter } from '../../machine/stream/index.js';
+import type { proto } from '../../codecs/index.js';
+import { acceptsGap, type Projection, resumableCounter } from '../../state-machines/stream/index.js';
 import type { ProjectionHealth } from '../../stream/index.js';
-import type { proto } from '../../wire/index.js';
 import type { StreamContext } from '../context/dispatcher.js';
 import { ancestryOf } from '../context/streams.js';
 import { reportedCheckpoint } from './projection-checkpoints.js';

@@ -1,16 +1,16 @@
 import { isDeepStrictEqual } from 'node:util';
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { orderRulesFromProto, type proto } from '../../codecs/index.js';
 import { checkedOrderRules, checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import {
   type Coverage,
   canShareCheckpoint,
   isReplaying,
   type Projection,
   type StoredFilter,
-} from '../../machine/stream/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+} from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
-import { orderRulesFromProto, type proto } from '../../wire/index.js';
 import { grownProjectionFilter } from '../auth/filter-growth.js';
 import { narrower, originOf, requireAdoptable } from '../auth/filter-origin.js';
 import { isSameFilter } from '../auth/stored-filter.js';

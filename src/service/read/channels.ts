@@ -1,15 +1,15 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
+import type { FilterTerms } from '../../codecs/index.js';
 import { checkChannelName } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import {
   type Channel,
   type ChannelChange,
   channelCommand,
   channelNamed,
   type StoredFilter,
-} from '../../machine/stream/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+} from '../../state-machines/stream/index.js';
 import { type Stream, unknownChannel } from '../../stream/index.js';
-import type { FilterTerms } from '../../wire/index.js';
 import { storedFilter } from '../auth/stored-filter.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { findStream, type Streams, withLeaderHint } from '../context/streams.js';

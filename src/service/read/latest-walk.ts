@@ -1,8 +1,8 @@
 /** Finds the newest events of namespaces in id order, by testing each matching event against its name's last id. */
 import { runSliced } from '../../async/index.js';
 import { counter, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { openingStoredBatch, positionsOf, selectingEvents } from '../../codecs/index.js';
 import { type LogMatches, onlyNames, type Stream } from '../../stream/index.js';
-import { openingStoredBatch, positionsOf, selectingEvents } from '../../wire/index.js';
 import { batchesIn } from './read-range.js';
 import type { ReadRange } from './read-request.js';
 import type { Reader } from './read-resources.js';

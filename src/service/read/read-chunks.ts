@@ -1,6 +1,5 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import { ignoreFailure, LIMITS } from '../../base/index.js';
-import { type Event, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
 import {
   type EncodedEvents,
   type EventRow,
@@ -13,7 +12,8 @@ import {
   positionsOf,
   type ScanTask,
   type Selection,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { type Event, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
 import type { ReadPlan, ReadSink } from './read-request.js';
 
 /** The number of events to decode between time slice checks. */

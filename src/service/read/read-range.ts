@@ -1,7 +1,5 @@
 import { runSliced } from '../../async/index.js';
 import { FlotillaError, type LogIndex, logIndex, type TimeBound, type Work } from '../../base/index.js';
-import type { Event, StoredBatch } from '../../event/index.js';
-import { type LogMatches, needsIndex, type Search, type Stream, selected } from '../../stream/index.js';
 import {
   batchesOf,
   type EncodedEvents,
@@ -9,7 +7,9 @@ import {
   positionsOf,
   type Selection,
   selectingEvents,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import type { Event, StoredBatch } from '../../event/index.js';
+import { type LogMatches, needsIndex, type Search, type Stream, selected } from '../../stream/index.js';
 import { endPosition, firstPosition, lastCounterAt, type ReadPosition, startPosition } from './read-position.js';
 import type { ReadPlan, ReadRange } from './read-request.js';
 import type { Reader } from './read-resources.js';

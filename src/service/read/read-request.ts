@@ -1,7 +1,4 @@
 import { invalidArgument, type LogIndex, type TimeBound } from '../../base/index.js';
-import { checkChannelName, type Event, type EventId, isQuery, narrowed, parseEventId } from '../../event/index.js';
-import type { AggregateSnapshot } from '../../machine/stream/index.js';
-import type { ListenerDelivery, Stream } from '../../stream/index.js';
 import {
   compileFilter,
   type Filter,
@@ -11,7 +8,10 @@ import {
   type OccurrenceLimits,
   occurredAtFrom,
   withOccurrenceLimits,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { checkChannelName, type Event, type EventId, isQuery, narrowed, parseEventId } from '../../event/index.js';
+import type { AggregateSnapshot } from '../../state-machines/stream/index.js';
+import type { ListenerDelivery, Stream } from '../../stream/index.js';
 import type { Scope } from '../context/authorize.js';
 import type { Sink } from '../context/sink.js';
 import { requireIncarnation } from '../context/streams.js';

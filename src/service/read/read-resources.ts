@@ -1,7 +1,7 @@
 import { TimeSlicer, type TimeSlices, WeightedSemaphore } from '../../async/index.js';
 import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
+import { plainSizeOf, type ScanResult, type ScanTask } from '../../codecs/index.js';
 import type { CopiedMatches, LogMatches } from '../../stream/index.js';
-import { plainSizeOf, type ScanResult, type ScanTask } from '../../wire/index.js';
 import { CallerShares } from '../context/caller-shares.js';
 
 /** Worker threads that filter and encode events. */

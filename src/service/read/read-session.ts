@@ -1,7 +1,7 @@
 import { FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.js';
+import type { EventRows } from '../../codecs/index.js';
 import type { EventId } from '../../event/index.js';
 import { needsIndex } from '../../stream/index.js';
-import type { EventRows } from '../../wire/index.js';
 import { BuildWait } from './build-wait.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';
 import {

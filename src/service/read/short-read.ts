@@ -1,4 +1,4 @@
-import { type EventRows, eventsInRows, fitOnePack, joinRows, packGathered, rowsOf } from '../../wire/index.js';
+import { type EventRows, eventsInRows, fitOnePack, joinRows, packGathered, rowsOf } from '../../codecs/index.js';
 import type { ReadPart, ReadPlan } from './read-request.js';
 
 /**

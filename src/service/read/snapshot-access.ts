@@ -1,9 +1,9 @@
 import { createHash } from 'node:crypto';
 import { type Caller, invalidArgument, LIMITS } from '../../base/index.js';
+import type { FilterTerms } from '../../codecs/index.js';
 import { isEmptyItem, isQuery } from '../../event/index.js';
-import type { AggregateSnapshot } from '../../machine/stream/index.js';
+import type { AggregateSnapshot } from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
-import type { FilterTerms } from '../../wire/index.js';
 import { isValidAccount } from '../auth/account-ref.js';
 import { asksWithin } from '../auth/query-scope.js';
 import { queryIdentityOf } from '../auth/stored-filter.js';

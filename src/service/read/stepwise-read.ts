@@ -1,8 +1,8 @@
 import { runSliced } from '../../async/index.js';
 import { advanced, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
+import { type LogRecord, selectByNamespaces } from '../../codecs/index.js';
 import { BATCH_HEADER_BYTES, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
 import type { CopiedMatches, LogMatches, Search, Stream } from '../../stream/index.js';
-import { type LogRecord, selectByNamespaces } from '../../wire/index.js';
 import type { LatestEvents } from './latest-events.js';
 import { ReadChunks, ReaderStalled } from './read-chunks.js';
 import { keptFrom } from './read-position.js';

@@ -1,5 +1,5 @@
 import { advanced, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { hasRetention } from '../../machine/stream/index.js';
+import { hasRetention } from '../../state-machines/stream/index.js';
 import type { Listener, MatchStep, Stream, Subscription } from '../../stream/index.js';
 import type { ReadChunks } from './read-chunks.js';
 import { lastCounterAt } from './read-position.js';

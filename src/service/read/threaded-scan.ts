@@ -1,6 +1,4 @@
 import { LIMITS } from '../../base/index.js';
-import { type Event, type NamespaceFilter, readBatch, skipEmptyBatches } from '../../event/index.js';
-import type { LogMatches } from '../../stream/index.js';
 import {
   type EncodedEvents,
   fitOnePack,
@@ -10,7 +8,9 @@ import {
   plainSizeOf,
   type ScanTask,
   transferable,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { type Event, type NamespaceFilter, readBatch, skipEmptyBatches } from '../../event/index.js';
+import type { LogMatches } from '../../stream/index.js';
 import type { ReadPlan, ReadRange } from './read-request.js';
 import { memoryOf, type Reader } from './read-resources.js';
 

@@ -1,7 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { invalidArgument, LIMITS } from '../../base/index.js';
 import { compileNamespaces, patternsWithout } from '../../event/index.js';
-import type { KnownDefinitions, StoredFilter } from '../../machine/stream/index.js';
+import type { KnownDefinitions, StoredFilter } from '../../state-machines/stream/index.js';
 import type { NewKinds, Stream } from '../../stream/index.js';
 
 /** See `WorkerDefinitions` in the protocol. */

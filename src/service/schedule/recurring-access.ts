@@ -7,7 +7,7 @@ import {
   type Permission,
   unrestricted,
 } from '../../base/index.js';
-import type { RecurringSchedule } from '../../machine/stream/index.js';
+import type { RecurringSchedule } from '../../state-machines/stream/index.js';
 import {
   type AccountRef,
   accountOf,

@@ -7,8 +7,8 @@ import {
   formatEventId,
   type NewEvent,
 } from '../../event/index.js';
-import type { RecurringSchedule } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
+import type { RecurringSchedule } from '../../state-machines/stream/index.js';
 import {
   cronWarningOf,
   exceedsRateLimit,

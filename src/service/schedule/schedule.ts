@@ -1,4 +1,5 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
+import { compileFilter } from '../../codecs/index.js';
 import {
   type Event,
   type EventId,
@@ -10,7 +11,6 @@ import {
 import { OPERATIONS } from '../../operations/index.js';
 import { CursorCipher } from '../../security/index.js';
 import { retryIfOvertaken, type ScheduledState, type Stream } from '../../stream/index.js';
-import { compileFilter } from '../../wire/index.js';
 import { appendOrManage } from '../auth/append-or-manage.js';
 import type { Scope } from '../context/authorize.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';

@@ -1,7 +1,7 @@
 import { invalidArgument, LIMITS } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import { checkTags, parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import type { proto } from '../../wire/index.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { requireIncarnation } from '../context/streams.js';
 

@@ -15,6 +15,7 @@ import {
 } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
 import { checkStreamName } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import {
   type CatalogueEntry,
   type ClusterState,
@@ -22,14 +23,13 @@ import {
   type Placement,
   type RestoredStream,
   streamOf,
-} from '../../machine/cluster/index.js';
+} from '../../state-machines/cluster/index.js';
 import {
   checkSettingsChanges,
   checkValidationChanges,
   type InitialSettings,
   NO_BOUND,
-} from '../../machine/stream/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+} from '../../state-machines/stream/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { DiskUsage } from '../cluster/disk-usage.js';
 import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';

@@ -1,9 +1,9 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import { globOfTemplate, mayMatchTemplate, parseEventId } from '../../event/index.js';
-import { type Definition, definitionsCommand, mergedDefinitions } from '../../machine/stream/index.js';
 import { OPERATIONS } from '../../operations/index.js';
+import { type Definition, definitionsCommand, mergedDefinitions } from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
-import type { proto } from '../../wire/index.js';
 import type { Scope } from '../context/authorize.js';
 import type { Call, CallContext, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { findStream, requireIncarnation, type Streams } from '../context/streams.js';

@@ -1,5 +1,5 @@
-import type { ConsumerGroup } from '../../machine/stream/index.js';
-import { filterToProto, type proto } from '../../wire/index.js';
+import { filterToProto, type proto } from '../../codecs/index.js';
+import type { ConsumerGroup } from '../../state-machines/stream/index.js';
 import { isListedFor } from '../consumers/group-scope.js';
 import { isPermitted, namespacesFor, uncounted } from '../context/authorize.js';
 import type { StreamContext } from '../context/dispatcher.js';

@@ -1,5 +1,7 @@
 import { counter, FlotillaError, invalidArgument, LIMITS, logIndex } from '../../base/index.js';
+import { type LogRecord, type PackedBody, type proto, sha256Hex } from '../../codecs/index.js';
 import { checkProjectionName, formatEventId } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import {
   findImport,
   importConflict,
@@ -8,10 +10,8 @@ import {
   type NamedImport,
   NO_EVENTS,
   proposedImportStep,
-} from '../../machine/stream/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+} from '../../state-machines/stream/index.js';
 import { retryIfOvertaken, type Stream } from '../../stream/index.js';
-import { type LogRecord, type PackedBody, type proto, sha256Hex } from '../../wire/index.js';
 import { authorizeCall, type Scope, uncounted } from '../context/authorize.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { requireIncarnation } from '../context/streams.js';

@@ -1,15 +1,15 @@
 import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, type RetentionHold } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId, formatEventId, narrowed } from '../../event/index.js';
+import { OPERATIONS } from '../../operations/index.js';
 import {
   checkSettingsChanges,
   type SettingsChanges,
   type StreamSettings,
   type Validation,
   type ValidationChanges,
-} from '../../machine/stream/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+} from '../../state-machines/stream/index.js';
 import { retryIfOvertaken, type Stream } from '../../stream/index.js';
-import type { proto } from '../../wire/index.js';
 import { ANY_GROUP, authorizeCall, isPermitted, uncounted } from '../context/authorize.js';
 import {
   type Call,

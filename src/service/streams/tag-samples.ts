@@ -1,9 +1,9 @@
 /** Finds the few stored events from which a client can tell whether a derived tag is missing. */
 import { invalidArgument, LIMITS } from '../../base/index.js';
+import type { proto } from '../../codecs/index.js';
 import { type Event, formatEventId, globOfTemplate, parseEventId, sizeOf } from '../../event/index.js';
-import type { Definition } from '../../machine/stream/index.js';
+import type { Definition } from '../../state-machines/stream/index.js';
 import { retryIfOvertaken, type Stream, sampleTag } from '../../stream/index.js';
-import type { proto } from '../../wire/index.js';
 import type { Scope } from '../context/authorize.js';
 import { filterFor } from '../read/read-request.js';
 import type { Reader } from '../read/read-resources.js';

@@ -1,8 +1,8 @@
 import { type ErrorCode, FlotillaError, type LogIndex } from '../../base/index.js';
+import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../codecs/index.js';
 import { type AppendCondition, isSystemNamespace, NO_PRODUCER, type ProducerStamp } from '../../event/index.js';
-import type { Proposed } from '../../machine/index.js';
+import type { Proposed } from '../../state-machines/index.js';
 import type { OpenedProducer } from '../../stream/index.js';
-import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../wire/index.js';
 import type { SimulationStats } from '../stats.js';
 import { CONDITION_REJECTIONS, ConditionHistory } from './condition-history.js';
 import { ProducerHistory, SEQUENCE_REJECTIONS } from './producer-history.js';

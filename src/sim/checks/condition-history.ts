@@ -1,7 +1,7 @@
 import type { ErrorCode, FlotillaError } from '../../base/index.js';
+import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../codecs/index.js';
 import type { AppendCondition } from '../../event/index.js';
-import { decodeLogBegin } from '../../machine/stream/index.js';
-import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../wire/index.js';
+import { decodeLogBegin } from '../../state-machines/stream/index.js';
 import { isSelectedBy } from './query-model.js';
 import { Violation } from './violation.js';
 

@@ -1,8 +1,8 @@
 import { consecutive, FlotillaError } from '../../base/index.js';
+import { batchesOf, eventsOf, type LogRecord, openRecord } from '../../codecs/index.js';
 import { ERASED_NAMESPACE, type Event, isSystemNamespace } from '../../event/index.js';
-import { decodeErasure } from '../../machine/stream/index.js';
+import { decodeErasure } from '../../state-machines/stream/index.js';
 import type { StreamObserver } from '../../stream/index.js';
-import { batchesOf, eventsOf, type LogRecord, openRecord } from '../../wire/index.js';
 import { Violation } from './violation.js';
 
 /**

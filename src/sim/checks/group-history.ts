@@ -1,4 +1,5 @@
 import { counter } from '../../base/index.js';
+import { batchesOf, eventsOf, type LogRecord, sha256Hex } from '../../codecs/index.js';
 import { formatEventId, isSystemNamespace, progressIn } from '../../event/index.js';
 import {
   type ConsumerGroup,
@@ -16,9 +17,8 @@ import {
   type SettingsCommand,
   type StreamSettings,
   type Unparking,
-} from '../../machine/stream/index.js';
+} from '../../state-machines/stream/index.js';
 import type { Delivery } from '../../stream/index.js';
-import { batchesOf, eventsOf, type LogRecord, sha256Hex } from '../../wire/index.js';
 import { Violation } from './violation.js';
 
 /** The simulated consumer group. It receives all events except system events and its consumers' responses. */

@@ -1,11 +1,11 @@
 import { type ActorId, type GroupId, type LogIndex, logIndex, term } from '../../base/index.js';
 import type { ReplicationOptions } from '../../cluster/index.js';
-import type { StateMachine } from '../../machine/index.js';
+import type { LogRecord, LogTail } from '../../codecs/index.js';
 import type { Configuration, HardState } from '../../raft/index.js';
 import type { GroupObserver, HostedGroup, PersistRequest, RecoveredGroup } from '../../raft-group/index.js';
+import type { StateMachine } from '../../state-machines/index.js';
 import type { LevelStorage } from '../../storage/index.js';
 import type { Stream } from '../../stream/index.js';
-import type { LogRecord, LogTail } from '../../wire/index.js';
 import { Violation } from './violation.js';
 
 /** The part of a running replica that is common to all Raft groups. */

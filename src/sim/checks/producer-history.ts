@@ -1,8 +1,13 @@
 import { type ErrorCode, type FlotillaError, LIMITS } from '../../base/index.js';
+import type { LogRecord, PackedBody } from '../../codecs/index.js';
 import type { BatchHeader, ProducerStamp } from '../../event/index.js';
-import { decodeOpenProducer, FIRST_NAMED_EPOCH, isFirstOfUnnamed, UNNAMED_EPOCH } from '../../machine/stream/index.js';
+import {
+  decodeOpenProducer,
+  FIRST_NAMED_EPOCH,
+  isFirstOfUnnamed,
+  UNNAMED_EPOCH,
+} from '../../state-machines/stream/index.js';
 import type { OpenedProducer } from '../../stream/index.js';
-import type { LogRecord, PackedBody } from '../../wire/index.js';
 import { Violation } from './violation.js';
 
 /** The error codes for a producer's epoch or sequence. */

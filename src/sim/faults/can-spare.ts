@@ -1,5 +1,5 @@
 import type { ActorId } from '../../base/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import type { LogRecord } from '../../codecs/index.js';
 import type { ObservedGroup } from '../checks/observed-group.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';

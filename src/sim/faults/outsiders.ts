@@ -1,9 +1,9 @@
 import { logIndex, type Random, term, unrestricted } from '../../base/index.js';
+import { NodeKey, SUPPORTED_VERSIONS } from '../../codecs/index.js';
+import type { CallContext } from '../../grpc-transport/index.js';
 import { CallerHandshake, InboundStreams } from '../../peer/index.js';
 import type { Message } from '../../raft/index.js';
-import type { CallContext } from '../../rpc/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
-import { NodeKey, SUPPORTED_VERSIONS } from '../../wire/index.js';
 import { between, pick } from '../draws.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { PlantedBug } from '../runtime/cluster-options.js';

@@ -1,6 +1,6 @@
 import type { ActorId, Term } from '../../base/index.js';
+import type { LogRecord } from '../../codecs/index.js';
 import { isQuorum } from '../../raft/index.js';
-import type { LogRecord } from '../../wire/index.js';
 import type { ObservedReplica } from '../checks/observed-replica.js';
 import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';

@@ -1,5 +1,5 @@
 import type { ActorId } from '../../base/index.js';
-import { decodeMembership } from '../../wire/index.js';
+import { decodeMembership } from '../../codecs/index.js';
 import type { ObservedReplica } from '../checks/observed-replica.js';
 import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';

@@ -1,6 +1,6 @@
-import { decodeLogBegin, type StreamSettings, settingsAreEqual } from '../../machine/stream/index.js';
+import type { LogRecord } from '../../codecs/index.js';
 import type { Configuration } from '../../raft/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import { decodeLogBegin, type StreamSettings, settingsAreEqual } from '../../state-machines/stream/index.js';
 import type { ObservedReplica } from '../checks/observed-replica.js';
 import { Violation } from '../checks/violation.js';
 import type { Invariant } from './invariant.js';

@@ -1,5 +1,5 @@
 import type { ActorId } from '../../base/index.js';
-import { decodeLogBegin, type LogBegin, StreamMachine } from '../../machine/stream/index.js';
+import { decodeLogBegin, type LogBegin, StreamMachine } from '../../state-machines/stream/index.js';
 import type { ObservedReplica } from '../checks/observed-replica.js';
 import { Violation } from '../checks/violation.js';
 import type { CommittedHistory } from './committed-records-stay.js';

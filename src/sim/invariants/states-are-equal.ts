@@ -1,6 +1,6 @@
 import type { ActorId } from '../../base/index.js';
+import { sha256Hex } from '../../codecs/index.js';
 import type { StoredMachine } from '../../raft-group/index.js';
-import { sha256Hex } from '../../wire/index.js';
 import type { ObservedReplica } from '../checks/observed-replica.js';
 import { Violation } from '../checks/violation.js';
 import type { CommittedHistory } from './committed-records-stay.js';

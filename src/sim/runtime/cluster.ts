@@ -10,12 +10,12 @@ import {
   seededRandom,
 } from '../../base/index.js';
 import { CLUSTER_GROUP, ClusterReplicaLost, missingGroups, NO_MEMBERS } from '../../cluster/index.js';
-import { ClusterMachine, type ClusterState } from '../../machine/cluster/index.js';
-import { decodeLogBegin } from '../../machine/stream/index.js';
+import type { LogRecord, Membership } from '../../codecs/index.js';
 import type { Settings } from '../../raft/index.js';
+import { ClusterMachine, type ClusterState } from '../../state-machines/cluster/index.js';
+import { decodeLogBegin } from '../../state-machines/stream/index.js';
 import type { QuarantinePolicy } from '../../storage/index.js';
 import { DEFAULT_GROUP, type Stream } from '../../stream/index.js';
-import type { LogRecord, Membership } from '../../wire/index.js';
 import { AcknowledgementChecker } from '../checks/acknowledgement-checker.js';
 import { ErasureHistory, observingLosses } from '../checks/erasure-history.js';
 import { GroupHistory } from '../checks/group-history.js';

@@ -1,7 +1,7 @@
 import { type ActorId, FlotillaError } from '../../base/index.js';
-import type { Proposed } from '../../machine/index.js';
+import type { ClockMessage } from '../../codecs/index.js';
 import type { LinkState, RecordSource } from '../../raft-group/index.js';
-import type { ClockMessage } from '../../wire/index.js';
+import type { Proposed } from '../../state-machines/index.js';
 import type { ForwardedBatch, Host, NodeMessage, Process, ProcessScheduler } from './process.js';
 import type { EventQueue } from './time.js';
 

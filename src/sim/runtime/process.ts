@@ -7,14 +7,14 @@ import {
   type Random,
 } from '../../base/index.js';
 import { type Cluster, type MemberReport, Replication, type ReplicationOptions } from '../../cluster/index.js';
-import type { Proposed } from '../../machine/index.js';
-import { forwardedBatchOf } from '../../machine/stream/index.js';
+import type { ClockMessage, LogRecord } from '../../codecs/index.js';
 import { ActiveVersion } from '../../operations/index.js';
 import { mayReceive, maySend } from '../../peer/index.js';
 import type { Message } from '../../raft/index.js';
 import type { Clock, ClockChecks, LinkState, Logger } from '../../raft-group/index.js';
+import type { Proposed } from '../../state-machines/index.js';
+import { forwardedBatchOf } from '../../state-machines/stream/index.js';
 import { DEFAULT_GROUP, type NodeTransport, type Stream, type SubmittedBatch } from '../../stream/index.js';
-import type { ClockMessage, LogRecord } from '../../wire/index.js';
 import type { EventQueue, Schedule } from './time.js';
 
 /** A machine that runs one node's successive processes. */

@@ -1,8 +1,9 @@
 import { actorId, type GroupId, type Member, type Random } from '../../base/index.js';
 import { CLUSTER_GROUP, MACHINES, NO_MEMBERS } from '../../cluster/index.js';
-import { CLUSTER_KIND } from '../../machine/cluster/index.js';
-import { STREAM_KIND } from '../../machine/stream/index.js';
+import { type LogRecord, type Membership, SUPPORTED_VERSIONS } from '../../codecs/index.js';
 import type { Clock, StoredMachine } from '../../raft-group/index.js';
+import { CLUSTER_KIND } from '../../state-machines/cluster/index.js';
+import { STREAM_KIND } from '../../state-machines/stream/index.js';
 import { guardFormatOf } from '../../storage/disk/index.js';
 import {
   type LevelStorage,
@@ -13,7 +14,6 @@ import {
   withStamps,
 } from '../../storage/index.js';
 import { DEFAULT_GROUP } from '../../stream/index.js';
-import { type LogRecord, type Membership, SUPPORTED_VERSIONS } from '../../wire/index.js';
 import { isCopyOf } from '../checks/erasure-history.js';
 import { Violation } from '../checks/violation.js';
 import type { PlantedBug } from './cluster-options.js';

@@ -1,5 +1,5 @@
 import type { Random } from '../../base/index.js';
-import { channelCommand } from '../../machine/stream/index.js';
+import { channelCommand } from '../../state-machines/stream/index.js';
 import type { StreamGroup } from '../../stream/index.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 

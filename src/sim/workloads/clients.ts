@@ -1,6 +1,6 @@
 import { FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
+import { type LogRecord, type PackedBody, packBody } from '../../codecs/index.js';
 import type { Stream } from '../../stream/index.js';
-import { type LogRecord, type PackedBody, packBody } from '../../wire/index.js';
 import { requireFresh } from '../checks/acknowledgement-checker.js';
 import { eventsIn } from '../checks/erasure-history.js';
 import { Violation } from '../checks/violation.js';

@@ -1,7 +1,7 @@
 import type { Random } from '../../base/index.js';
+import { type PackedBody, packBody } from '../../codecs/index.js';
 import { type AppendCondition, compileConditions, type EventId } from '../../event/index.js';
 import type { Stream } from '../../stream/index.js';
-import { type PackedBody, packBody } from '../../wire/index.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 
 /** The share of runs that have conditional appends, which change the log for all other workloads. */

@@ -1,8 +1,8 @@
 import { FlotillaError, type Random } from '../../base/index.js';
+import { type PackedBody, packBody } from '../../codecs/index.js';
 import { DEFAULT_GLOB } from '../../event/index.js';
-import { type CounterRange, type GroupSettings, without } from '../../machine/stream/index.js';
+import { type CounterRange, type GroupSettings, without } from '../../state-machines/stream/index.js';
 import { type ConsumerHandle, type Delivery, type Stream, UNSLICED } from '../../stream/index.js';
-import { type PackedBody, packBody } from '../../wire/index.js';
 import { GROUP, ORDER_TEMPLATES, orderingKeyOf, RESPONSE_NAMESPACE } from '../checks/group-history.js';
 import { Violation } from '../checks/violation.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';

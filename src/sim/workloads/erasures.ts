@@ -1,6 +1,6 @@
 import type { ActorId, Random } from '../../base/index.js';
+import { compileErasureSelector, type PackedBody, packBody } from '../../codecs/index.js';
 import type { Stream } from '../../stream/index.js';
-import { compileErasureSelector, type PackedBody, packBody } from '../../wire/index.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { Inode } from '../runtime/disk-tree.js';
 import { SequencedClient } from './sequenced-client.js';

@@ -1,7 +1,7 @@
 import { advanced, FlotillaError, type LogIndex, logIndex, type Random } from '../../base/index.js';
+import { batchesOf, eventsOf, type LogRecord, selectEvents } from '../../codecs/index.js';
 import { compileGlob, type Event, type Glob } from '../../event/index.js';
 import type { LogMatches, Stream } from '../../stream/index.js';
-import { batchesOf, eventsOf, type LogRecord, selectEvents } from '../../wire/index.js';
 import { Violation } from '../checks/violation.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { Process } from '../runtime/process.js';

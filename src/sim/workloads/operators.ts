@@ -1,6 +1,6 @@
 import { type ActorId, type Random, sameInstance } from '../../base/index.js';
 import type { Cluster as ClusterChanges } from '../../cluster/index.js';
-import { NO_BOUND, type SettingsChanges } from '../../machine/stream/index.js';
+import { NO_BOUND, type SettingsChanges } from '../../state-machines/stream/index.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 import { memberOf, type SimulatedHost } from '../runtime/simulated-host.js';
 

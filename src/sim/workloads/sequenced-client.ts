@@ -1,8 +1,8 @@
 import { FlotillaError, logIndex } from '../../base/index.js';
+import type { PackedBody } from '../../codecs/index.js';
 import type { ProducerStamp } from '../../event/index.js';
-import { UNNAMED_EPOCH } from '../../machine/stream/index.js';
+import { UNNAMED_EPOCH } from '../../state-machines/stream/index.js';
 import type { OpenedProducer, Stream } from '../../stream/index.js';
-import type { PackedBody } from '../../wire/index.js';
 import { Violation } from '../checks/violation.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 

@@ -1,5 +1,5 @@
 import { actorId, counter, type Random } from '../../base/index.js';
-import { discardSnapshotsCommand, SkippedSnapshot, snapshotCommand } from '../../machine/stream/index.js';
+import { discardSnapshotsCommand, SkippedSnapshot, snapshotCommand } from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 

@@ -1,4 +1,5 @@
 import { FlotillaError, type LogIndex, type Random } from '../../base/index.js';
+import { batchesOf, eventsInRows, eventsOf, type PackedBody, packBody } from '../../codecs/index.js';
 import {
   compileConditions,
   compileQuery,
@@ -8,7 +9,6 @@ import {
   type QueryItem,
 } from '../../event/index.js';
 import type { Stream } from '../../stream/index.js';
-import { batchesOf, eventsInRows, eventsOf, type PackedBody, packBody } from '../../wire/index.js';
 import { isSelectedBy } from '../checks/query-model.js';
 import { Violation } from '../checks/violation.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { type ActorId, FlotillaError, type GroupId, groupId, LIMITS, type Member } from '../../base/index.js';
-import { NodeKey } from '../../wire/index.js';
+import { NodeKey } from '../../codecs/index.js';
 import {
   type Disk,
   FileError,

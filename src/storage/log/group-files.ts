@@ -1,7 +1,7 @@
 import { dirname, join } from 'node:path';
 import { FlotillaError, type GroupId, logIndex, term } from '../../base/index.js';
+import { EMPTY_LOG_TAIL, logPositionOf } from '../../codecs/index.js';
 import type { NewGroup } from '../../raft-group/index.js';
-import { EMPTY_LOG_TAIL, logPositionOf } from '../../wire/index.js';
 import { type Boots, describeOutdated, hardStatePath, JOURNAL_WITNESS } from '../directory/index.js';
 import { isDataLoss, isRemoved, readSlots, type SlotsOnDisk, TwoSlotFile } from '../disk/index.js';
 import { type IndexFileSettings, StoredIndexFolder } from '../index-files/index.js';

@@ -1,7 +1,7 @@
 import { assert, type Counter, FlotillaError, type LogIndex, logIndex, type TimeBound } from '../../base/index.js';
+import { type Checkpoint, type LogPosition, type LogRecord, type LogTail, logPositionOf } from '../../codecs/index.js';
 import type { RecoveredGroup } from '../../raft-group/index.js';
 import type { StreamLog } from '../../stream/index.js';
-import { type Checkpoint, type LogPosition, type LogRecord, type LogTail, logPositionOf } from '../../wire/index.js';
 import { type Pace, PooledHandle, TWO_SLOT_FILE_BYTES, type TwoSlotFile } from '../disk/index.js';
 import type { StoredIndexFolder } from '../index-files/index.js';
 import type { DatabaseSettings } from '../segment/index.js';

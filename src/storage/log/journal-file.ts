@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { crc32 } from '@node-rs/crc32';
 import { FlotillaError, type GroupId, groupId, LIMITS, readUint64, viewOf, writeUint64 } from '../../base/index.js';
-import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
+import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../codecs/index.js';
 import { areStampsRequired, type Boots, describeOutdated, JOURNAL_FILE, JOURNAL_WITNESS } from '../directory/index.js';
 import { type Disk, type DiskFile, FileError, readSlots, TwoSlotFile } from '../disk/index.js';
 import type { DatabaseSettings } from '../segment/index.js';

@@ -9,8 +9,8 @@ import {
   messageOf,
   present,
 } from '../../base/index.js';
+import { type Checkpoint, sha256Hex } from '../../codecs/index.js';
 import type { GroupLog, IndexedState, StateMachine, StoredMachine } from '../../raft-group/index.js';
-import { type Checkpoint, sha256Hex } from '../../wire/index.js';
 import { type Pace, unlessCorrupt, unlessDataLoss } from '../disk/index.js';
 import { checkpointPath, originOf, type Segment } from '../segment/index.js';
 import { CheckpointFiles } from './checkpoint-files.js';

@@ -1,8 +1,8 @@
 import { dirname, join } from 'node:path';
 import { runSliced } from '../../async/index.js';
 import { counter, FlotillaError, ignoreFailure, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import type { LogRecord } from '../../codecs/index.js';
 import type { BlankAudit, PurgePacing, RecordPurge, StoredPurge } from '../../stream/index.js';
-import type { LogRecord } from '../../wire/index.js';
 import { bytesToOpen, type Disk, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.js';
 import type { Segment } from '../segment/index.js';
 import { planMerges, type SegmentRun } from './merge-plan.js';

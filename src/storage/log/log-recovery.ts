@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { FlotillaError, type GroupId, type LogIndex, present } from '../../base/index.js';
+import { type IndexedMembership, isSamePosition, type LogPosition, type LogTail } from '../../codecs/index.js';
 import type { TermStart } from '../../raft/index.js';
 import type { MachineKinds, RecoveredGroup, StoredMachine } from '../../raft-group/index.js';
-import { type IndexedMembership, isSamePosition, type LogPosition, type LogTail } from '../../wire/index.js';
 import { type Disk, isRemoved, removeDirectories, rethrowEnvironmentFailure, unlessDataLoss } from '../disk/index.js';
 import {
   type ContentsSummary,

@@ -1,5 +1,5 @@
 import { LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import type { LogRecord } from '../../codecs/index.js';
 import { bytesToOpen, unlessDataLoss } from '../disk/index.js';
 import type { LogParts } from './segment-list.js';
 

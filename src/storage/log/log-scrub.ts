@@ -1,6 +1,6 @@
 import { LIMITS, logIndex } from '../../base/index.js';
+import { isSamePosition } from '../../codecs/index.js';
 import type { BlankAudit } from '../../stream/index.js';
-import { isSamePosition } from '../../wire/index.js';
 import { type DatabaseFault, isStoredAs, type Pace, unlessCorrupt } from '../disk/index.js';
 import {
   CorruptSegmentError,

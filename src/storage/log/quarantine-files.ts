@@ -1,7 +1,7 @@
 import { dirname, join } from 'node:path';
 import type { GroupId } from '../../base/index.js';
+import type { LogRecord } from '../../codecs/index.js';
 import type { QuarantineNote } from '../../raft-group/index.js';
-import type { LogRecord } from '../../wire/index.js';
 import { groupIdsAmong, nextQuarantinePath } from '../directory/index.js';
 import { type Disk, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.js';
 import { writeJournal } from './journal-file.js';

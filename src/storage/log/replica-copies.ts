@@ -1,6 +1,6 @@
 import { basename, dirname, join } from 'node:path';
 import { FlotillaError, type GroupId, type LogIndex } from '../../base/index.js';
-import { type LogRecord, openRecord } from '../../wire/index.js';
+import { type LogRecord, openRecord } from '../../codecs/index.js';
 import { recoveryStagingPathOf } from '../directory/index.js';
 import { type Disk, removeDirectories } from '../disk/index.js';
 import { journalMarkerPath, journalPath, removeJournalFiles, writeJournal } from './journal-file.js';

@@ -1,6 +1,6 @@
 import { SerialQueue } from '../../async/index.js';
 import { assert, FlotillaError, firstWhere, type LogIndex, present } from '../../base/index.js';
-import type { LogTail } from '../../wire/index.js';
+import type { LogTail } from '../../codecs/index.js';
 import type { DatabaseSettings, Segment } from '../segment/index.js';
 
 /** The total size of some segments' records, and of their event records. */

@@ -1,7 +1,7 @@
 import { basename, dirname, join } from 'node:path';
 import { SerialQueue } from '../../async/index.js';
 import { FlotillaError, type GroupId, LIMITS, logIndex } from '../../base/index.js';
-import { follows, isSamePosition, type LogRecord, type LogTail, tailAfter } from '../../wire/index.js';
+import { follows, isSamePosition, type LogRecord, type LogTail, tailAfter } from '../../codecs/index.js';
 import {
   bytesToOpen,
   type Disk,

@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
 import { FlotillaError, type GroupId, type LogIndex } from '../../base/index.js';
-import type { Checkpoint, LogRecord } from '../../wire/index.js';
+import type { Checkpoint, LogRecord } from '../../codecs/index.js';
 import { type Disk, isRemoved, removeDirectories } from '../disk/index.js';
 import {
   type DatabaseSettings,

@@ -9,7 +9,6 @@ import {
   present,
   type TimeBound,
 } from '../../base/index.js';
-import { IndexedHistory } from '../../raft/index.js';
 import {
   type Checkpoint,
   decodeMembership,
@@ -19,7 +18,8 @@ import {
   type LogTail,
   openRecord,
   tailAfter,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { IndexedHistory } from '../../raft/index.js';
 import { removeDirectories } from '../disk/index.js';
 import {
   CorruptSegmentError,

@@ -1,7 +1,7 @@
 import { BoundedQueue, type GroupId, LIMITS, type LogIndex } from '../../base/index.js';
+import type { Checkpoint, LogRecord } from '../../codecs/index.js';
 import type { HardState } from '../../raft/index.js';
 import type { IndexedState, PersistRequest } from '../../raft-group/index.js';
-import type { Checkpoint, LogRecord } from '../../wire/index.js';
 
 /** A queued `persist` call. */
 export interface PendingWrite {

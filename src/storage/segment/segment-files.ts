@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { FlotillaError, type GroupId } from '../../base/index.js';
-import { isSamePosition, type LogOrigin, type LogPosition, type LogTail, logPositionOf } from '../../wire/index.js';
+import { isSamePosition, type LogOrigin, type LogPosition, type LogTail, logPositionOf } from '../../codecs/index.js';
 import {
   type Disk,
   decodeChecked,

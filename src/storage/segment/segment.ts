@@ -10,7 +10,7 @@ import {
   messageOf,
   type TimeBound,
 } from '../../base/index.js';
-import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../wire/index.js';
+import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../codecs/index.js';
 import { type DatabaseEntry, lacksDescriptors, removeDirectories } from '../disk/index.js';
 import type { PreparedSegment } from './prepared-segment.js';
 import { type ContentsSummary, type Landmark, SegmentContents, termAt } from './segment-contents.js';

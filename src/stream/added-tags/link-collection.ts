@@ -1,6 +1,6 @@
+import type { LogRecord } from '../../codecs/index.js';
 import type { Event } from '../../event/index.js';
-import { type LinkHeader, linkHeaderOf } from '../../machine/stream/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import { type LinkHeader, linkHeaderOf } from '../../state-machines/stream/index.js';
 import { decodeLinks, type Links, withAdded } from '../event-index/index.js';
 
 /** Holds the encoded links of a whole log, for an offline tool that can read the log only from its start. */

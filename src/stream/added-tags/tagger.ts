@@ -1,7 +1,7 @@
 import { Semaphore, type TimeSlices } from '../../async/index.js';
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { canonicalTags, type Event, type EventId, formatEventId, NO_TAGS, sizeOf } from '../../event/index.js';
-import { linkCommand } from '../../machine/stream/index.js';
+import { linkCommand } from '../../state-machines/stream/index.js';
 import { firstOf, lostEventError, type StreamGroup } from '../base/stream-group.js';
 import type { Eraser } from '../erasure/eraser.js';
 import { type EventIndex, encodeLinks, eventsAt, FORWARDABLE, type Links } from '../event-index/index.js';

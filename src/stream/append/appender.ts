@@ -1,6 +1,7 @@
 import { type ActorId, FlotillaError, LIMITS } from '../../base/index.js';
+import type { PackedBody } from '../../codecs/index.js';
 import { hasSchedules, NO_PRODUCER, plainLengthOf } from '../../event/index.js';
-import type { Proposed } from '../../machine/index.js';
+import type { Proposed } from '../../state-machines/index.js';
 import {
   type AppendCommand,
   appendCommand,
@@ -8,8 +9,7 @@ import {
   OutdatedCheck,
   OutdatedGuard,
   type UnplacedEvents,
-} from '../../machine/stream/index.js';
-import type { PackedBody } from '../../wire/index.js';
+} from '../../state-machines/stream/index.js';
 import type { DeferredProgress } from '../base/deferred-progress.js';
 import type { SubmittedBatch } from '../base/ports.js';
 import type { StreamGroup } from '../base/stream-group.js';

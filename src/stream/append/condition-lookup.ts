@@ -1,6 +1,16 @@
 import { runSliced, Semaphore, type TimeSlicer, type Waiter } from '../../async/index.js';
 import { counter, FlotillaError, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import {
+  batchesOf,
+  lastEventsIn,
+  lastEventsOf,
+  openBody,
+  openingBody,
+  openingStoredBatch,
+  type PackedBody,
+  queriedFieldsOf,
+} from '../../codecs/index.js';
+import {
   type AppendCondition,
   ERASED_NAMESPACE,
   type Event,
@@ -10,17 +20,7 @@ import {
   type LastEvent,
   matchesItems,
 } from '../../event/index.js';
-import { type Guard, isKeyed, later, type NewestEvent, UnplacedEvents } from '../../machine/stream/index.js';
-import {
-  batchesOf,
-  lastEventsIn,
-  lastEventsOf,
-  openBody,
-  openingBody,
-  openingStoredBatch,
-  type PackedBody,
-  queriedFieldsOf,
-} from '../../wire/index.js';
+import { type Guard, isKeyed, later, type NewestEvent, UnplacedEvents } from '../../state-machines/stream/index.js';
 import type { LogMatches } from '../base/ports.js';
 import { firstOf, lostEventError, retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
 import { type EventIndex, FORWARDABLE, Search } from '../event-index/index.js';

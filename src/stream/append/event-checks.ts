@@ -1,8 +1,5 @@
 import { runSliced, type TimeSlicer } from '../../async/index.js';
 import { actorId, counter, FlotillaError, invalidArgument, LIMITS, messageOf, type Work } from '../../base/index.js';
-import { compileGlob, type EventId, excerpt, type Glob, namespaceProblem } from '../../event/index.js';
-import type { BatchCheck, EventSchema, Validation, ValidationChanges } from '../../machine/stream/index.js';
-import { JsonSchema, SchemaError } from '../../schema/index.js';
 import {
   type BodyReader,
   decodePayload,
@@ -11,7 +8,10 @@ import {
   openingBody,
   type PackedBody,
   packBody,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { compileGlob, type EventId, excerpt, type Glob, namespaceProblem } from '../../event/index.js';
+import { JsonSchema, SchemaError } from '../../schema/index.js';
+import type { BatchCheck, EventSchema, Validation, ValidationChanges } from '../../state-machines/stream/index.js';
 import type { StreamGroup } from '../base/stream-group.js';
 import { shortReason, systemCopy } from '../base/system-copy.js';
 

@@ -1,15 +1,6 @@
 import { runSliced, type TimeSlicer, type Waiter } from '../../async/index.js';
 import { LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import {
-  ERASED_NAMESPACE,
-  type HashedKey,
-  hashesOf,
-  keysIn,
-  producerIdOf,
-  type StoredBatch,
-} from '../../event/index.js';
-import type { KeyClaim, KeyUse } from '../../machine/stream/index.js';
-import {
   type BodyReader,
   batchesOf,
   digesting,
@@ -18,7 +9,16 @@ import {
   openingBody,
   openingStoredBatch,
   type PackedBody,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import {
+  ERASED_NAMESPACE,
+  type HashedKey,
+  hashesOf,
+  keysIn,
+  producerIdOf,
+  type StoredBatch,
+} from '../../event/index.js';
+import type { KeyClaim, KeyUse } from '../../state-machines/stream/index.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
 import { type EventIndex, FORWARDABLE, type IndexView, RETRIED } from '../event-index/index.js';
 import { deadLettersIn } from './event-checks.js';

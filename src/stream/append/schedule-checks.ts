@@ -1,6 +1,6 @@
 import { type FlotillaError, invalidArgument } from '../../base/index.js';
+import type { PackedBody } from '../../codecs/index.js';
 import { dueTimesIn } from '../../event/index.js';
-import type { PackedBody } from '../../wire/index.js';
 import type { StreamOptions } from '../context/stream-options.js';
 
 /** Returns an error if the batch has an event that would expire before it is due. */

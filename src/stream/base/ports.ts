@@ -1,10 +1,10 @@
 import type { TimeSlices } from '../../async/index.js';
 import type { ActorId, GroupId, LogIndex, Work } from '../../base/index.js';
+import type { EventJson, LogRecord, PackedBody } from '../../codecs/index.js';
 import type { AppendCondition, Event, EventId, HashedKey, ProducerStamp } from '../../event/index.js';
-import type { Proposed } from '../../machine/index.js';
-import type { Erased, StreamCommand, Webhook, WebhookAttempt } from '../../machine/stream/index.js';
 import type { CommandTransport, GroupsEvents, GroupsTransport } from '../../raft-group/index.js';
-import type { EventJson, LogRecord, PackedBody } from '../../wire/index.js';
+import type { Proposed } from '../../state-machines/index.js';
+import type { Erased, StreamCommand, Webhook, WebhookAttempt } from '../../state-machines/stream/index.js';
 
 /** The committed records of this node's copy of a log. */
 export interface CommittedLog {

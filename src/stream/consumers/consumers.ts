@@ -2,7 +2,7 @@ import { SerialQueue } from '../../async/index.js';
 import type { Term } from '../../base/index.js';
 import { type CounterSet, FlotillaError, ignoreFailure, LIMITS } from '../../base/index.js';
 import { areSameRules, type EventId, findRegroupedKey, formatEventId } from '../../event/index.js';
-import type { Proposed } from '../../machine/index.js';
+import type { Proposed } from '../../state-machines/index.js';
 import {
   type ConsumerGroup,
   encodeProgress,
@@ -22,7 +22,7 @@ import {
   type StoredFilter,
   type Unparking,
   type Webhook,
-} from '../../machine/stream/index.js';
+} from '../../state-machines/stream/index.js';
 import type { DeferredProgress } from '../base/deferred-progress.js';
 import type { SubmittedBatch } from '../base/ports.js';
 import { firstOf } from '../base/stream-group.js';

@@ -1,6 +1,6 @@
 import { LIMITS } from '../../base/index.js';
-import { type ConsumerGroup, failingCountOf, pauseOf } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
+import { type ConsumerGroup, failingCountOf, pauseOf } from '../../state-machines/stream/index.js';
 import type { CountedStats } from './backlog/backlog.js';
 import { isRecentLoss } from './dispatch/loss-notices.js';
 import type { RunnerStats, Waits } from './running/runner.js';

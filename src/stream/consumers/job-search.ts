@@ -1,4 +1,5 @@
 import type { JobState } from '../../base/index.js';
+import { compileStoredFilter } from '../../codecs/index.js';
 import {
   ANY_NAMESPACE,
   type Event,
@@ -8,9 +9,8 @@ import {
   type ParkedEvent,
   parkedEventOf,
 } from '../../event/index.js';
-import { type ConsumerGroup, isIn } from '../../machine/stream/index.js';
 import type { Clock } from '../../raft-group/index.js';
-import { compileStoredFilter } from '../../wire/index.js';
+import { type ConsumerGroup, isIn } from '../../state-machines/stream/index.js';
 import { firstOf } from '../base/stream-group.js';
 import { childrenOf } from '../lookup/descendants.js';
 import type { QueuedEvent } from '../lookup/due-copies.js';

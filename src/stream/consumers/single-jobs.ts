@@ -1,6 +1,6 @@
 import { FlotillaError, type JobState, LIMITS, type Term } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
-import type { Proposed } from '../../machine/index.js';
+import type { Proposed } from '../../state-machines/index.js';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -9,7 +9,7 @@ import {
   mergeRanges,
   type Unparking,
   without,
-} from '../../machine/stream/index.js';
+} from '../../state-machines/stream/index.js';
 import type { SubmittedBatch } from '../base/ports.js';
 import { firstOf } from '../base/stream-group.js';
 import { RETRIED } from '../event-index/index.js';

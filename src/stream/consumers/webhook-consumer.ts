@@ -1,7 +1,7 @@
 import { type ErrorCode, FlotillaError, LIMITS, type Random } from '../../base/index.js';
-import type { AttemptReport, WebhookAttempt, WebhookGroup } from '../../machine/stream/index.js';
+import { eventToJson } from '../../codecs/index.js';
 import type { Clock } from '../../raft-group/index.js';
-import { eventToJson } from '../../wire/index.js';
+import type { AttemptReport, WebhookAttempt, WebhookGroup } from '../../state-machines/stream/index.js';
 import type { WebhookRequest, WebhookResponse, WebhookTransport } from '../base/ports.js';
 import type { ConsumerHandle, Delivery, Nack, Settlement } from './base/consumer.js';
 import type { Consumers } from './consumers.js';

@@ -1,7 +1,7 @@
 import { FlotillaError, LIMITS, type Random } from '../../base/index.js';
-import { pauseOf, type Webhook, type WebhookAttempt, type WebhookGroup } from '../../machine/stream/index.js';
+import { cloudEventSource, type EventJson } from '../../codecs/index.js';
 import type { Clock } from '../../raft-group/index.js';
-import { cloudEventSource, type EventJson } from '../../wire/index.js';
+import { pauseOf, type Webhook, type WebhookAttempt, type WebhookGroup } from '../../state-machines/stream/index.js';
 import type { WebhookTransport } from '../base/ports.js';
 import type { StreamGroup } from '../base/stream-group.js';
 import type { Consumers } from './consumers.js';

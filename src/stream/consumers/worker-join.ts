@@ -1,5 +1,5 @@
 import { ignoreFailure } from '../../base/index.js';
-import type { ConsumerGroup } from '../../machine/stream/index.js';
+import type { ConsumerGroup } from '../../state-machines/stream/index.js';
 import type { ScannedLog } from '../lookup/log-scan.js';
 import type { ConsumerHandle, ConsumerPort, WorkerJoin } from './base/consumer.js';
 import { workerLeaseMsOf } from './base/worker-records.js';

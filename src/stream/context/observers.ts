@@ -1,5 +1,5 @@
 import type { FlotillaError, LogIndex } from '../../base/index.js';
-import type { CounterRange } from '../../machine/stream/index.js';
+import type { CounterRange } from '../../state-machines/stream/index.js';
 import type { Erasure } from '../base/erasure.js';
 import type { IndexObserver } from '../event-index/index.js';
 

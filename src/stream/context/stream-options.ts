@@ -1,8 +1,8 @@
 import type { Semaphore, TimeSlicer } from '../../async/index.js';
 import type { Random } from '../../base/index.js';
-import type { InitialSettings } from '../../machine/stream/index.js';
 import type { ActiveVersion } from '../../operations/index.js';
 import type { Clock, Deadlines } from '../../raft-group/index.js';
+import type { InitialSettings } from '../../state-machines/stream/index.js';
 import type { WebhookTransport } from '../base/ports.js';
 import type { StreamGroup } from '../base/stream-group.js';
 import type { IndexBudget } from '../event-index/index.js';

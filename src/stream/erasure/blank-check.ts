@@ -1,6 +1,6 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
-import { type CounterRange, mergeRanges, without } from '../../machine/stream/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import type { LogRecord } from '../../codecs/index.js';
+import { type CounterRange, mergeRanges, without } from '../../state-machines/stream/index.js';
 import { firstOf, type StreamGroup } from '../base/stream-group.js';
 import { erasureRecords } from './erasure-records.js';
 import { findingBlanks, RESTORED_PURGE } from './purged-record.js';

@@ -1,6 +1,12 @@
 import { finish } from '../../base/index.js';
-import { type CounterRange, decodeErasure, decodeLogBegin, mergeRanges, without } from '../../machine/stream/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import type { LogRecord } from '../../codecs/index.js';
+import {
+  type CounterRange,
+  decodeErasure,
+  decodeLogBegin,
+  mergeRanges,
+  without,
+} from '../../state-machines/stream/index.js';
 import { findingBlanks, RESTORED_PURGE } from './purged-record.js';
 
 /** Compares the blanks in consecutive records with the erasures among them. Restored blanks are ignored. */

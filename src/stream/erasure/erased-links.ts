@@ -1,6 +1,6 @@
 import { CounterSet, type LogIndex, logIndex } from '../../base/index.js';
-import { type LinkExtent, linkHeaderOf, withoutLinksOf } from '../../machine/stream/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import type { LogRecord } from '../../codecs/index.js';
+import { type LinkExtent, linkHeaderOf, withoutLinksOf } from '../../state-machines/stream/index.js';
 
 export interface LinkSearch {
   readonly counters: CounterSet;

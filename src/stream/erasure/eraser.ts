@@ -1,5 +1,6 @@
 import { Semaphore, type TimeSlices } from '../../async/index.js';
 import { CounterSet, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
+import { type ErasureSelector, type FilterTerms, requireAtMost, skippedByGlobs } from '../../codecs/index.js';
 import type { Event, ScheduleKey } from '../../event/index.js';
 import {
   ERROR_ERASURE_MARK,
@@ -7,8 +8,7 @@ import {
   groupCommand,
   type RecurringSchedule,
   recurringErasure,
-} from '../../machine/stream/index.js';
-import { type ErasureSelector, type FilterTerms, requireAtMost, skippedByGlobs } from '../../wire/index.js';
+} from '../../state-machines/stream/index.js';
 import { addKeysOf, type ErasedKeys } from '../append/erased-keys.js';
 import type { Erasure } from '../base/erasure.js';
 import type { StreamGroup } from '../base/stream-group.js';

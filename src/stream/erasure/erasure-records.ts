@@ -1,6 +1,6 @@
 import { advanced, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { decodeErasure, type ErasurePart } from '../../machine/stream/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import type { LogRecord } from '../../codecs/index.js';
+import { decodeErasure, type ErasurePart } from '../../state-machines/stream/index.js';
 import type { Erasure } from '../base/erasure.js';
 import { retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
 

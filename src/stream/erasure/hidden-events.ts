@@ -1,8 +1,8 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import { CounterSet, ignoreFailure, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
-import { type Erased, recurringRecordsOf } from '../../machine/stream/index.js';
+import type { LogRecord } from '../../codecs/index.js';
 import type { CurrentRedaction, Redaction } from '../../raft-group/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import { type Erased, recurringRecordsOf } from '../../state-machines/stream/index.js';
 import type { StoredPurge } from '../base/ports.js';
 import type { StreamGroup } from '../base/stream-group.js';
 import { erasureRecords } from './erasure-records.js';

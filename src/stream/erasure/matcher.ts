@@ -1,4 +1,5 @@
 import { actorId, counter, finish } from '../../base/index.js';
+import type { ErasureSelector, Filter } from '../../codecs/index.js';
 import {
   asUnstored,
   ERASED_NAMESPACE,
@@ -11,7 +12,6 @@ import {
   PARKED_ROOT,
   parkedEventOf,
 } from '../../event/index.js';
-import type { ErasureSelector, Filter } from '../../wire/index.js';
 import { DEAD_LETTERS } from '../append/event-checks.js';
 import { SelectedTags } from './selected-tags.js';
 

@@ -1,6 +1,6 @@
 import { CounterSet, counter, type LogIndex, logIndex } from '../../base/index.js';
-import { decodeErasure, type Erased, recurringRecordsOf, StreamMachine } from '../../machine/stream/index.js';
-import { type Checkpoint, type LogRecord, sha256Hex } from '../../wire/index.js';
+import { type Checkpoint, type LogRecord, sha256Hex } from '../../codecs/index.js';
+import { decodeErasure, type Erased, recurringRecordsOf, StreamMachine } from '../../state-machines/stream/index.js';
 import type { StreamLog } from '../context/stream-storage.js';
 import type { IndexWriter } from '../event-index/index.js';
 import { purgeRecord } from './purged-record.js';

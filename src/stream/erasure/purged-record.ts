@@ -1,5 +1,16 @@
 import { asciiBytes, type CounterSet, counter, finish, logIndex, type Work } from '../../base/index.js';
 import {
+  batchesOf,
+  compressingBody,
+  eventIn,
+  type LogRecord,
+  openingStoredBatch,
+  packBody,
+  partsOf,
+  sha256Hex,
+  withPurgedPayload,
+} from '../../codecs/index.js';
+import {
   BATCH_HEADER_BYTES,
   type BatchHeader,
   DIGESTS_FLAG,
@@ -26,18 +37,7 @@ import {
   purgedRecurringChange,
   purgedReport,
   withoutLinksOf,
-} from '../../machine/stream/index.js';
-import {
-  batchesOf,
-  compressingBody,
-  eventIn,
-  type LogRecord,
-  openingStoredBatch,
-  packBody,
-  partsOf,
-  sha256Hex,
-  withPurgedPayload,
-} from '../../wire/index.js';
+} from '../../state-machines/stream/index.js';
 import type { RecordPurge } from '../base/ports.js';
 import { mayQuoteEvents } from './quoting-records.js';
 

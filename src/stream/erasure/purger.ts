@@ -1,7 +1,7 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import type { CounterRange } from '../../machine/stream/index.js';
+import type { LogRecord } from '../../codecs/index.js';
 import type { Timer } from '../../raft-group/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import type { CounterRange } from '../../state-machines/stream/index.js';
 import type { PurgePacing, StoredPurge } from '../base/ports.js';
 import type { StreamOptions } from '../context/stream-options.js';
 import type { EventIndex } from '../event-index/index.js';

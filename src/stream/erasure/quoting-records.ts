@@ -1,7 +1,7 @@
 import { asciiBytes } from '../../base/index.js';
+import type { LogRecord } from '../../codecs/index.js';
 import { progressIn } from '../../event/index.js';
-import { decodeProgress, type GroupProgress, hasEventContent } from '../../machine/stream/index.js';
-import type { LogRecord } from '../../wire/index.js';
+import { decodeProgress, type GroupProgress, hasEventContent } from '../../state-machines/stream/index.js';
 
 const COLON = 0x3a;
 const QUOTING_FIELDS = (['reports', 'deferred'] satisfies (keyof GroupProgress)[]).map((name) =>

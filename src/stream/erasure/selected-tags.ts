@@ -1,6 +1,6 @@
 import { CounterSet } from '../../base/index.js';
+import type { LogRecord } from '../../codecs/index.js';
 import type { Event, Query } from '../../event/index.js';
-import type { LogRecord } from '../../wire/index.js';
 import { decodeLinks, withAdded } from '../event-index/index.js';
 
 /** Collects the events to which the tags of one query were added. */

@@ -1,4 +1,5 @@
 import { CounterSet, counter, LIMITS } from '../../base/index.js';
+import { type ErasureSelector, type Filter, filterOfQuery } from '../../codecs/index.js';
 import {
   ANY_NAMESPACE,
   dueNamespace,
@@ -8,8 +9,7 @@ import {
   type NamespaceFilter,
   PARKED_ROOT,
 } from '../../event/index.js';
-import type { CounterRange } from '../../machine/stream/index.js';
-import { type ErasureSelector, type Filter, filterOfQuery } from '../../wire/index.js';
+import type { CounterRange } from '../../state-machines/stream/index.js';
 import { DEAD_LETTERS } from '../append/event-checks.js';
 import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
 import { dueCopiesOf } from '../lookup/due-copies.js';

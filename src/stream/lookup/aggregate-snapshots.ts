@@ -11,7 +11,7 @@ import {
   snapshotBudget,
   snapshotBytes,
   snapshotCommand,
-} from '../../machine/stream/index.js';
+} from '../../state-machines/stream/index.js';
 import { UNSLICED } from '../base/ports.js';
 import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
 import type { StreamOptions } from '../context/stream-options.js';

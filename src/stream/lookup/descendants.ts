@@ -1,7 +1,7 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work } from '../../base/index.js';
+import { batchesOf, eventOfRow, type LogRecord, openingStoredBatch } from '../../codecs/index.js';
 import type { EventId, NamespaceFilter } from '../../event/index.js';
-import { batchesOf, eventOfRow, type LogRecord, openingStoredBatch } from '../../wire/index.js';
 import type { CommittedLog } from '../base/ports.js';
 import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
 import { type EventIndex, FORMS, type IndexView, type Span } from '../event-index/index.js';

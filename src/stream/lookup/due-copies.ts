@@ -1,3 +1,4 @@
+import type { Filter } from '../../codecs/index.js';
 import {
   ANY_NAMESPACE,
   DUE_ROOT,
@@ -9,7 +10,6 @@ import {
   type NamespaceFilter,
   originalOf,
 } from '../../event/index.js';
-import type { Filter } from '../../wire/index.js';
 
 /**
  * An event at its position in a consumer group's order. For a scheduled event that is due, the id is that of its copy,

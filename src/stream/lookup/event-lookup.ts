@@ -1,5 +1,6 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import { type Counter, type LogIndex, logIndex } from '../../base/index.js';
+import { type BodyReader, eventIn, eventOfRow, type LogRecord, openingStoredBatch } from '../../codecs/index.js';
 import {
   ERASED_NAMESPACE,
   type Event,
@@ -8,7 +9,6 @@ import {
   readBatch,
   type StoredBatch,
 } from '../../event/index.js';
-import { type BodyReader, eventIn, eventOfRow, type LogRecord, openingStoredBatch } from '../../wire/index.js';
 import { firstOf, type StreamGroup } from '../base/stream-group.js';
 import type { EventIndex } from '../event-index/index.js';
 import { withAdded } from '../event-index/index.js';

@@ -1,7 +1,7 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import { type LogIndex, logIndex } from '../../base/index.js';
 import type { Event } from '../../event/index.js';
-import type { Ancestry, CounterRange } from '../../machine/stream/index.js';
+import type { Ancestry, CounterRange } from '../../state-machines/stream/index.js';
 import type { LogMatches } from '../base/ports.js';
 import { firstOf, indexKeptFrom, isOvertaken, type StreamGroup } from '../base/stream-group.js';
 import { type EventIndex, Search } from '../event-index/index.js';

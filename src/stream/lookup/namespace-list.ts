@@ -1,7 +1,7 @@
 import type { TimeSlices } from '../../async/index.js';
 import { counter, LIMITS, type LogIndex, logIndex, MinHeap } from '../../base/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
-import type { LogBegin } from '../../machine/stream/index.js';
+import type { LogBegin } from '../../state-machines/stream/index.js';
 import type { NamespaceCount, NamespaceCursor } from '../base/ports.js';
 import type { EventIndex, Span } from '../event-index/index.js';
 import { NamespaceSearch } from './namespace-search.js';

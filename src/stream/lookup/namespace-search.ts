@@ -1,7 +1,7 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import { LIMITS, logIndex, type Work } from '../../base/index.js';
+import { batchesOf, openingStoredBatch } from '../../codecs/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
-import { batchesOf, openingStoredBatch } from '../../wire/index.js';
 import type { LogMatches } from '../base/ports.js';
 import { type EventIndex, Search, type Span } from '../event-index/index.js';
 

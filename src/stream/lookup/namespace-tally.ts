@@ -1,7 +1,7 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import { advanced, type Counter, counter, LIMITS, logIndex, MinHeap, type Work } from '../../base/index.js';
+import { batchesOf, openingStoredBatch } from '../../codecs/index.js';
 import type { EventId, NamespaceFilter, StoredBatch } from '../../event/index.js';
-import { batchesOf, openingStoredBatch } from '../../wire/index.js';
 import { type CommittedLog, type NamespaceCount, type NamespaceCursor, UNSLICED } from '../base/ports.js';
 import type { Span } from '../event-index/index.js';
 

@@ -1,6 +1,6 @@
 import type { Work } from '../../base/index.js';
+import { batchesOf, eventIn, openingStoredBatch, positionsOf, selectingEvents } from '../../codecs/index.js';
 import type { Event } from '../../event/index.js';
-import { batchesOf, eventIn, openingStoredBatch, positionsOf, selectingEvents } from '../../wire/index.js';
 import type { LogMatches } from '../base/ports.js';
 import type { GroupFilter, QueuedEvent } from './due-copies.js';
 

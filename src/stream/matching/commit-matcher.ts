@@ -1,7 +1,4 @@
 import { finish, ignoreFailure, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
-import type { StoredBatch } from '../../event/index.js';
-import type { Projection } from '../../machine/stream/index.js';
-import type { Clock } from '../../raft-group/index.js';
 import {
   batchesOf,
   type Filter,
@@ -11,7 +8,10 @@ import {
   plainSizeOf,
   type Selection,
   selectingEvents,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import type { StoredBatch } from '../../event/index.js';
+import type { Clock } from '../../raft-group/index.js';
+import type { Projection } from '../../state-machines/stream/index.js';
 import { firstOf, type StreamGroup } from '../base/stream-group.js';
 import type { MatchMemory } from '../context/match-memory.js';
 import type { StreamOptions } from '../context/stream-options.js';

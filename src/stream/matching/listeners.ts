@@ -1,6 +1,5 @@
 import { runSliced } from '../../async/index.js';
 import { actorId, counter, type Work } from '../../base/index.js';
-import { NO_PRODUCER, type NonDurableEvent, type StoredBatch } from '../../event/index.js';
 import {
   eventsIn,
   type Filter,
@@ -8,7 +7,8 @@ import {
   type PackedBody,
   positionsOf,
   selectingEvents,
-} from '../../wire/index.js';
+} from '../../codecs/index.js';
+import { NO_PRODUCER, type NonDurableEvent, type StoredBatch } from '../../event/index.js';
 import { ValidationQueue } from '../append/validation-queue.js';
 import type { BufferedBatch } from '../context/listener-buffer.js';
 import type { StreamsBudget } from '../context/stream-options.js';

@@ -1,6 +1,6 @@
 import { LIMITS, type LogIndex, logIndex, present } from '../../base/index.js';
+import { type BodyReader, eventIn, type LogRecord, positionsOf, type Selection } from '../../codecs/index.js';
 import { type Event, type StoredBatch, sizeOf } from '../../event/index.js';
-import { type BodyReader, eventIn, type LogRecord, positionsOf, type Selection } from '../../wire/index.js';
 
 /** A batch that all filters share, so that each of its events is decoded at most once. */
 export class SharedBatch {

@@ -1,5 +1,5 @@
 import { FlotillaError } from '../../base/index.js';
-import type { Channel } from '../../machine/stream/index.js';
+import type { Channel } from '../../state-machines/stream/index.js';
 import type { StreamGroup } from '../base/stream-group.js';
 
 interface Subscriber {

@@ -1,5 +1,5 @@
 import { type LogIndex, logIndex } from '../../base/index.js';
-import type { Filter } from '../../wire/index.js';
+import type { Filter } from '../../codecs/index.js';
 import type { MatchMemory } from '../context/match-memory.js';
 import { type Match, MatchStep } from './matches.js';
 import type { Pacer } from './pacer.js';

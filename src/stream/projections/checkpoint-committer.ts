@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { checkpointProgress, type Projection } from '../../machine/stream/index.js';
+import { checkpointProgress, type Projection } from '../../state-machines/stream/index.js';
 import type { DeferredProgress, WriteProgress } from '../base/deferred-progress.js';
 import type { AppendProgress } from '../consumers/base/progress-committer.js';
 import type { StreamOptions } from '../context/stream-options.js';

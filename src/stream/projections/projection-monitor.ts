@@ -1,5 +1,6 @@
 import { runSliced, withTimeout } from '../../async/index.js';
 import { FlotillaError, LIMITS, type ProjectionState } from '../../base/index.js';
+import { compileStoredFilter } from '../../codecs/index.js';
 import { type Event, formatEventId } from '../../event/index.js';
 import {
   acceptsGap,
@@ -9,8 +10,7 @@ import {
   type ProjectionFailure,
   resumableCounter,
   type StoredFilter,
-} from '../../machine/stream/index.js';
-import { compileStoredFilter } from '../../wire/index.js';
+} from '../../state-machines/stream/index.js';
 import { firstOf } from '../base/stream-group.js';
 import { type CountedLog, scanToCount } from '../consumers/base/tally.js';
 import type { StreamOptions } from '../context/stream-options.js';

@@ -4,7 +4,7 @@ import {
   type ProjectionChange,
   projectionCommand,
   projectionNamed,
-} from '../../machine/stream/index.js';
+} from '../../state-machines/stream/index.js';
 import type { StreamOptions } from '../context/stream-options.js';
 
 interface Renewal {

@@ -1,7 +1,7 @@
 /** Handles recurring schedules whose next time was computed while the clocks were ahead. */
 import { FlotillaError } from '../../base/index.js';
-import type { RecurringSchedule, Timing } from '../../machine/stream/index.js';
 import { trustMs } from '../../raft-group/index.js';
+import type { RecurringSchedule, Timing } from '../../state-machines/stream/index.js';
 import type { StreamOptions } from '../context/stream-options.js';
 import { firstOccurrence } from './occurrences.js';
 

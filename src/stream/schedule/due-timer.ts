@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { NEVER_MS } from '../../machine/stream/index.js';
 import type { Deadline } from '../../raft-group/index.js';
+import { NEVER_MS } from '../../state-machines/stream/index.js';
 import type { StreamOptions } from '../context/stream-options.js';
 
 type TimerOptions = Pick<StreamOptions, 'group' | 'clock' | 'deadlines' | 'streamObserver' | 'onFatal'>;

@@ -1,5 +1,5 @@
 import { ignoreFailure, type RateLimit } from '../../base/index.js';
-import type { Timing } from '../../machine/stream/index.js';
+import type { Timing } from '../../state-machines/stream/index.js';
 import { parseCron } from './occurrences.js';
 
 /** The runs in the busiest second, minute and hour, and on an average day. */

@@ -1,9 +1,9 @@
 import { createRequire } from 'node:module';
 import type * as Croner from 'croner';
 import { invalidArgument, messageOf } from '../../base/index.js';
+import { TimeZone } from '../../codecs/index.js';
 import { excerpt } from '../../event/index.js';
-import type { Timing } from '../../machine/stream/index.js';
-import { TimeZone } from '../../wire/index.js';
+import type { Timing } from '../../state-machines/stream/index.js';
 import { requireUnambiguousDays } from './cron-dialects.js';
 
 const SECOND_MS = 1000;

@@ -1,7 +1,7 @@
 import type { TimeSlices } from '../../async/index.js';
 import { counter, LIMITS, type LogIndex } from '../../base/index.js';
 import { type Event, type NamespaceFilter, type ScheduleKey, sizeOf } from '../../event/index.js';
-import { END_OF_SCHEDULE } from '../../machine/stream/index.js';
+import { END_OF_SCHEDULE } from '../../state-machines/stream/index.js';
 import { firstOf, retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
 import {
   type EventIndex,

@@ -1,7 +1,7 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { newEventFromJson, untimedEventToJson } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
-import type { RecurringEvent, RecurringSchedule, Timing } from '../../machine/stream/index.js';
-import { newEventFromJson, untimedEventToJson } from '../../wire/index.js';
+import type { RecurringEvent, RecurringSchedule, Timing } from '../../state-machines/stream/index.js';
 import { withClosedSteps } from './cron-dialects.js';
 
 export interface RecurringDefinition {

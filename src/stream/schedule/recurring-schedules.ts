@@ -8,8 +8,9 @@ import {
   RECURRING_PAUSES,
   type RecurringPause,
 } from '../../base/index.js';
+import { packBody } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
-import type { Proposed } from '../../machine/index.js';
+import type { Proposed } from '../../state-machines/index.js';
 import {
   encodeScheduleUpdate,
   NEVER_MS,
@@ -18,8 +19,7 @@ import {
   type RecurringRun,
   type RecurringSchedule,
   recurringCommand,
-} from '../../machine/stream/index.js';
-import { packBody } from '../../wire/index.js';
+} from '../../state-machines/stream/index.js';
 import type { EventChecks } from '../append/event-checks.js';
 import type { StreamOptions } from '../context/stream-options.js';
 import { SCHEDULE_MARGIN_MS, ScheduleCorrector } from './clock-corrections.js';

@@ -1,8 +1,9 @@
 import { Semaphore, type TimeSlices } from '../../async/index.js';
 import { LIMITS, type LogIndex } from '../../base/index.js';
+import { type PackedBody, packBody } from '../../codecs/index.js';
 import type { Event, ScheduleKey } from '../../event/index.js';
 import { dueCopy, isDueNamespace } from '../../event/index.js';
-import type { Proposed } from '../../machine/index.js';
+import type { Proposed } from '../../state-machines/index.js';
 import {
   END_OF_SCHEDULE,
   type EncodedScheduleUpdate,
@@ -11,8 +12,7 @@ import {
   NEVER_MS,
   NO_EVENTS,
   type ScheduleUpdate,
-} from '../../machine/stream/index.js';
-import { type PackedBody, packBody } from '../../wire/index.js';
+} from '../../state-machines/stream/index.js';
 import type { RetentionHold } from '../context/observers.js';
 import type { StreamOptions } from '../context/stream-options.js';
 import { childrenOf } from '../lookup/descendants.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ClientSession } from '../../../src/client/connection/session/client-session.js';
-import { Outbox } from '../../../src/rpc/index.js';
-import { decodeMessage, packBody, proto } from '../../../src/wire/index.js';
+import { decodeMessage, packBody, proto } from '../../../src/codecs/index.js';
+import { Outbox } from '../../../src/grpc-transport/index.js';
 import { clientOf, cluster } from '../../support/fakes/fake-cluster.js';
 
 test('a call that is queued on a blocked session times out, and the session gets no more calls', async (context) => {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { Event } from '../../../src/client/index.js';
-import { packBody } from '../../../src/wire/index.js';
+import { packBody } from '../../../src/codecs/index.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
 
 async function start({ events = 3, bytes = 1 } = {}) {

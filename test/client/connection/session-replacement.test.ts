@@ -3,10 +3,10 @@ import { type TestContext, test } from 'node:test';
 import { FlotillaError, LIMITS, present, VERSION_8 } from '../../../src/base/index.js';
 import { ConnectionPool } from '../../../src/client/connection/connection-pool.js';
 import { Hosts } from '../../../src/client/connection/hosts.js';
+import { proto } from '../../../src/codecs/index.js';
 import { type CarriedHandlers, sessionHandlers } from '../../../src/grpc/session/server-session.js';
-import { ClusterPin, TokenSource } from '../../../src/rpc/index.js';
-import { RpcServer } from '../../../src/rpc/server.js';
-import { proto } from '../../../src/wire/index.js';
+import { ClusterPin, TokenSource } from '../../../src/grpc-transport/index.js';
+import { RpcServer } from '../../../src/grpc-transport/server.js';
 import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
 import { LinkProxy } from '../../support/faults/link-proxy.js';
 

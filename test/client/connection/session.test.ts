@@ -9,8 +9,8 @@ import { ConnectionPool } from '../../../src/client/connection/connection-pool.j
 import { Deadlines } from '../../../src/client/connection/session/deadlines.js';
 import { Liveness, type LivenessOptions } from '../../../src/client/connection/session/liveness.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
-import { LocalServer } from '../../../src/rpc/local/local-server.js';
-import { packBody } from '../../../src/wire/index.js';
+import { packBody } from '../../../src/codecs/index.js';
+import { LocalServer } from '../../../src/grpc-transport/local/local-server.js';
 import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
 import { mockedTime } from '../../support/fakes/mocked-time.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, present } from '../../../src/base/index.js';
 import type { ClientOptions, ReadOptions } from '../../../src/client/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { clientOf, cluster } from '../../support/fakes/fake-cluster.js';
 import { textsOf } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';

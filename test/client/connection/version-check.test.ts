@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { VERSION_7, VERSION_8 } from '../../../src/base/index.js';
-import { proto } from '../../../src/wire/index.js';
-import { startFixture } from '../../rpc/rpc-fixture.js';
+import { proto } from '../../../src/codecs/index.js';
+import { startFixture } from '../../grpc-transport/rpc-fixture.js';
 import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
 
 const EVENT = { namespace: '/a' };

@@ -3,10 +3,10 @@ import { type TestContext, test } from 'node:test';
 import { FlotillaError, VERSION_8 } from '../../../src/base/index.js';
 import { MEMBER_REFRESH_MS } from '../../../src/client/connection/member-discovery.js';
 import { FlotillaClient } from '../../../src/client/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
-import type { Handlers } from '../../../src/rpc/index.js';
-import { RpcServer } from '../../../src/rpc/server.js';
-import { proto } from '../../../src/wire/index.js';
+import type { Handlers } from '../../../src/grpc-transport/index.js';
+import { RpcServer } from '../../../src/grpc-transport/server.js';
 import { freePorts } from '../../support/processes/free-ports.js';
 import { until } from '../../support/until.js';
 

@@ -4,7 +4,7 @@ import { inspect } from 'node:util';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { FlotillaClient, type Receipt } from '../../../src/client/index.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
-import { openBody } from '../../../src/wire/index.js';
+import { openBody } from '../../../src/codecs/index.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
 import type { Verdict } from '../../support/fakes/fake-node.js';
 import { until } from '../../support/until.js';

@@ -3,11 +3,11 @@ import { type TestContext, test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { FlotillaClient } from '../../../src/client/index.js';
 import type { LogPart } from '../../../src/client/read/log-read.js';
-import type { Handlers, ServerStream } from '../../../src/rpc/index.js';
-import { RpcServer } from '../../../src/rpc/server.js';
-import { encodeCheckpoint, proto } from '../../../src/wire/index.js';
+import { encodeCheckpoint, proto } from '../../../src/codecs/index.js';
+import type { Handlers, ServerStream } from '../../../src/grpc-transport/index.js';
+import { RpcServer } from '../../../src/grpc-transport/server.js';
+import { listMembers } from '../../grpc-transport/rpc-fixture.js';
 import { StreamLog } from '../../offline/backup-fixture.js';
-import { listMembers } from '../../rpc/rpc-fixture.js';
 
 type Sink = ServerStream<proto.ReadLogResponse>;
 /** A faulty handler that replaces the normal response to one call. */

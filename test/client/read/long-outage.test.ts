@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../../src/base/index.js';
-import { packBody } from '../../../src/wire/index.js';
+import { packBody } from '../../../src/codecs/index.js';
 import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
 import { until } from '../../support/until.js';
 

@@ -3,8 +3,8 @@ import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { FlotillaError } from '../../../src/base/index.js';
 import type { Event, ReadOptions, ReadStarted } from '../../../src/client/index.js';
+import { packBody } from '../../../src/codecs/index.js';
 import { parseEventId } from '../../../src/event/index.js';
-import { packBody } from '../../../src/wire/index.js';
 import { clientOf, cluster, code } from '../../support/fakes/fake-cluster.js';
 import { FakeLog } from '../../support/fakes/fake-log.js';
 

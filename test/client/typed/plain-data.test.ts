@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents, type EventInput } from '../../../src/client/index.js';
-import { newEventFromJson } from '../../../src/wire/index.js';
+import { newEventFromJson } from '../../../src/codecs/index.js';
 import { anyMetadata, anyTags } from '../../support/event-attributes.js';
 import { fc } from '../../support/fast-check.js';
 import { withTestCluster } from '../../support/in-memory.js';

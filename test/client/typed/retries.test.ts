@@ -4,7 +4,7 @@ import { randomUUID } from 'node:crypto';
 import { test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents, type EventInput, FlotillaError } from '../../../src/client/index.js';
-import { newEventFromCloudEvent } from '../../../src/wire/index.js';
+import { newEventFromCloudEvent } from '../../../src/codecs/index.js';
 import { withTestCluster } from '../../support/in-memory.js';
 
 const REUSED = { code: 'SEQUENCE_REUSED' };

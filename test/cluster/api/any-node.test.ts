@@ -1,8 +1,8 @@
 /** Tests that any node serves leader-only operations, using plain gRPC instead of the client. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RpcClient } from '../../../src/rpc/index.js';
-import { packBody, proto } from '../../../src/wire/index.js';
+import { packBody, proto } from '../../../src/codecs/index.js';
+import { RpcClient } from '../../../src/grpc-transport/index.js';
 import { PlainConsumer } from '../../support/clients/plain-consumer.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';

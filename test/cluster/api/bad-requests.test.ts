@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { present } from '../../../src/base/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { RawCaller, type RawOutcome } from '../../support/clients/raw-call.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { append, newEvent } from '../../support/processes/cluster-node.js';

@@ -1,4 +1,4 @@
-import { packBody, proto } from '../../../src/wire/index.js';
+import { packBody, proto } from '../../../src/codecs/index.js';
 import { readRequest } from '../../support/fakes/read-request.js';
 import { newEvent } from '../../support/processes/cluster-node.js';
 

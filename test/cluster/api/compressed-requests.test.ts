@@ -5,7 +5,7 @@ import { type ClientHttp2Session, connect } from 'node:http2';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { LIMITS } from '../../../src/base/index.js';
-import { encodeMessage, proto } from '../../../src/wire/index.js';
+import { encodeMessage, proto } from '../../../src/codecs/index.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { newEvent } from '../../support/processes/cluster-node.js';
 

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { WebSocket } from 'ws';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { type EventJson, eventFromProto, eventToJson } from '../../../src/wire/index.js';
+import { type EventJson, eventFromProto, eventToJson } from '../../../src/codecs/index.js';
 import { Receiver, verified } from '../../support/clients/receiver.js';
 import { readRequest } from '../../support/fakes/read-request.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from 'node:tls';
-import { NODE_NAME } from '../../../src/rpc/index.js';
+import { NODE_NAME } from '../../../src/grpc-transport/index.js';
 import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { Cluster } from '../../support/processes/cluster.js';

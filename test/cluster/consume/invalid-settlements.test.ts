@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../../src/base/index.js';
-import { RpcClient } from '../../../src/rpc/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
+import { RpcClient } from '../../../src/grpc-transport/index.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { test } from 'node:test';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { readRequest } from '../../support/fakes/read-request.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import {

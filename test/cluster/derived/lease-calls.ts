@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { FlotillaError } from '../../../src/base/index.js';
-import { channelSecurity, RpcClient } from '../../../src/rpc/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
+import { channelSecurity, RpcClient } from '../../../src/grpc-transport/index.js';
 import type { Cluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 

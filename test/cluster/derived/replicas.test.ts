@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { defineEvents, type FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { Database, fill, load } from '../../features/derived/fixture.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';

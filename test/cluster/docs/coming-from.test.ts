@@ -4,7 +4,7 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { followPage } from '../../support/docs.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { COMMAND, ROOT } from '../../support/processes/command-process.js';

@@ -3,7 +3,7 @@ import { once as firstEvent } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Client, credentials, status as grpcStatus } from '@grpc/grpc-js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { SteadyLoads } from '../../support/clients/steady-loads.js';
 import { HeldIo } from '../../support/faults/held-io.js';
 import { withCluster } from '../../support/processes/cluster.js';

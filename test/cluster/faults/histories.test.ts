@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import type { DumpedEvent } from '../../support/processes/cluster-node.js';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ERRORS, FlotillaError } from '../../../src/base/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import {
   append,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { ConsistentReader, NewestAcknowledged } from '../../support/clients/consistent-reader.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { filesBelow, flipBit, flipRecordBit } from '../../support/faults/bit-flips.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.js';

@@ -3,7 +3,7 @@ import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { consecutive } from '../../../src/base/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';

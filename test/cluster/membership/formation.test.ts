@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { type Cluster, withCluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { append, type ClusterNode, newEvent, readThrough } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';

@@ -1,7 +1,7 @@
 /** Tests long-absent and drained members in clusters of real nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { waitForBalancedReplicas } from '../../support/clients/balanced-replicas.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';

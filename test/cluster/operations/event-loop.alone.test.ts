@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
-import { RpcClient } from '../../../src/rpc/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
+import { RpcClient } from '../../../src/grpc-transport/index.js';
 import { readRequest } from '../../support/fakes/read-request.js';
 import { type Cluster, TURN_MAX_MS, withReadyCluster } from '../../support/processes/cluster.js';
 import { append, type ClusterNode, newEvent, readThrough } from '../../support/processes/cluster-node.js';

@@ -3,7 +3,7 @@ import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { assertAfterGap } from '../../support/clients/after-gap.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { readRequest } from '../../support/fakes/read-request.js';

@@ -9,7 +9,7 @@ import { REVENUE_PROJECTION } from '../../../bench/aged/shop.js';
 import { buildProjection } from '../../../bench/aged/store.js';
 import { type AgedHistory, startOnAgedStore } from '../../../scripts/faults/mixed/aged-history.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { generateBackupKey } from '../../../src/objects/index.js';
+import { generateBackupKey } from '../../../src/object-store/index.js';
 import { momentBetween, outputOf, textsOf, untilUploaded } from '../../offline/restore-fixture.js';
 import { afterwards, scratchDirectory } from '../../storage/fixture.js';
 import { Receiver } from '../../support/clients/receiver.js';

@@ -6,7 +6,7 @@ import { test } from 'node:test';
 import { BackupFolder } from '../../../src/backup/directory/backup-folder.js';
 import type { LogCopy } from '../../../src/client/admin/restore-log.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
-import { encodeCheckpoint } from '../../../src/wire/index.js';
+import { encodeCheckpoint } from '../../../src/codecs/index.js';
 import { assertAfterGap } from '../../support/clients/after-gap.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';

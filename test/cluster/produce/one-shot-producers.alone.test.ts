@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
 import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';

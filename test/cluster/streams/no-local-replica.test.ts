@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { ErrorCode } from '../../../src/base/index.js';
-import { RpcClient } from '../../../src/rpc/index.js';
-import { packBody, proto } from '../../../src/wire/index.js';
+import { packBody, proto } from '../../../src/codecs/index.js';
+import { RpcClient } from '../../../src/grpc-transport/index.js';
 import { PlainConsumer } from '../../support/clients/plain-consumer.js';
 import { readRequest } from '../../support/fakes/read-request.js';
 import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';

@@ -4,7 +4,7 @@ import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { present } from '../../../src/base/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { type Cluster, withCluster } from '../../support/processes/cluster.js';
 import { append, type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
 import { until } from '../../support/until.js';

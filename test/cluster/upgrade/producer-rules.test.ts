@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { importBuilt } from '../../../scripts/compat/cli-flags.js';
 import { actorId, term } from '../../../src/base/index.js';
-import type { RecordKind } from '../../../src/machine/index.js';
+import { EMPTY_LOG_TAIL, sealRecord, sha256Hex, tailAfter } from '../../../src/codecs/index.js';
+import type { RecordKind } from '../../../src/state-machines/index.js';
 import {
   appendCommand,
   type KnownBatch,
@@ -11,8 +12,7 @@ import {
   type ProducerState,
   STREAM_KIND,
   StreamMachine,
-} from '../../../src/machine/stream/index.js';
-import { EMPTY_LOG_TAIL, sealRecord, sha256Hex, tailAfter } from '../../../src/wire/index.js';
+} from '../../../src/state-machines/stream/index.js';
 import { releaseBuild } from '../compat/release-build.js';
 
 interface OldMachine extends Pick<StreamMachine, 'apply' | 'encode'> {

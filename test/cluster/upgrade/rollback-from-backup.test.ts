@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { PACKAGE_VERSION } from '../../../src/base/index.js';
-import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
 import { blocksOf } from '../../support/docs.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import { ClusterNode } from '../../support/processes/cluster-node.js';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
 import { backUp, restoreInto } from '../../../src/offline/index.js';
-import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import { CommandProcess } from '../../support/processes/command-process.js';
 import { toArray } from '../../support/to-array.js';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { RawCaller } from '../../support/clients/raw-call.js';
 import { Cluster } from '../../support/processes/cluster.js';
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
 import type { PageOptions } from '../../../src/client/index.js';
-import { RpcClient } from '../../../src/rpc/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
+import { RpcClient } from '../../../src/grpc-transport/index.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 
 type Named = readonly { readonly name: string }[];

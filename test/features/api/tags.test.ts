@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { Receiver } from '../../support/clients/receiver.js';
 import { readRequest } from '../../support/fakes/read-request.js';
 import { firstBatchId } from '../../support/ids.js';

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Action, FlotillaError, type Permission } from '../../../src/base/index.js';
-import { channelSecurity, RpcClient } from '../../../src/rpc/index.js';
-import { failureToProto, proto } from '../../../src/wire/index.js';
+import { failureToProto, proto } from '../../../src/codecs/index.js';
+import { channelSecurity, RpcClient } from '../../../src/grpc-transport/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { newEvent } from '../../support/processes/cluster-node.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import type { ClientOptions, FlotillaClient } from '../../../src/client/index.js';
-import { NODE_NAME } from '../../../src/rpc/index.js';
+import { NODE_NAME } from '../../../src/grpc-transport/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 

@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { decodeObject } from '../../../src/backup/bucket/object-format.js';
 import { listHistories } from '../../../src/backup/index.js';
 import { retentionHold } from '../../../src/node/backup/retention-hold.js';
-import { generateBackupKey, openObjectStore } from '../../../src/objects/index.js';
+import { generateBackupKey, openObjectStore } from '../../../src/object-store/index.js';
 import { FIRST_ACTOR, GAP, ordinalOf } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { flotilla } from '../../support/processes/command-process.js';

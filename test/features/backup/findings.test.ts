@@ -3,8 +3,8 @@ import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs'
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { ScopedClock } from '../../../src/node/embedded/scoped-clock.js';
-import { DirectoryStore } from '../../../src/objects/directory-store.js';
-import { generateBackupKey } from '../../../src/objects/index.js';
+import { DirectoryStore } from '../../../src/object-store/directory-store.js';
+import { generateBackupKey } from '../../../src/object-store/index.js';
 import { listBackupHistories, previewRestore, restoreFrom } from '../../../src/offline/index.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { freePorts } from '../../support/processes/free-ports.js';

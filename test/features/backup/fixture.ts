@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { chooseHistory } from '../../../src/backup/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { type OpenOptions, open, type Store } from '../../../src/node/index.js';
-import { openObjectStore } from '../../../src/objects/index.js';
+import { openObjectStore } from '../../../src/object-store/index.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { scratchRoot } from '../../support/scratch-root.js';
 import { until } from '../../support/until.js';

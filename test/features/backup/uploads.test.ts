@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { open } from '../../../src/node/index.js';
-import { generateBackupKey } from '../../../src/objects/index.js';
+import { generateBackupKey } from '../../../src/object-store/index.js';
 import { backUp } from '../../../src/offline/index.js';
 import { FIRST_ACTOR, ordinalOf } from '../../support/ids.js';
 import { freePort } from '../../support/processes/free-ports.js';

@@ -8,7 +8,7 @@ import { after, mock, type TestContext, test } from 'node:test';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
 import { defineEvents, FlotillaError, type Grant } from '../../../src/client/index.js';
-import { NODE_NAME } from '../../../src/rpc/index.js';
+import { NODE_NAME } from '../../../src/grpc-transport/index.js';
 import { Dispatcher } from '../../../src/service/context/dispatcher.js';
 import { Stream } from '../../../src/stream/index.js';
 import { Cluster } from '../../support/processes/cluster.js';

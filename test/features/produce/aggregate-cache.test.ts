@@ -5,8 +5,8 @@ import { HistoryReader } from '../../../src/client/aggregates/history-reader.js'
 import { type Event, type FlotillaClient, FlotillaError } from '../../../src/client/index.js';
 import { RpcProduceLink } from '../../../src/client/produce/produce-link.js';
 import { EventRead } from '../../../src/client/read/event-read.js';
+import type { proto } from '../../../src/codecs/index.js';
 import type { TestCluster } from '../../../src/testing/index.js';
-import type { proto } from '../../../src/wire/index.js';
 import { ordinalOf } from '../../support/ids.js';
 import { startTestCluster } from '../../support/in-memory.js';
 import { scaled } from '../../support/scale.js';

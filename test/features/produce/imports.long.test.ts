@@ -2,16 +2,16 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { actorId, FlotillaError } from '../../../src/base/index.js';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
+import { backUp } from '../../../src/offline/index.js';
 import {
   appendCommand,
   forwardedBatchOf,
   NO_EVENTS,
   proposedImportStep,
   withImportStep,
-} from '../../../src/machine/stream/index.js';
-import { backUp } from '../../../src/offline/index.js';
+} from '../../../src/state-machines/stream/index.js';
 import { Stream } from '../../../src/stream/index.js';
-import { SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 import { versionActive } from '../../cluster/upgrade/releases.js';
 import { FIRST_ACTOR, idAt } from '../../support/ids.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { chooseHistory } from '../../../src/backup/index.js';
 import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient, Grant } from '../../../src/client/index.js';
-import { openObjectStore } from '../../../src/objects/index.js';
+import { openObjectStore } from '../../../src/object-store/index.js';
 import { backUp, restoreInto, verifyBackup, verifyNode } from '../../../src/offline/index.js';
 import { outputOf } from '../../offline/restore-fixture.js';
 import { expectedTimes, ZONES } from '../../support/clock-changes.js';

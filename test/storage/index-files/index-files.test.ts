@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { finish } from '../../../src/base/index.js';
+import { EMPTY_LOG_TAIL } from '../../../src/codecs/index.js';
 import { nodeFiles } from '../../../src/storage/disk/index.js';
 import { InlineReads } from '../../../src/storage/disk/inline-reads.js';
 import { OpenFiles, StoredIndexFolder } from '../../../src/storage/index-files/index.js';
@@ -11,7 +12,6 @@ import { type FileEntry, mergeRuns } from '../../../src/stream/event-index/index
 import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.js';
 import { coverageOf } from '../../../src/stream/event-index/tree/run.js';
 import { writeRun } from '../../../src/stream/event-index/tree/run-writer.js';
-import { EMPTY_LOG_TAIL } from '../../../src/wire/index.js';
 import { recordsOf } from '../event-records.js';
 import { afterwards, scratchDirectory } from '../fixture.js';
 

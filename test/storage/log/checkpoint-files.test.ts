@@ -4,9 +4,9 @@ import { existsSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:f
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { actorId, LIMITS, logIndex, seededRandom, VERSION_6, VERSION_7 } from '../../../src/base/index.js';
-import { StreamMachine } from '../../../src/machine/stream/index.js';
 import { salvageStream, verifyNode } from '../../../src/offline/index.js';
 import type { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.js';
+import { StreamMachine } from '../../../src/state-machines/stream/index.js';
 import { guardedFor } from '../../../src/storage/disk/index.js';
 import type { LevelStorage, StorageOptions } from '../../../src/storage/index.js';
 import type { GroupStore } from '../../../src/storage/log/index.js';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CounterSet, logIndex, seededRandom } from '../../../src/base/index.js';
+import { EMPTY_LOG_TAIL, type LogRecord, tailAfter } from '../../../src/codecs/index.js';
 import { contentsOf } from '../../../src/sim/workloads/erasures.js';
 import type { GroupStore } from '../../../src/storage/log/group-store.js';
 import { UNSLICED } from '../../../src/stream/base/ports.js';
 import { purgeRecord, recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
 import type { PurgePacing } from '../../../src/stream/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord, tailAfter } from '../../../src/wire/index.js';
 import { sealBatches } from '../event-records.js';
 import { checksums, GROUP, readAll, stateAfter } from '../fixture.js';
 import { SimulatedNode } from './simulated-node.js';

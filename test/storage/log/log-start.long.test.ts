@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { copyFile, readdir } from 'node:fs/promises';
 import { type TestContext, test } from 'node:test';
 import { logIndex, seededRandom, term } from '../../../src/base/index.js';
+import { type Checkpoint, type LogTail, tailAfter } from '../../../src/codecs/index.js';
 import type { PersistRequest } from '../../../src/raft-group/index.js';
 import type { LevelStorage } from '../../../src/storage/index.js';
-import { type Checkpoint, type LogTail, tailAfter } from '../../../src/wire/index.js';
 import { until } from '../../support/until.js';
 import { FailingDisk } from '../failing-disk.js';
 import {

@@ -5,11 +5,11 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { actorId, FlotillaError, LIMITS, logIndex, term } from '../../../src/base/index.js';
 import { MACHINES } from '../../../src/cluster/index.js';
+import { type LogRecord, tailAfter } from '../../../src/codecs/index.js';
 import type { PersistRequest } from '../../../src/raft-group/index.js';
 import { systemClock } from '../../../src/raft-group/time/system-clock.js';
 import { type LevelStorage, openStorage } from '../../../src/storage/index.js';
 import { segmentName } from '../../../src/storage/segment/segment-files.js';
-import { type LogRecord, tailAfter } from '../../../src/wire/index.js';
 import { simulatedDisk } from '../../contract/implementations.js';
 import { recordsOf } from '../event-records.js';
 import {

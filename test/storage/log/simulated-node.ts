@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
 import { actorId, type GroupId, groupId, logIndex, type Random, term } from '../../../src/base/index.js';
 import { MACHINES } from '../../../src/cluster/index.js';
+import type { LogRecord } from '../../../src/codecs/index.js';
 import { SimulatedDisk } from '../../../src/sim/runtime/disk.js';
 import { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.js';
 import { EventQueue, HostClock } from '../../../src/sim/runtime/time.js';
@@ -13,7 +14,6 @@ import {
   openStorage,
   type QuarantinePolicy,
 } from '../../../src/storage/index.js';
-import type { LogRecord } from '../../../src/wire/index.js';
 import { CLUSTER, INCARNATION, membershipOf } from '../fixture.js';
 
 /** A node's storage on a simulated disk. Simulated time advances only while a test waits for it. */

@@ -4,15 +4,15 @@ import { cp, readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { CounterSet, logIndex } from '../../../src/base/index.js';
-import { StreamMachine } from '../../../src/machine/stream/index.js';
+import { EMPTY_LOG_TAIL, tailAfter } from '../../../src/codecs/index.js';
 import { systemClock } from '../../../src/raft-group/index.js';
+import { StreamMachine } from '../../../src/state-machines/stream/index.js';
 import { replaceCheckedFile } from '../../../src/storage/disk/index.js';
 import { nodeDisk } from '../../../src/storage/index.js';
 import { readPurgedFile } from '../../../src/storage/log/log-purge.js';
 import { UNSLICED } from '../../../src/stream/base/ports.js';
 import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
 import { requireKnownFormats } from '../../../src/upgrade/index.js';
-import { EMPTY_LOG_TAIL, tailAfter } from '../../../src/wire/index.js';
 import { steppedScrub } from '../../support/fakes/stepped-scrub.js';
 import { sealBatches } from '../event-records.js';
 import {

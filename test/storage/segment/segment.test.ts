@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { logIndex } from '../../../src/base/index.js';
 import { MACHINES } from '../../../src/cluster/index.js';
+import { EMPTY_LOG_TAIL } from '../../../src/codecs/index.js';
 import { systemClock } from '../../../src/raft-group/time/system-clock.js';
 import { nodeDisk } from '../../../src/storage/level/node-disk.js';
 import { prepareSegment, Segment } from '../../../src/storage/segment/index.js';
 import { OpenDatabaseCache, UNOBSERVED } from '../../../src/storage/segment/segment-database.js';
 import { databasePath, readFooter } from '../../../src/storage/segment/segment-files.js';
-import { EMPTY_LOG_TAIL } from '../../../src/wire/index.js';
 import { afterwards, checksums, GROUP, INCARNATION, membershipOf, RecordChain, scratchDirectory } from '../fixture.js';
 
 async function newSegment(t: TestContext): Promise<Segment> {

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, LIMITS, logIndex, present, seededRandom } from '../../../src/base/index.js';
+import { batchesOf, eventsOf, type LogRecord, packBody } from '../../../src/codecs/index.js';
 import { type EventId, isDueNamespace, originalOf, progressIn } from '../../../src/event/index.js';
-import { decodeGroupChange, decodeProgress, isIn } from '../../../src/machine/stream/index.js';
+import { decodeGroupChange, decodeProgress, isIn } from '../../../src/state-machines/stream/index.js';
 import type { Delivery, Nack } from '../../../src/stream/index.js';
-import { batchesOf, eventsOf, type LogRecord, packBody } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { scaled } from '../../support/scale.js';
 import { type TestConsumer, TestGroup } from './test-group.js';

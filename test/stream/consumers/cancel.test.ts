@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { consecutive, LIMITS } from '../../../src/base/index.js';
+import { packBody } from '../../../src/codecs/index.js';
 import { dueCopy } from '../../../src/event/index.js';
-import { END_OF_SCHEDULE } from '../../../src/machine/stream/index.js';
-import { packBody } from '../../../src/wire/index.js';
+import { END_OF_SCHEDULE } from '../../../src/state-machines/stream/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { batch } from '../../support/fakes/test-cluster.js';
 import { jobs, TestGroup } from './test-group.js';

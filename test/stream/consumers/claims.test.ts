@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { consecutive, LIMITS } from '../../../src/base/index.js';
+import { packBody } from '../../../src/codecs/index.js';
 import type { Delivery } from '../../../src/stream/index.js';
-import { packBody } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { jobs, type TestConsumer, TestGroup } from './test-group.js';
 

@@ -8,7 +8,7 @@ import {
   StreamMachine,
   settingsCommand,
   withSharedCheckpoint,
-} from '../../../src/machine/stream/index.js';
+} from '../../../src/state-machines/stream/index.js';
 import { jobs, type TestConsumer, TestGroup } from './test-group.js';
 
 const idOf = (number: number): string => formatEventId({ counter: counter(number), actor: actorId(1) });

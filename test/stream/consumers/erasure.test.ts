@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { consecutive, LIMITS, logIndex } from '../../../src/base/index.js';
-import { StreamMachine } from '../../../src/machine/stream/index.js';
+import { type LogRecord, sha256Hex } from '../../../src/codecs/index.js';
+import { StreamMachine } from '../../../src/state-machines/stream/index.js';
 import { EventSet } from '../../../src/stream/consumers/base/tally.js';
 import type { Delivery } from '../../../src/stream/index.js';
-import { type LogRecord, sha256Hex } from '../../../src/wire/index.js';
 import { TestGroup } from './test-group.js';
 
 const isStuck = ({ event }: Delivery): boolean => event.namespace.startsWith('/stuck');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
-import { packBody } from '../../../src/wire/index.js';
+import { packBody } from '../../../src/codecs/index.js';
 import { TestGroup } from './test-group.js';
 
 for (const delayMs of [undefined, 60_000])

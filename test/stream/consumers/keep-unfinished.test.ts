@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { parseEventId } from '../../../src/event/index.js';
-import type { GroupSettings, SettingsChanges } from '../../../src/machine/stream/index.js';
+import type { GroupSettings, SettingsChanges } from '../../../src/state-machines/stream/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { jobs, type TestConsumer, TestGroup } from './test-group.js';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, present, seededRandom } from '../../../src/base/index.js';
-import type { GroupSettings } from '../../../src/machine/stream/index.js';
+import type { GroupSettings } from '../../../src/state-machines/stream/index.js';
 import type { Delivery, NewKinds } from '../../../src/stream/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { scaled } from '../../support/scale.js';

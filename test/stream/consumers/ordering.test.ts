@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, present, seededRandom } from '../../../src/base/index.js';
+import { packBody } from '../../../src/codecs/index.js';
 import { Ordering } from '../../../src/event/index.js';
-import type { GroupSettings } from '../../../src/machine/stream/index.js';
+import type { GroupSettings } from '../../../src/state-machines/stream/index.js';
 import type { Delivery } from '../../../src/stream/index.js';
-import { packBody } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { scaled } from '../../support/scale.js';
 import { jobs, type TestConsumer, TestGroup } from './test-group.js';

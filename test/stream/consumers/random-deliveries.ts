@@ -1,7 +1,7 @@
 import { FlotillaError, LIMITS, present, seededRandom } from '../../../src/base/index.js';
+import { compileErasureSelector } from '../../../src/codecs/index.js';
 import { parseEventId } from '../../../src/event/index.js';
 import type { Nack, Settlement } from '../../../src/stream/index.js';
-import { compileErasureSelector } from '../../../src/wire/index.js';
 import { type TestConsumer, TestGroup } from './test-group.js';
 
 const NAMESPACES = ['/a', '/a', '/b', '/c', '/d', '/e'];

@@ -1,4 +1,5 @@
 import { actorId, counter, type JobState, present } from '../../../src/base/index.js';
+import { compileErasureSelector, packBody } from '../../../src/codecs/index.js';
 import type { Event, EventId } from '../../../src/event/index.js';
 import { parkedEventOf } from '../../../src/event/index.js';
 import {
@@ -7,7 +8,7 @@ import {
   type GroupSettings,
   isIn,
   mergeRanges,
-} from '../../../src/machine/stream/index.js';
+} from '../../../src/state-machines/stream/index.js';
 import type { WorkerJoin } from '../../../src/stream/consumers/base/consumer.js';
 import { parkedCopies } from '../../../src/stream/consumers/base/parked.js';
 import type {
@@ -19,7 +20,6 @@ import type {
   Settlement,
   Stream,
 } from '../../../src/stream/index.js';
-import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { TestCluster, type TestClusterOptions } from '../../support/fakes/test-cluster.js';
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, present } from '../../../src/base/index.js';
+import { compileErasureSelector, packBody } from '../../../src/codecs/index.js';
 import { parseEventId } from '../../../src/event/index.js';
 import { checkConsumers } from '../../../src/node/diagnostics/consumer-checks.js';
 import { ProgressCommitter } from '../../../src/stream/consumers/base/progress-committer.js';
 import type { Delivery } from '../../../src/stream/index.js';
-import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
 import { jobs, type TestConsumer, TestGroup } from './test-group.js';
 
 const COUNT = 40;

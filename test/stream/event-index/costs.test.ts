@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
+import { eventsInRows } from '../../../src/codecs/index.js';
 import { compileConditions, compileQuery, type NewEvent, type QueryTerms } from '../../../src/event/index.js';
-import { eventsInRows } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import { filled, namesIn, sizeOf } from './filled-stream.js';
 

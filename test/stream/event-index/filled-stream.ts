@@ -1,7 +1,7 @@
 /** A stream with an index on in-memory files, whose reads can be counted. */
 import { LIMITS, present } from '../../../src/base/index.js';
+import { packBody } from '../../../src/codecs/index.js';
 import type { NewEvent } from '../../../src/event/index.js';
-import { packBody } from '../../../src/wire/index.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import type { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
 import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { mock, test as plainTest } from 'node:test';
 import { actorId, counter, LIMITS } from '../../../src/base/index.js';
+import { compileErasureSelector, packBody } from '../../../src/codecs/index.js';
 import {
   compileConditions,
   compileQuery,
@@ -13,7 +14,6 @@ import { scopeOf } from '../../../src/service/context/authorize.js';
 import { filterFor } from '../../../src/service/read/read-request.js';
 import { UNSLICED } from '../../../src/stream/index.js';
 import { scanLog } from '../../../src/stream/lookup/log-scan.js';
-import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';
 import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';

@@ -2,6 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, seededRandom } from '../../../src/base/index.js';
+import { compileErasureSelector, eventsInRows, packBody } from '../../../src/codecs/index.js';
 import {
   compileNamespaces,
   compileQuery,
@@ -12,7 +13,6 @@ import {
 } from '../../../src/event/index.js';
 import { ComponentPattern } from '../../../src/stream/event-index/keys/component-keys.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
-import { compileErasureSelector, eventsInRows, packBody } from '../../../src/wire/index.js';
 import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { referenceFilter } from '../../support/selection/reference-filter.js';

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
+import { packBody } from '../../../src/codecs/index.js';
 import { KEY_HASH_BYTES } from '../../../src/event/index.js';
 import { recordWithKey } from '../../../src/stream/event-index/keys/idempotency-keys.js';
-import { packBody } from '../../../src/wire/index.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { deposit, filled, finished } from './filled-stream.js';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
+import { EMPTY_LOG_TAIL, tailAfter } from '../../../src/codecs/index.js';
 import { OpenFiles, StoredIndexFolder } from '../../../src/storage/index-files/index.js';
 import { IndexFault, IndexWriter } from '../../../src/stream/event-index/index.js';
-import { EMPTY_LOG_TAIL, tailAfter } from '../../../src/wire/index.js';
 import { recordsOf } from '../../storage/event-records.js';
 import { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
 import { namesIn } from './filled-stream.js';

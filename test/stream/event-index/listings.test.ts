@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { CounterSet, finish, LIMITS, logIndex, seededRandom } from '../../../src/base/index.js';
+import { packBody } from '../../../src/codecs/index.js';
 import { compileGlob, formatEventId } from '../../../src/event/index.js';
 import { purgingRecord } from '../../../src/stream/erasure/purged-record.js';
 import type { Stream } from '../../../src/stream/index.js';
-import { packBody } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { TestCluster } from '../../support/fakes/test-cluster.js';

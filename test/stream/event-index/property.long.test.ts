@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, seededRandom } from '../../../src/base/index.js';
-import { packBody } from '../../../src/wire/index.js';
+import { packBody } from '../../../src/codecs/index.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
 import { FIRST_ACTOR } from '../../support/ids.js';

@@ -2,8 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, LIMITS, seededRandom } from '../../../src/base/index.js';
+import { eventOfRow, eventsInRows, eventToJson, packBody } from '../../../src/codecs/index.js';
 import { compileQuery, ERASED_NAMESPACE, type NewEvent } from '../../../src/event/index.js';
-import { type CounterRange, isIn } from '../../../src/machine/stream/index.js';
+import { type CounterRange, isIn } from '../../../src/state-machines/stream/index.js';
 import { namespaceKeyIn } from '../../../src/stream/event-index/keys/id-pages.js';
 import { KEY_KINDS, mayRepeatRecord } from '../../../src/stream/event-index/keys/keys.js';
 import { FORMS, idsOf, type Posting, WHOLE_LOG } from '../../../src/stream/event-index/keys/posting.js';
@@ -11,7 +12,6 @@ import { BlockBuilder } from '../../../src/stream/event-index/tree/block.js';
 import { FileWriter } from '../../../src/stream/event-index/tree/file-writer.js';
 import { rowsIn } from '../../../src/stream/event-index/tree/point-lookup.js';
 import type { Stream } from '../../../src/stream/index.js';
-import { eventOfRow, eventsInRows, eventToJson, packBody } from '../../../src/wire/index.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import type { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
 import { TestCluster } from '../../support/fakes/test-cluster.js';

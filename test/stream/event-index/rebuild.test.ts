@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, seededRandom } from '../../../src/base/index.js';
+import { compileErasureSelector, packBody } from '../../../src/codecs/index.js';
 import { compileGlob, ERASED_NAMESPACE } from '../../../src/event/index.js';
 import { IndexFault } from '../../../src/stream/event-index/index.js';
 import { KEY_KINDS } from '../../../src/stream/event-index/keys/keys.js';
 import { WHOLE_LOG } from '../../../src/stream/event-index/keys/posting.js';
-import { compileErasureSelector, packBody } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { GROUP, type TestCluster } from '../../support/fakes/test-cluster.js';

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, finish, seededRandom } from '../../../src/base/index.js';
+import { EMPTY_LOG_TAIL, type LogRecord, packBody } from '../../../src/codecs/index.js';
 import type { NewEvent } from '../../../src/event/index.js';
-import { appendCommand } from '../../../src/machine/stream/index.js';
+import { appendCommand } from '../../../src/state-machines/stream/index.js';
 import { UNLISTED_COMPONENTS } from '../../../src/stream/event-index/keys/component-keys.js';
 import { KEY_KINDS } from '../../../src/stream/event-index/keys/keys.js';
 import { postingExtent } from '../../../src/stream/event-index/keys/posting.js';
 import { RecordKeys } from '../../../src/stream/event-index/keys/record-keys.js';
 import { addSingleEvent } from '../../../src/stream/event-index/keys/single-event-keys.js';
 import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.js';
-import { EMPTY_LOG_TAIL, type LogRecord, packBody } from '../../../src/wire/index.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { sealedCommand } from '../sealed-command.js';
 

@@ -1,6 +1,7 @@
 /** Compares each kind of query with the reference filter on a full log scan. */
 import assert from 'node:assert/strict';
 import { counter, finish } from '../../../src/base/index.js';
+import { batchesOf, eventsInRows, eventsOf, eventToJson } from '../../../src/codecs/index.js';
 import {
   compileConditions,
   compileNamespaces,
@@ -13,7 +14,6 @@ import { IndexNotReady } from '../../../src/stream/event-index/index.js';
 import { type Stream, UNSLICED } from '../../../src/stream/index.js';
 import { dueCopiesOf, type GroupFilter } from '../../../src/stream/lookup/due-copies.js';
 import { selected } from '../../../src/stream/lookup/selected.js';
-import { batchesOf, eventsInRows, eventsOf, eventToJson } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import type { TestCluster } from '../../support/fakes/test-cluster.js';
 import { GAP } from '../../support/ids.js';

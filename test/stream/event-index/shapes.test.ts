@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS, seededRandom } from '../../../src/base/index.js';
+import { eventsInRows } from '../../../src/codecs/index.js';
 import { compileQuery, type NewEvent } from '../../../src/event/index.js';
 import { Shapes, shapeOfGlob } from '../../../src/stream/event-index/keys/shapes.js';
-import { eventsInRows } from '../../../src/wire/index.js';
 import { readWith } from '../../service/read-fixture.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { referenceFilter } from '../../support/selection/reference-filter.js';

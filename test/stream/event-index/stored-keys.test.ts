@@ -5,8 +5,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { actorId, counter, finish, logIndex } from '../../../src/base/index.js';
+import { EMPTY_LOG_TAIL, packBody } from '../../../src/codecs/index.js';
 import type { NewEvent } from '../../../src/event/index.js';
-import { appendCommand } from '../../../src/machine/stream/index.js';
+import { appendCommand } from '../../../src/state-machines/stream/index.js';
 import { componentKeysOf, UNLISTED_COMPONENTS } from '../../../src/stream/event-index/keys/component-keys.js';
 import { hashKey, KEY_KINDS, linkKey, UNLISTED_TAGS } from '../../../src/stream/event-index/keys/keys.js';
 import { FORMS } from '../../../src/stream/event-index/keys/posting.js';
@@ -16,7 +17,6 @@ import { Shapes, shapeOfGlob } from '../../../src/stream/event-index/keys/shapes
 import { templateKeyOf } from '../../../src/stream/event-index/keys/template-keys.js';
 import { addBackReference } from '../../../src/stream/event-index/tree/back-references.js';
 import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.js';
-import { EMPTY_LOG_TAIL, packBody } from '../../../src/wire/index.js';
 import { sealedCommand } from '../sealed-command.js';
 
 const EVENT: NewEvent = {

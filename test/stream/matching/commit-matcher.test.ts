@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
 import { consecutive, LIMITS } from '../../../src/base/index.js';
+import { compileErasureSelector, compileFilter, packBody } from '../../../src/codecs/index.js';
 import { GroupFeed } from '../../../src/stream/consumers/reading/feed.js';
 import { LocalGroup } from '../../../src/stream/consumers/running/local-group.js';
 import { Subscription } from '../../../src/stream/matching/subscription.js';
-import { compileErasureSelector, compileFilter, packBody } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { TestCluster } from '../../support/fakes/test-cluster.js';
 import { finished, member, type Receiver, tail } from './consumers.js';

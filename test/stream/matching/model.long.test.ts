@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../src/base/index.js';
+import { batchesOf, eventsOf, type FilterTerms, packBody } from '../../../src/codecs/index.js';
 import type { Event } from '../../../src/event/index.js';
 import type { WebhookTransport } from '../../../src/stream/index.js';
-import { batchesOf, eventsOf, type FilterTerms, packBody } from '../../../src/wire/index.js';
 import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';
 import { TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../../../src/base/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { type ClusterNode, type EventClient, readThrough } from '../processes/cluster-node.js';
 import { until } from '../until.js';
 import { counterOf } from './ledger.js';

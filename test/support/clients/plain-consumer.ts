@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { FlotillaError } from '../../../src/base/index.js';
-import { type ClientDuplex, RpcClient } from '../../../src/rpc/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
+import { type ClientDuplex, RpcClient } from '../../../src/grpc-transport/index.js';
 
 type Call = ClientDuplex<proto.ConsumeRequest, proto.ConsumeResponse>;
 

@@ -1,5 +1,5 @@
 import { Client, status as GrpcStatus, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../../src/rpc/index.js';
+import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../../src/grpc-transport/index.js';
 import type { ClusterNode } from '../processes/cluster-node.js';
 
 const TIMEOUT_MS = 30_000;

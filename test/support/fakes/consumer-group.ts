@@ -4,7 +4,7 @@ import {
   ConsumerGroups,
   type GroupSettings,
   type Webhook,
-} from '../../../src/machine/stream/index.js';
+} from '../../../src/state-machines/stream/index.js';
 import { EventCopier, type OpenEvent } from '../../../src/stream/consumers/base/open-event.js';
 
 export const GROUP_SETTINGS: GroupSettings = {

@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { actorId, counter, FlotillaError } from '../../../src/base/index.js';
+import { eventsOf, type PackedBody, type proto } from '../../../src/codecs/index.js';
 import {
   BATCH_HEADER_BYTES,
   formatEventId,
@@ -7,7 +8,6 @@ import {
   type StoredBatch,
   writeBatchHeader,
 } from '../../../src/event/index.js';
-import { eventsOf, type PackedBody, type proto } from '../../../src/wire/index.js';
 
 /** The log shared by the fake nodes of one cluster. Appends commit immediately. */
 export class FakeLog {

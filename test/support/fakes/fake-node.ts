@@ -1,10 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError, VERSION_8 } from '../../../src/base/index.js';
-import { parseEventId, type StoredBatch } from '../../../src/event/index.js';
-import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
-import type { CallContext, DuplexStream, Handlers, ServerStream } from '../../../src/rpc/index.js';
-import { RpcServer } from '../../../src/rpc/server.js';
 import {
   checkPackedBody,
   compileFilter,
@@ -14,7 +10,11 @@ import {
   type PackedBody,
   proto,
   selectEvents,
-} from '../../../src/wire/index.js';
+} from '../../../src/codecs/index.js';
+import { parseEventId, type StoredBatch } from '../../../src/event/index.js';
+import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
+import type { CallContext, DuplexStream, Handlers, ServerStream } from '../../../src/grpc-transport/index.js';
+import { RpcServer } from '../../../src/grpc-transport/server.js';
 import { freePort } from '../processes/free-ports.js';
 import type { FakeLog } from './fake-log.js';
 

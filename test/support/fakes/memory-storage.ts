@@ -8,17 +8,6 @@ import {
   present,
   type TimeBound,
 } from '../../../src/base/index.js';
-import type { MachineKind, StateMachine } from '../../../src/machine/index.js';
-import { type HardState, isBehind, type LastEntry } from '../../../src/raft/index.js';
-import type {
-  GroupDirectory,
-  GroupLog,
-  MachineKinds,
-  NewGroup,
-  PersistRequest,
-  RecoveredGroup,
-  Storage,
-} from '../../../src/raft-group/index.js';
 import {
   type Checkpoint,
   decodeMembership,
@@ -29,7 +18,18 @@ import {
   type Membership,
   sha256Hex,
   tailAfter,
-} from '../../../src/wire/index.js';
+} from '../../../src/codecs/index.js';
+import { type HardState, isBehind, type LastEntry } from '../../../src/raft/index.js';
+import type {
+  GroupDirectory,
+  GroupLog,
+  MachineKinds,
+  NewGroup,
+  PersistRequest,
+  RecoveredGroup,
+  Storage,
+} from '../../../src/raft-group/index.js';
+import type { MachineKind, StateMachine } from '../../../src/state-machines/index.js';
 
 /** The part of a state machine kind that storage needs. */
 type StoredMachine = Pick<MachineKind<never, StateMachine>, 'initial' | 'decode'>;

@@ -11,14 +11,6 @@ import {
   type Random,
 } from '../../../src/base/index.js';
 import { CLUSTER_GROUP, type Cluster, MACHINES, type MemberReport } from '../../../src/cluster/index.js';
-import { CLUSTER_KIND } from '../../../src/machine/cluster/index.js';
-import { STREAM_KIND } from '../../../src/machine/stream/index.js';
-import type { Settings } from '../../../src/raft/index.js';
-import { CLOCK_CHECKS, type GroupHost } from '../../../src/raft-group/index.js';
-import { Links } from '../../../src/sim/runtime/links.js';
-import { Host, type NodeMessage, Process, ProcessScheduler } from '../../../src/sim/runtime/process.js';
-import { EventQueue } from '../../../src/sim/runtime/time.js';
-import type { Stream, StreamHost, WebhookTransport } from '../../../src/stream/index.js';
 import {
   batchesOf,
   type LogRecord,
@@ -26,7 +18,15 @@ import {
   type PackedBody,
   packBody,
   SUPPORTED_VERSIONS,
-} from '../../../src/wire/index.js';
+} from '../../../src/codecs/index.js';
+import type { Settings } from '../../../src/raft/index.js';
+import { CLOCK_CHECKS, type GroupHost } from '../../../src/raft-group/index.js';
+import { Links } from '../../../src/sim/runtime/links.js';
+import { Host, type NodeMessage, Process, ProcessScheduler } from '../../../src/sim/runtime/process.js';
+import { EventQueue } from '../../../src/sim/runtime/time.js';
+import { CLUSTER_KIND } from '../../../src/state-machines/cluster/index.js';
+import { STREAM_KIND } from '../../../src/state-machines/stream/index.js';
+import type { Stream, StreamHost, WebhookTransport } from '../../../src/stream/index.js';
 import { memberOf, RecordingObserver } from './group-parts.js';
 import { MemoryStreamStorage } from './memory-index-files.js';
 import { emptyGroupDisk, type GroupDisk } from './memory-storage.js';

@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:tls';
-import type { Identity } from '../../../src/rpc/index.js';
+import type { Identity } from '../../../src/grpc-transport/index.js';
 import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
 
 /** Starts a TLS server on loopback that counts the bytes that it receives after handshakes. */

@@ -12,9 +12,9 @@ import {
   present,
   type Random,
 } from '../../../src/base/index.js';
+import { encodePlainData, NodeKey, proto, SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
+import { type ChannelSecurity, RpcClient } from '../../../src/grpc-transport/index.js';
 import { CallerHandshake } from '../../../src/peer/handshake.js';
-import { type ChannelSecurity, RpcClient } from '../../../src/rpc/index.js';
-import { encodePlainData, NodeKey, proto, SUPPORTED_VERSIONS } from '../../../src/wire/index.js';
 
 const CALL_MS = 2000;
 const MEET_MS = 10_000;

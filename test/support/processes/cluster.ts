@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { type ClientOptions, FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/wire/index.js';
+import { proto } from '../../../src/codecs/index.js';
 import { Network, type ProxyLaunchOptions } from '../faults/network.js';
 import { firstActorOf, type IdOptions } from '../ids.js';
 import { scaled } from '../scale.js';

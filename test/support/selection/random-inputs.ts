@@ -3,8 +3,8 @@
  * its expected results from reference-filter.ts. Add a new form here, so that all of them cover it.
  */
 import { actorId, counter, LIMITS, type Random } from '../../../src/base/index.js';
+import type { FilterTerms } from '../../../src/codecs/index.js';
 import { dueCopy, type Event, type NewEvent, parkedMetadata, type QueryItem } from '../../../src/event/index.js';
-import type { FilterTerms } from '../../../src/wire/index.js';
 import { FIRST_ACTOR } from '../ids.js';
 import { type Tested, WHERE_TERMS } from './reference-filter.js';
 

@@ -1,5 +1,6 @@
 import type { ClientHttp2Stream, Http2Session } from 'node:http2';
 import { FlotillaError, LIMITS, present, toFlotillaError } from '../../../base/index.js';
+import { decodeMessage, failureFromProto, proto } from '../../../codecs/index.js';
 import {
   CARRIED,
   type CallOptions,
@@ -18,8 +19,7 @@ import {
   type RpcService,
   responseTimeoutError,
   SESSION_HEADER,
-} from '../../../rpc/index.js';
-import { decodeMessage, failureFromProto, proto } from '../../../wire/index.js';
+} from '../../../grpc-transport/index.js';
 import { isUnserved } from '../duplex-call.js';
 import { clientClosed } from '../signals.js';
 import type { VersionCheck } from '../version-check.js';

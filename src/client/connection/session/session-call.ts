@@ -1,5 +1,6 @@
 import { Wakeup } from '../../../async/index.js';
 import { FlotillaError, LIMITS } from '../../../base/index.js';
+import { decodeMessage, proto } from '../../../codecs/index.js';
 import {
   type CarriedMethod,
   FrameQueue,
@@ -8,8 +9,7 @@ import {
   NO_PAYLOAD,
   serialise,
   weightOf,
-} from '../../../rpc/index.js';
-import { decodeMessage, proto } from '../../../wire/index.js';
+} from '../../../grpc-transport/index.js';
 import { onAbort, STOPPED } from '../signals.js';
 
 export interface CallTerms {

@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS } from '../../../base/index.js';
-import { frameOf, serialise, weightOf } from '../../../rpc/index.js';
-import { decodeMessage, proto } from '../../../wire/index.js';
+import { decodeMessage, proto } from '../../../codecs/index.js';
+import { frameOf, serialise, weightOf } from '../../../grpc-transport/index.js';
 import { closedBeforeOpen, type DuplexCall, type DuplexEvents } from '../duplex-call.js';
 import { type CallTerms, type Carrier, SessionCall } from './session-call.js';
 

@@ -1,5 +1,5 @@
+import type { proto } from '../../../codecs/index.js';
 import { globOfTemplate } from '../../../event/index.js';
-import type { proto } from '../../../wire/index.js';
 import type { EventKind } from '../event-kind.js';
 import { derivationsOf, hashOf, schemaHashOf } from './fingerprints.js';
 import type { MigrationChange } from './migration-report.js';

@@ -1,6 +1,6 @@
 import { FlotillaError, finish, LIMITS } from '../../../base/index.js';
+import { compileErasureSelector } from '../../../codecs/index.js';
 import { canonicalTags, formatEventId, matchesQuery } from '../../../event/index.js';
-import { compileErasureSelector } from '../../../wire/index.js';
 import type { ErasureSelector, MissedEvents } from '../../admin/erasure.js';
 import { definitionsByGlob } from '../../admin/recorded-definitions.js';
 import type { ClientContext } from '../../connection/client-context.js';

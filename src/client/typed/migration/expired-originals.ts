@@ -1,3 +1,4 @@
+import { proto } from '../../../codecs/index.js';
 import {
   dueNamespace,
   eventBehind,
@@ -8,7 +9,6 @@ import {
   parkedEventOf,
   parseEventId,
 } from '../../../event/index.js';
-import { proto } from '../../../wire/index.js';
 import { callWithRetry } from '../../connection/call-with-retry.js';
 import type { ClientContext } from '../../connection/client-context.js';
 import type { EventKind } from '../event-kind.js';

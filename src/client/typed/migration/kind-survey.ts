@@ -1,5 +1,5 @@
 import { LIMITS } from '../../../base/index.js';
-import type { proto } from '../../../wire/index.js';
+import type { proto } from '../../../codecs/index.js';
 import { erasureAdvice } from '../../options/wrong-event.js';
 import type { Event } from '../../read/event.js';
 import type { EventKind } from '../event-kind.js';

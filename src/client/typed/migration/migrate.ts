@@ -1,5 +1,5 @@
 import { FlotillaError, invalidArgument, LIMITS } from '../../../base/index.js';
-import { proto } from '../../../wire/index.js';
+import { proto } from '../../../codecs/index.js';
 import { addTags } from '../../admin/added-tags.js';
 import { definitionsByGlob } from '../../admin/recorded-definitions.js';
 import { callWithRetry } from '../../connection/call-with-retry.js';

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../../base/index.js';
-import type { proto } from '../../../wire/index.js';
+import type { proto } from '../../../codecs/index.js';
 import type { ClientContext } from '../../connection/client-context.js';
 import type { EventKind } from '../event-kind.js';
 import { derivationsOf, hasNewUpcast } from './fingerprints.js';

@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS } from '../../../base/index.js';
-import { eventFromProto, proto } from '../../../wire/index.js';
+import { eventFromProto, proto } from '../../../codecs/index.js';
 import { callNode, withRetry } from '../../connection/call-with-retry.js';
 import type { ClientContext } from '../../connection/client-context.js';
 import { type Event, plainEvent } from '../../read/event.js';

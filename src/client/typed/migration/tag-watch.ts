@@ -1,5 +1,5 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../../base/index.js';
-import type { proto } from '../../../wire/index.js';
+import type { proto } from '../../../codecs/index.js';
 import type { ClientContext } from '../../connection/client-context.js';
 import { warnOnce } from '../../options/warnings.js';
 import type { Event } from '../../read/event.js';

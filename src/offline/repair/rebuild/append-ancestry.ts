@@ -1,8 +1,8 @@
 import { CounterSet } from '../../../base/index.js';
-import { StreamMachine } from '../../../machine/stream/index.js';
+import type { LogRecord } from '../../../codecs/index.js';
 import type { GroupLog } from '../../../raft-group/index.js';
+import { StreamMachine } from '../../../state-machines/stream/index.js';
 import type { NewClusterPlan } from '../../../storage/directory/index.js';
-import type { LogRecord } from '../../../wire/index.js';
 import { ancestryRecord } from '../../ancestry-record.js';
 import { InheritedErasures } from '../../inherited-erasures.js';
 import { openFolder, recordsBetween, type StoppedFolder, tailAfterAll } from '../../new-cluster-membership.js';

@@ -1,14 +1,14 @@
 import { join } from 'node:path';
 import { type GroupId, present } from '../../../base/index.js';
 import { CLUSTER_GROUP } from '../../../cluster/index.js';
-import { type CatalogueEntry, streamOf } from '../../../machine/cluster/index.js';
-import { Ancestry, decodeLogBegin, StreamMachine } from '../../../machine/stream/index.js';
+import { EMPTY_LOG_TAIL, type LogTail, type Membership } from '../../../codecs/index.js';
+import { type CatalogueEntry, streamOf } from '../../../state-machines/cluster/index.js';
+import { Ancestry, decodeLogBegin, StreamMachine } from '../../../state-machines/stream/index.js';
 import { type Boots, describeOutdated, groupIdsAmong } from '../../../storage/directory/index.js';
 import { unlessDataLoss } from '../../../storage/disk/index.js';
 import { nodeDisk } from '../../../storage/level/index.js';
 import { lostEntries, Tombstones } from '../../../storage/log/index.js';
 import { DEFAULT_GROUP } from '../../../stream/index.js';
-import { EMPTY_LOG_TAIL, type LogTail, type Membership } from '../../../wire/index.js';
 import { contentOf, viewGroup } from '../../inspect/group-view.js';
 import { GroupVerification } from '../../inspect/verify-group.js';
 import { withScratch } from '../../locked-node.js';

@@ -1,6 +1,7 @@
 import { join, resolve } from 'node:path';
 import { actorId, FlotillaError, type GroupId } from '../../../base/index.js';
-import { type ExportedErasure, listedCounters } from '../../../machine/stream/index.js';
+import { sha256Hex } from '../../../codecs/index.js';
+import { type ExportedErasure, listedCounters } from '../../../state-machines/stream/index.js';
 import {
   groupEntriesAmong,
   groupsPathOf,
@@ -18,7 +19,6 @@ import { nodeDisk } from '../../../storage/level/index.js';
 import { type Marker, markerPath, segmentsPath } from '../../../storage/log/index.js';
 import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../../../storage/segment/index.js';
 import { requireKnownFormats } from '../../../upgrade/index.js';
-import { sha256Hex } from '../../../wire/index.js';
 import type { StoppedNodeAddress } from '../../locked-node.js';
 import { beginNewCluster, type NewCluster, type StoppedFolder } from '../../new-cluster-membership.js';
 import { appendAncestry } from './append-ancestry.js';

@@ -1,8 +1,9 @@
 import { join } from 'node:path';
 import { type GroupId, LIMITS, logIndex, present, term } from '../../../base/index.js';
 import { CLUSTER_GROUP } from '../../../cluster/index.js';
-import { CLUSTER_KIND, type ClusterState, UNPINNED } from '../../../machine/cluster/index.js';
-import { STREAM_KIND } from '../../../machine/stream/index.js';
+import { EMPTY_LOG_TAIL, type LogRecord } from '../../../codecs/index.js';
+import { CLUSTER_KIND, type ClusterState, UNPINNED } from '../../../state-machines/cluster/index.js';
+import { STREAM_KIND } from '../../../state-machines/stream/index.js';
 import {
   groupIdsAmong,
   groupsPathOf,
@@ -13,7 +14,6 @@ import { readCheckedFile, replaceCheckedFile } from '../../../storage/disk/index
 import type { LevelStorage } from '../../../storage/index.js';
 import { pathExists } from '../../../storage/level/index.js';
 import { writeJournal } from '../../../storage/log/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord } from '../../../wire/index.js';
 import {
   foundingOf,
   type NewCluster,

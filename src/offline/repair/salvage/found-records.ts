@@ -1,8 +1,5 @@
 import { crc32 } from 'node:zlib';
 import { readUint64, viewOf } from '../../../base/index.js';
-import { readBatch, type StoredBatch } from '../../../event/index.js';
-import { traitsOf } from '../../../machine/index.js';
-import { piecesOfDatabase } from '../../../storage/level/index.js';
 import {
   follows,
   type LogRecord,
@@ -11,7 +8,10 @@ import {
   RECORD_HEADER_BYTES,
   TRAILER_BYTES,
   tailAfter,
-} from '../../../wire/index.js';
+} from '../../../codecs/index.js';
+import { readBatch, type StoredBatch } from '../../../event/index.js';
+import { traitsOf } from '../../../state-machines/index.js';
+import { piecesOfDatabase } from '../../../storage/level/index.js';
 
 /** A record found during salvage. If it is not intact, its headers are consistent but a batch body is corrupt. */
 export interface FoundRecord {

@@ -1,8 +1,5 @@
 import { join } from 'node:path';
 import { type GroupId, logIndex } from '../../../base/index.js';
-import { unlessDataLoss } from '../../../storage/disk/index.js';
-import { nodeDisk } from '../../../storage/level/index.js';
-import { type ContentsSummary, databasePath, readCheckpoint, termAt } from '../../../storage/segment/index.js';
 import {
   decodeMembership,
   EMPTY_LOG_TAIL,
@@ -10,7 +7,10 @@ import {
   type LogTail,
   type Membership,
   tailAfter,
-} from '../../../wire/index.js';
+} from '../../../codecs/index.js';
+import { unlessDataLoss } from '../../../storage/disk/index.js';
+import { nodeDisk } from '../../../storage/level/index.js';
+import { type ContentsSummary, databasePath, readCheckpoint, termAt } from '../../../storage/segment/index.js';
 import { counterBefore } from '../../ancestry-record.js';
 import { contentOf, type GroupView, viewGroup } from '../../inspect/group-view.js';
 import { type FoundRecord, recordsInDatabase } from './found-records.js';

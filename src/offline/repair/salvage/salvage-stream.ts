@@ -2,10 +2,17 @@ import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import { BackupFolder, BackupWriter, lockBackupFolder } from '../../../backup/directory/index.js';
 import { FlotillaError, type GroupId, groupId, invalidArgument } from '../../../base/index.js';
+import {
+  batchesOf,
+  type EventJson,
+  encodeCheckpoint,
+  eventsOf,
+  eventToJson,
+  tailAfter,
+} from '../../../codecs/index.js';
 import { ERASED_NAMESPACE } from '../../../event/index.js';
-import { type CatalogueEntry, streamNamed, streamOf } from '../../../machine/cluster/index.js';
+import { type CatalogueEntry, streamNamed, streamOf } from '../../../state-machines/cluster/index.js';
 import { LinkCollection } from '../../../stream/index.js';
-import { batchesOf, type EventJson, encodeCheckpoint, eventsOf, eventToJson, tailAfter } from '../../../wire/index.js';
 import { ancestryRecord } from '../../ancestry-record.js';
 import { type StoppedNodeAddress, withLockedNode } from '../../locked-node.js';
 import { LOST_NAMESPACE } from './placeholders.js';

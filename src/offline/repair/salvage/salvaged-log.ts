@@ -1,8 +1,8 @@
 import { actorId, LIMITS, term } from '../../../base/index.js';
+import { follows, type LogRecord, type LogTail, tailAfter } from '../../../codecs/index.js';
 import { readBatch } from '../../../event/index.js';
-import type { Erased } from '../../../machine/stream/index.js';
+import type { Erased } from '../../../state-machines/stream/index.js';
 import { purgeRecord } from '../../../stream/index.js';
-import { follows, type LogRecord, type LogTail, tailAfter } from '../../../wire/index.js';
 import { ancestryRecord, counterBefore } from '../../ancestry-record.js';
 import { erasedBy } from '../../erased-data.js';
 import type { FoundRecord } from './found-records.js';

@@ -1,4 +1,5 @@
 import { asciiBytes } from '../../../base/index.js';
+import { follows, type LogRecord, type LogTail, partsOf } from '../../../codecs/index.js';
 import {
   BATCH_HEADER_BYTES,
   DIGESTS_FLAG,
@@ -12,8 +13,7 @@ import {
   type StoredBatch,
   writeBatchHeader,
 } from '../../../event/index.js';
-import type { CounterRange } from '../../../machine/stream/index.js';
-import { follows, type LogRecord, type LogTail, partsOf } from '../../../wire/index.js';
+import type { CounterRange } from '../../../state-machines/stream/index.js';
 import { type FoundRecord, isCorruptBatch } from './found-records.js';
 import { placeholderBatch, resealed } from './placeholders.js';
 

@@ -1,13 +1,13 @@
 import { logIndex } from '../../../base/index.js';
-import { encodeContent } from '../../../machine/cluster/index.js';
+import { type Checkpoint, type LogTail, sha256Hex } from '../../../codecs/index.js';
+import { encodeContent } from '../../../state-machines/cluster/index.js';
 import {
   type Ancestry,
   type CounterRange,
   mergeRanges,
   StreamMachine,
   without,
-} from '../../../machine/stream/index.js';
-import { type Checkpoint, type LogTail, sha256Hex } from '../../../wire/index.js';
+} from '../../../state-machines/stream/index.js';
 import type { SalvagedLog } from './salvaged-log.js';
 
 /** The data of a stream that no surviving replica can provide. */

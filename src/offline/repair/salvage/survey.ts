@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { actorId, type GroupId, groupId, LIMITS } from '../../../base/index.js';
 import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../../cluster/index.js';
+import type { LogRecord } from '../../../codecs/index.js';
 import { DEFAULT_STREAM } from '../../../event/index.js';
 import {
   type Backups,
@@ -11,11 +12,10 @@ import {
   type NewStream,
   streamNamed,
   streamOf,
-} from '../../../machine/cluster/index.js';
+} from '../../../state-machines/cluster/index.js';
 import { groupIdsAmong } from '../../../storage/directory/index.js';
 import { nodeDisk } from '../../../storage/level/index.js';
 import { DEFAULT_GROUP, incarnationOf } from '../../../stream/index.js';
-import type { LogRecord } from '../../../wire/index.js';
 import { viewGroup } from '../../inspect/group-view.js';
 import { incarnationIn, ReplicaCopy } from './replica-copy.js';
 import type { Sources } from './replica-folder.js';

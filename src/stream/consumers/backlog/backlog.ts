@@ -1,5 +1,6 @@
 import { withTimeout } from '../../../async/index.js';
 import type { CounterSet } from '../../../base/index.js';
+import type { Clock } from '../../../raft-group/index.js';
 import {
   type ConsumerGroup,
   lagOf,
@@ -7,8 +8,7 @@ import {
   missedSpansOf,
   type StoredFilter,
   without,
-} from '../../../machine/stream/index.js';
-import type { Clock } from '../../../raft-group/index.js';
+} from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
 import { missedFilter, openFilter } from '../base/group-filters.js';
 import { parkedNamespaces } from '../base/parked.js';

@@ -1,6 +1,6 @@
 import { FlotillaError, firstWhere, LIMITS } from '../../../base/index.js';
 import { Ordering, parkedEventOf } from '../../../event/index.js';
-import { type ConsumerGroup, groupCommand, isIn, type ParkedLoss } from '../../../machine/stream/index.js';
+import { type ConsumerGroup, groupCommand, isIn, type ParkedLoss } from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
 import { parkedNamespaces } from '../base/parked.js';
 import { type CountedLog, scanToCount } from '../base/tally.js';

@@ -6,6 +6,7 @@ import {
   patternsOf,
   patternsWithout,
 } from '../../../event/index.js';
+import type { Clock } from '../../../raft-group/index.js';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -14,8 +15,7 @@ import {
   type LedgerSpan,
   missedSpansOf,
   type StoredFilter,
-} from '../../../machine/stream/index.js';
-import type { Clock } from '../../../raft-group/index.js';
+} from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
 import type { GroupFilter } from '../../lookup/due-copies.js';
 import { groupFilter } from '../base/group-filters.js';

@@ -6,7 +6,7 @@ import {
   firstUncountedOf,
   isIn,
   type StoredFilter,
-} from '../../../machine/stream/index.js';
+} from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
 import { openFilter } from '../base/group-filters.js';
 import { type CountedLog, EventSet, scanToCount } from '../base/tally.js';

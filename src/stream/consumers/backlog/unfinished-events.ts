@@ -1,7 +1,7 @@
 import { LIMITS, type UnfinishedState } from '../../../base/index.js';
 import { type Event, type EventId, parkedEventOf } from '../../../event/index.js';
-import { type ConsumerGroup, groupKey } from '../../../machine/stream/index.js';
 import type { Clock } from '../../../raft-group/index.js';
+import { type ConsumerGroup, groupKey } from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
 import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
 import { missedFilter, openFilter } from '../base/group-filters.js';

@@ -1,7 +1,8 @@
 /** The event that records a cancellation. It stays after the state has forgotten the cancelled job. */
+
+import { type PackedBody, packBody } from '../../../codecs/index.js';
 import type { Event, EventId } from '../../../event/index.js';
-import type { ConsumerGroup } from '../../../machine/stream/index.js';
-import { type PackedBody, packBody } from '../../../wire/index.js';
+import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
 
 const GENERATION_KEY = 'cancelled-generation';
 

@@ -1,7 +1,7 @@
 import { FlotillaError } from '../../../base/index.js';
 import type { Event } from '../../../event/index.js';
-import type { Proposed } from '../../../machine/index.js';
-import type { AttemptReport, GroupSettings } from '../../../machine/stream/index.js';
+import type { Proposed } from '../../../state-machines/index.js';
+import type { AttemptReport, GroupSettings } from '../../../state-machines/stream/index.js';
 import type { SubmittedBatch } from '../../base/ports.js';
 
 /** An event as a consumer receives it. */

@@ -1,6 +1,6 @@
 import { LIMITS } from '../../../base/index.js';
-import type { FailedEvent } from '../../../machine/stream/index.js';
 import type { Clock } from '../../../raft-group/index.js';
+import type { FailedEvent } from '../../../state-machines/stream/index.js';
 import type { ConsumerState } from './consumer.js';
 
 /** Each time that an event is lost with its consumer again, its `batchLimit` is divided by this factor. */

@@ -1,3 +1,4 @@
+import { compileStoredFilter, type FilterTerms } from '../../../codecs/index.js';
 import {
   ANY_NAMESPACE,
   canonicalTags,
@@ -8,8 +9,7 @@ import {
   type Ordering,
   tagOfKey,
 } from '../../../event/index.js';
-import type { ConsumerGroup } from '../../../machine/stream/index.js';
-import { compileStoredFilter, type FilterTerms } from '../../../wire/index.js';
+import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
 import { type GroupFilter, type QueuedEvent, withDueCopies } from '../../lookup/due-copies.js';
 import { viewed } from '../../lookup/selected.js';
 import { withOutcome } from './ledger-filter.js';

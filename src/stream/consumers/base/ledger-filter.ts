@@ -1,6 +1,12 @@
+import { sha256Hex } from '../../../codecs/index.js';
 import { compileNamespaces, type Event, Ordering } from '../../../event/index.js';
-import { endOfEntries, type FilterLedger, hashedName, isIn, type LedgerSpan } from '../../../machine/stream/index.js';
-import { sha256Hex } from '../../../wire/index.js';
+import {
+  endOfEntries,
+  type FilterLedger,
+  hashedName,
+  isIn,
+  type LedgerSpan,
+} from '../../../state-machines/stream/index.js';
 import type { GroupFilter } from '../../lookup/due-copies.js';
 
 type Outcome = LedgerSpan['outcome'] | 'open';

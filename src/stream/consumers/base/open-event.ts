@@ -1,6 +1,6 @@
 import { AssertionFailure, type Counter } from '../../../base/index.js';
 import { type Event, sizeOf, withOccurrence, withTags } from '../../../event/index.js';
-import type { CounterRange } from '../../../machine/stream/index.js';
+import type { CounterRange } from '../../../state-machines/stream/index.js';
 import type { QueuedEvent } from '../../lookup/due-copies.js';
 import type { Lease } from './consumer.js';
 import { DeliveryHistory } from './delivery-history.js';

@@ -1,6 +1,6 @@
+import { type PackedBody, packBody } from '../../../codecs/index.js';
 import { type Event, NAME_END, type NamespaceFilter, PARKED_ROOT, parkedMetadata } from '../../../event/index.js';
-import type { CounterRange } from '../../../machine/stream/index.js';
-import { type PackedBody, packBody } from '../../../wire/index.js';
+import type { CounterRange } from '../../../state-machines/stream/index.js';
 import { namespaceBelow, shortReason } from '../../base/system-copy.js';
 import { type ScannedLog, scanLog } from '../../lookup/log-scan.js';
 import type { OpenEvent } from './open-event.js';

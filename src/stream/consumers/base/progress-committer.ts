@@ -1,5 +1,6 @@
 import { ignoreFailure, LIMITS, type Term } from '../../../base/index.js';
-import type { Proposed } from '../../../machine/index.js';
+import { sha256Hex } from '../../../codecs/index.js';
+import type { Proposed } from '../../../state-machines/index.js';
 import {
   type AttemptReport,
   type ConsumerGroup,
@@ -16,8 +17,7 @@ import {
   type RateUsage,
   withoutRange,
   withRange,
-} from '../../../machine/stream/index.js';
-import { sha256Hex } from '../../../wire/index.js';
+} from '../../../state-machines/stream/index.js';
 import type { DeferredProgress } from '../../base/deferred-progress.js';
 import type { SubmittedBatch } from '../../base/ports.js';
 import type { OpenEvent } from './open-event.js';

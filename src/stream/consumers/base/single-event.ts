@@ -1,5 +1,5 @@
 /** Looks at one event as a consumer group's feed would, without reading the events before it. */
-import { type ConsumerGroup, isIn } from '../../../machine/stream/index.js';
+import { type ConsumerGroup, isIn } from '../../../state-machines/stream/index.js';
 import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
 import { type ScannedLog, scanLog } from '../../lookup/log-scan.js';
 import { outcomesIn } from './ledger-filter.js';

@@ -1,5 +1,6 @@
 import type { Semaphore } from '../../../async/index.js';
 import { type CounterSet, FlotillaError, firstWhere } from '../../../base/index.js';
+import { sha256Hex } from '../../../codecs/index.js';
 import { type Event, Ordering } from '../../../event/index.js';
 import {
   type ConsumerGroup,
@@ -9,8 +10,7 @@ import {
   isIn,
   mergeRanges,
   without,
-} from '../../../machine/stream/index.js';
-import { sha256Hex } from '../../../wire/index.js';
+} from '../../../state-machines/stream/index.js';
 import type { GroupFilter } from '../../lookup/due-copies.js';
 import { type ScannedLog, type ScanStep, scanLog } from '../../lookup/log-scan.js';
 

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
 import { SerialQueue } from '../../../async/index.js';
 import { FlotillaError, ignoreFailure, LIMITS, type Term } from '../../../base/index.js';
-import { type GroupSettings, groupCommand, type RecordedWorker } from '../../../machine/stream/index.js';
 import type { Clock, Timer } from '../../../raft-group/index.js';
+import { type GroupSettings, groupCommand, type RecordedWorker } from '../../../state-machines/stream/index.js';
 import type { StreamGroup } from '../../base/stream-group.js';
 import type { WorkerJoin } from './consumer.js';
 

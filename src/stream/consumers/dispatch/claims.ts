@@ -2,7 +2,7 @@
 import { createHmac, timingSafeEqual } from 'node:crypto';
 import { actorId, counter } from '../../../base/index.js';
 import { ANY_NAMESPACE, type EventId, parkedEventOf } from '../../../event/index.js';
-import { type ConsumerGroup, isIn, type RecordedWorker } from '../../../machine/stream/index.js';
+import { type ConsumerGroup, isIn, type RecordedWorker } from '../../../state-machines/stream/index.js';
 import type { ScannedLog } from '../../lookup/log-scan.js';
 import { groupFilter } from '../base/group-filters.js';
 import { EventCopier, type OpenEvent } from '../base/open-event.js';

@@ -1,6 +1,6 @@
 import { BoundedQueue, LIMITS, present } from '../../../base/index.js';
-import type { GroupSettings } from '../../../machine/stream/index.js';
 import type { Clock, Timer } from '../../../raft-group/index.js';
+import type { GroupSettings } from '../../../state-machines/stream/index.js';
 import type { ConsumerState, Delivery, Lease } from '../base/consumer.js';
 import type { OpenEvent } from '../base/open-event.js';
 import { DeclinedEvents } from './declined.js';

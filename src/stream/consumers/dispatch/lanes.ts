@@ -1,6 +1,6 @@
 import { BoundedQueue, type GroupOrder, present } from '../../../base/index.js';
 import { type Event, Ordering } from '../../../event/index.js';
-import type { GroupSettings } from '../../../machine/stream/index.js';
+import type { GroupSettings } from '../../../state-machines/stream/index.js';
 import type { Lane, OpenEvent } from '../base/open-event.js';
 import type { ParkedHolds } from './parked-holds.js';
 

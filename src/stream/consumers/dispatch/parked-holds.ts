@@ -1,7 +1,13 @@
 import { CounterSet, firstWhere, LIMITS } from '../../../base/index.js';
 import type { Event } from '../../../event/index.js';
 import { parkedEventOf } from '../../../event/index.js';
-import { type ConsumerGroup, type CounterRange, isIn, mergeRanges, without } from '../../../machine/stream/index.js';
+import {
+  type ConsumerGroup,
+  type CounterRange,
+  isIn,
+  mergeRanges,
+  without,
+} from '../../../state-machines/stream/index.js';
 import type { ScannedLog } from '../../lookup/log-scan.js';
 import { parkedCopies } from '../base/parked.js';
 import { rangeOf } from '../base/tally.js';

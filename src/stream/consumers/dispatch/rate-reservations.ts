@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS } from '../../../base/index.js';
-import type { Starts } from '../../../machine/stream/index.js';
 import type { Clock, Timer } from '../../../raft-group/index.js';
+import type { Starts } from '../../../state-machines/stream/index.js';
 import { NO_CHANGES, type ProgressCommitter } from '../base/progress-committer.js';
 import type { RateWindow } from './rate-window.js';
 

@@ -1,7 +1,12 @@
 import { LIMITS } from '../../../base/index.js';
+import { sha256Hex } from '../../../codecs/index.js';
 import type { Event } from '../../../event/index.js';
-import { type ConsumerGroup, hashedName, isHashed, type NamespaceCursor } from '../../../machine/stream/index.js';
-import { sha256Hex } from '../../../wire/index.js';
+import {
+  type ConsumerGroup,
+  hashedName,
+  isHashed,
+  type NamespaceCursor,
+} from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
 import { type ScannedLog, scanLog } from '../../lookup/log-scan.js';
 import { keyFilter, openFilter } from '../base/group-filters.js';

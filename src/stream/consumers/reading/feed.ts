@@ -1,7 +1,7 @@
 import { runSliced } from '../../../async/index.js';
 import { advanced, type LogIndex, logIndex } from '../../../base/index.js';
 import type { Event } from '../../../event/index.js';
-import { type ConsumerGroup, type CounterRange, isIn } from '../../../machine/stream/index.js';
+import { type ConsumerGroup, type CounterRange, isIn } from '../../../state-machines/stream/index.js';
 import { firstOf, indexFrom, isOvertaken } from '../../base/stream-group.js';
 import { Search } from '../../event-index/index.js';
 import type { GroupFilter } from '../../lookup/due-copies.js';

@@ -1,7 +1,7 @@
 import { Wakeup } from '../../../async/index.js';
 import { FlotillaError, LIMITS } from '../../../base/index.js';
-import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../../../machine/stream/index.js';
 import type { Clock, Timer } from '../../../raft-group/index.js';
+import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
 import type { ScannedLog } from '../../lookup/log-scan.js';
 import type { SkipCount } from '../backlog/skip-count.js';

@@ -1,6 +1,12 @@
 import type { Event } from '../../../event/index.js';
 import { parkedEventOf } from '../../../event/index.js';
-import { type CounterRange, expiredReplaysOf, isIn, mergeRanges, without } from '../../../machine/stream/index.js';
+import {
+  type CounterRange,
+  expiredReplaysOf,
+  isIn,
+  mergeRanges,
+  without,
+} from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
 import type { ScannedLog } from '../../lookup/log-scan.js';
 import { parkedCopies } from '../base/parked.js';

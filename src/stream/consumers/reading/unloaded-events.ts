@@ -1,7 +1,7 @@
 import { runSliced } from '../../../async/index.js';
 import { counter, FlotillaError, LIMITS, type Work } from '../../../base/index.js';
+import { batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../../../codecs/index.js';
 import { ERASED_NAMESPACE, type Event, parkedEventOf } from '../../../event/index.js';
-import { batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../../../wire/index.js';
 import { firstOf, retryIfOvertaken } from '../../base/stream-group.js';
 import { queued } from '../../lookup/due-copies.js';
 import type { ScannedLog } from '../../lookup/log-scan.js';

@@ -8,7 +8,7 @@ import {
   jobExpiryMsOf,
   mergeRanges,
   without,
-} from '../../../machine/stream/index.js';
+} from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
 import { DeliveryHistory } from '../base/delivery-history.js';
 import type { OpenEvent } from '../base/open-event.js';

@@ -1,8 +1,8 @@
 import { withTimeout } from '../../../async/index.js';
 import { FlotillaError, type JobReason, LIMITS } from '../../../base/index.js';
 import { type Event, formatEventId, parkedEventOf, tagOfKey } from '../../../event/index.js';
-import { type ConsumerGroup, type CounterRange, isIn, without } from '../../../machine/stream/index.js';
 import type { Clock } from '../../../raft-group/index.js';
+import { type ConsumerGroup, type CounterRange, isIn, without } from '../../../state-machines/stream/index.js';
 import { keyFilter, openFilter } from '../base/group-filters.js';
 import type { Job } from '../base/jobs.js';
 import type { OpenEvent } from '../base/open-event.js';

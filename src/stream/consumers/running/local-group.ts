@@ -6,7 +6,7 @@ import {
   type GroupSettings,
   lagOf,
   rateLimitOf,
-} from '../../../machine/stream/index.js';
+} from '../../../state-machines/stream/index.js';
 import type { DeferredProgress } from '../../base/deferred-progress.js';
 import { firstOf } from '../../base/stream-group.js';
 import type { StreamOptions } from '../../context/stream-options.js';

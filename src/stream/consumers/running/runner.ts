@@ -9,14 +9,14 @@ import {
   toFlotillaError,
 } from '../../../base/index.js';
 import type { EventId } from '../../../event/index.js';
+import type { Timer } from '../../../raft-group/index.js';
 import {
   type ConsumerGroup,
   type CounterRange,
   isIn,
   type RecordedWorker,
   rateLimitOf,
-} from '../../../machine/stream/index.js';
-import type { Timer } from '../../../raft-group/index.js';
+} from '../../../state-machines/stream/index.js';
 import type { DeferredProgress } from '../../base/deferred-progress.js';
 import { type ConsumerHandle, type ConsumerPort, ConsumerState } from '../base/consumer.js';
 import { type Job, selecting } from '../base/jobs.js';

@@ -1,7 +1,7 @@
 import { FlotillaError, ignoreFailure, invalidArgument, LIMITS, present } from '../../../base/index.js';
-import type { Proposed } from '../../../machine/index.js';
-import type { AttemptReport } from '../../../machine/stream/index.js';
 import type { Clock, Timer } from '../../../raft-group/index.js';
+import type { Proposed } from '../../../state-machines/index.js';
+import type { AttemptReport } from '../../../state-machines/stream/index.js';
 import type { StreamGroup } from '../../base/stream-group.js';
 import { shortReason } from '../../base/system-copy.js';
 import { type ConsumerState, ExpiredDeliveries, type Nack, type Settlement } from '../base/consumer.js';

@@ -1,4 +1,4 @@
-import type { ConsumerGroup } from '../../../machine/stream/index.js';
+import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
 import type { ConsumerState, Lease } from '../base/consumer.js';
 import type { OpenEvent } from '../base/open-event.js';
 import type { WorkerRecords } from '../base/worker-records.js';

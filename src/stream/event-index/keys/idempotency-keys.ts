@@ -1,5 +1,5 @@
+import type { LogRecord } from '../../../codecs/index.js';
 import { idempotencyKeysIn } from '../../../event/index.js';
-import type { LogRecord } from '../../../wire/index.js';
 import { hashKey, KEY_KINDS } from './keys.js';
 import { firstPosting, type IndexPart, type PostingSink, type Span, writeRecordPosting } from './posting.js';
 

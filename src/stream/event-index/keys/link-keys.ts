@@ -1,8 +1,8 @@
 import type { TimeSlices } from '../../../async/index.js';
 import { ByteSink, type Work } from '../../../base/index.js';
+import { type LogRecord, plainSizeOf, writeRow, writeRowNamespace } from '../../../codecs/index.js';
 import { type Event, NO_TAGS } from '../../../event/index.js';
-import { linkHeaderOf } from '../../../machine/stream/index.js';
-import { type LogRecord, plainSizeOf, writeRow, writeRowNamespace } from '../../../wire/index.js';
+import { linkHeaderOf } from '../../../state-machines/stream/index.js';
 import { type CountedLog, eventsAt } from '../links/events-at.js';
 import { decodeLinks, withAdded } from '../links/links.js';
 import { componentKeysOf } from './component-keys.js';

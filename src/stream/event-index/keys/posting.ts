@@ -1,6 +1,6 @@
 import { andThen } from '../../../async/index.js';
 import { ByteSink, ByteSource } from '../../../base/index.js';
-import { type LogTail, readRowBounds } from '../../../wire/index.js';
+import { type LogTail, readRowBounds } from '../../../codecs/index.js';
 import type { TagNames } from './tag-names.js';
 
 /*

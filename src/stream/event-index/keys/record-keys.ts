@@ -1,5 +1,4 @@
 import { ByteSink, consecutive, firstWhere, LIMITS, present, type Work } from '../../../base/index.js';
-import type { StoredBatch } from '../../../event/index.js';
 import {
   type BodyReader,
   batchesOf,
@@ -9,7 +8,8 @@ import {
   plainSizeOf,
   writeRow,
   writeRowNamespace,
-} from '../../../wire/index.js';
+} from '../../../codecs/index.js';
+import type { StoredBatch } from '../../../event/index.js';
 import { componentKeysOf, isKindKey, UNLISTED_COMPONENTS } from './component-keys.js';
 import { PAGE_EVENTS, writePage } from './id-pages.js';
 import { counterKey, KEY_KINDS, keyOf, tagKey, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';

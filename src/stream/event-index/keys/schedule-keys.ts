@@ -1,5 +1,6 @@
 import type { TimeSlices } from '../../../async/index.js';
 import { firstWhere, LIMITS, logIndex } from '../../../base/index.js';
+import type { LogRecord } from '../../../codecs/index.js';
 import {
   SCHEDULE_FLAG,
   type ScheduleKey,
@@ -7,8 +8,7 @@ import {
   scheduledIn,
   schedulePartsIn,
 } from '../../../event/index.js';
-import { decodeErasure, decodeScheduleUpdate } from '../../../machine/stream/index.js';
-import type { LogRecord } from '../../../wire/index.js';
+import { decodeErasure, decodeScheduleUpdate } from '../../../state-machines/stream/index.js';
 import type { CommittedLog } from '../../base/ports.js';
 import { KEY_KINDS, keyAfter } from './keys.js';
 import type { KeyCursor, Span } from './posting.js';

@@ -1,6 +1,6 @@
 import { ByteSink } from '../../../base/index.js';
+import { batchesOf, type LogRecord, transcodeRow, writeRowNamespace } from '../../../codecs/index.js';
 import { NO_TAGS } from '../../../event/index.js';
-import { batchesOf, type LogRecord, transcodeRow, writeRowNamespace } from '../../../wire/index.js';
 import { componentKeysOf } from './component-keys.js';
 import { writePage } from './id-pages.js';
 import { counterKey, KEY_KINDS, keyOf, TAG_PREFIX, typeHashOf, typeKey } from './keys.js';

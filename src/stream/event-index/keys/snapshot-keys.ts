@@ -1,6 +1,10 @@
 import { LIMITS } from '../../../base/index.js';
-import { type AggregateSnapshot, decodeAggregateSnapshot, isPurgedSnapshot } from '../../../machine/stream/index.js';
-import type { LogRecord } from '../../../wire/index.js';
+import type { LogRecord } from '../../../codecs/index.js';
+import {
+  type AggregateSnapshot,
+  decodeAggregateSnapshot,
+  isPurgedSnapshot,
+} from '../../../state-machines/stream/index.js';
 import { hashKey, KEY_KINDS } from './keys.js';
 import { firstPosting, type IndexPart, type PostingSink, type Span, writeRecordPosting } from './posting.js';
 

@@ -9,7 +9,6 @@ import {
   logIndex,
   type Work,
 } from '../../../base/index.js';
-import { ERASED_NAMESPACE, type Event } from '../../../event/index.js';
 import {
   batchesOf,
   eventIn,
@@ -18,7 +17,8 @@ import {
   openingStoredBatch,
   plainSizeOf,
   tailAfter,
-} from '../../../wire/index.js';
+} from '../../../codecs/index.js';
+import { ERASED_NAMESPACE, type Event } from '../../../event/index.js';
 import type { CommittedLog } from '../../base/ports.js';
 
 export interface CountedLog extends CommittedLog {

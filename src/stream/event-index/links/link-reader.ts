@@ -1,7 +1,7 @@
 import type { TimeSlices } from '../../../async/index.js';
 import { FlotillaError, LIMITS, logIndex } from '../../../base/index.js';
-import { type LinkDirectory, type LinkHeader, linkHeaderOf } from '../../../machine/stream/index.js';
-import type { LogRecord, LogTail } from '../../../wire/index.js';
+import type { LogRecord, LogTail } from '../../../codecs/index.js';
+import { type LinkDirectory, type LinkHeader, linkHeaderOf } from '../../../state-machines/stream/index.js';
 import type { CommittedLog } from '../../base/ports.js';
 import { decodeLinks, type Links } from './links.js';
 

@@ -2,6 +2,15 @@
 import { runSliced, type TimeSlices } from '../../../async/index.js';
 import type { Work } from '../../../base/index.js';
 import {
+  batchesOf,
+  eventIn,
+  type LogRecord,
+  openingStoredBatch,
+  packBody,
+  plainSizeOf,
+  queriedFieldsOf,
+} from '../../../codecs/index.js';
+import {
   BATCH_HEADER_BYTES,
   ERASED_NAMESPACE,
   type Event,
@@ -11,15 +20,6 @@ import {
   type StoredBatch,
   writeBatchHeader,
 } from '../../../event/index.js';
-import {
-  batchesOf,
-  eventIn,
-  type LogRecord,
-  openingStoredBatch,
-  packBody,
-  plainSizeOf,
-  queriedFieldsOf,
-} from '../../../wire/index.js';
 import type { LogMatches } from '../../base/ports.js';
 import type { LinkReader } from './link-reader.js';
 import { type Links, withAdded } from './links.js';

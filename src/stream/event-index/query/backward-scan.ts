@@ -1,5 +1,5 @@
 import { assert, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../../base/index.js';
-import { type LogRecord, plainSizeOf } from '../../../wire/index.js';
+import { type LogRecord, plainSizeOf } from '../../../codecs/index.js';
 import type { CommittedLog } from '../../base/ports.js';
 import type { Span } from '../keys/posting.js';
 

@@ -1,7 +1,7 @@
 import { andThen } from '../../../async/index.js';
 import type { ActorId, Counter, CounterSet } from '../../../base/index.js';
+import { type EventRow, splitRows } from '../../../codecs/index.js';
 import { ERASED_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
-import { type EventRow, splitRows } from '../../../wire/index.js';
 import { isKindKey } from '../keys/component-keys.js';
 import { namespaceKeyIn } from '../keys/id-pages.js';
 import { isLinkKey, isNamespaceKey, linkKey, passIn, textOf } from '../keys/keys.js';

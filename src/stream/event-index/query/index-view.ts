@@ -1,9 +1,9 @@
 import { andThen } from '../../../async/index.js';
 import { type ActorId, actorId, type CounterSet, type LogIndex, logIndex } from '../../../base/index.js';
+import type { EventRow, LogTail } from '../../../codecs/index.js';
 import { ANY_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
-import type { AggregateSnapshot } from '../../../machine/stream/index.js';
 import type { Redaction } from '../../../raft-group/index.js';
-import type { EventRow, LogTail } from '../../../wire/index.js';
+import type { AggregateSnapshot } from '../../../state-machines/stream/index.js';
 import { recordWithKey } from '../keys/idempotency-keys.js';
 import type { Posting, Span } from '../keys/posting.js';
 import { type SchedulePage, type ScheduleQuery, type Seeker, schedulePage } from '../keys/schedule-keys.js';

@@ -1,7 +1,7 @@
 import { andThen, everyInTurn } from '../../../async/index.js';
 import { ByteSink } from '../../../base/index.js';
+import { type EventRow, type EventRows, eventOfRow, joinRows, writeRowNamespace } from '../../../codecs/index.js';
 import { ANY_NAMESPACE, ERASED_NAMESPACE, matchesQuery, type Query } from '../../../event/index.js';
-import { type EventRow, type EventRows, eventOfRow, joinRows, writeRowNamespace } from '../../../wire/index.js';
 import { UNSLICED } from '../../base/ports.js';
 import { isLinkKey, isNamespaceKey, KEY_KINDS, textOf } from '../keys/keys.js';
 import { FORMS, type Posting, type Span } from '../keys/posting.js';

@@ -1,7 +1,7 @@
 import { runSliced, type TimeSlices, type Waiter } from '../../../async/index.js';
 import { firstWhere, LIMITS, type LogIndex, logIndex, present, type Work } from '../../../base/index.js';
+import { batchesOf, type EventRow, eventOfRow, type LogRecord, namespacesIn } from '../../../codecs/index.js';
 import { type Event, matchesQuery, type NamespaceFilter, type Query } from '../../../event/index.js';
-import { batchesOf, type EventRow, eventOfRow, type LogRecord, namespacesIn } from '../../../wire/index.js';
 import { type LogMatches, UNSLICED } from '../../base/ports.js';
 import type { EventIndex } from '../event-index.js';
 import { FORMS, type Posting, type Span } from '../keys/posting.js';

@@ -1,4 +1,4 @@
-import type { CounterRange } from '../../../machine/stream/index.js';
+import type { CounterRange } from '../../../state-machines/stream/index.js';
 import { counterKey, isLinkKey, isNamespaceKey, KEY_KINDS, type KeyRange } from '../keys/keys.js';
 import { FORMS, type Posting, type PostingSink, writeIdsPosting, writePosting } from '../keys/posting.js';
 import { rowsIn } from './point-lookup.js';

@@ -1,4 +1,4 @@
-import type { CounterRange } from '../../../machine/stream/index.js';
+import type { CounterRange } from '../../../state-machines/stream/index.js';
 import type { Coverage } from '../keys/posting.js';
 
 /** A file that is being written. */

@@ -1,6 +1,6 @@
 import type { Semaphore, TimeSlices } from '../../../async/index.js';
 import { LIMITS, present } from '../../../base/index.js';
-import type { LogTail } from '../../../wire/index.js';
+import type { LogTail } from '../../../codecs/index.js';
 import type { IndexPart } from '../keys/posting.js';
 import type { IndexBudget } from './budget.js';
 import { writeSliced } from './flush.js';

@@ -1,5 +1,5 @@
 import { assert, ByteSink, ByteSource, uint32At, type Work } from '../../../base/index.js';
-import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../../wire/index.js';
+import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../../codecs/index.js';
 import { addIdempotencyKeys } from '../keys/idempotency-keys.js';
 import { UNLISTED_TAGS } from '../keys/keys.js';
 import { addingLinkKeys, type LinkedEvents } from '../keys/link-keys.js';

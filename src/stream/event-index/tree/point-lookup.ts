@@ -1,5 +1,5 @@
 import { andThen } from '../../../async/index.js';
-import { type EventRow, splitRows } from '../../../wire/index.js';
+import { type EventRow, splitRows } from '../../../codecs/index.js';
 import { namespaceKeyIn } from '../keys/id-pages.js';
 import { counterKey, isNamespaceKey, KEY_KINDS, textOf } from '../keys/keys.js';
 import { FORMS, firstPosting, type IndexPart, type KeyCursor, type Posting, WHOLE_LOG } from '../keys/posting.js';

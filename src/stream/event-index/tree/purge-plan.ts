@@ -1,7 +1,7 @@
 import type { TimeSlices } from '../../../async/index.js';
+import { eventOfRow, type LogTail } from '../../../codecs/index.js';
 import { ERASED_NAMESPACE } from '../../../event/index.js';
-import { type CounterRange, isIn } from '../../../machine/stream/index.js';
-import { eventOfRow, type LogTail } from '../../../wire/index.js';
+import { type CounterRange, isIn } from '../../../state-machines/stream/index.js';
 import { keysOfEvent } from '../keys/event-keys.js';
 import { namespaceKeyIn } from '../keys/id-pages.js';
 import { counterKey, KEY_KINDS, keyAfter } from '../keys/keys.js';

@@ -1,6 +1,6 @@
 import { ByteSink, firstWhere } from '../../../base/index.js';
-import { type CounterRange, isIn } from '../../../machine/stream/index.js';
-import { joinRows } from '../../../wire/index.js';
+import { joinRows } from '../../../codecs/index.js';
+import { type CounterRange, isIn } from '../../../state-machines/stream/index.js';
 import { namespaceKeyIn, writePage } from '../keys/id-pages.js';
 import { isNamespaceKey, KEY_KINDS, textOf } from '../keys/keys.js';
 import { FORMS, type IndexPart, idsOf, type Posting, writeIdsPosting, writeRowsPosting } from '../keys/posting.js';

@@ -1,5 +1,5 @@
 import { asciiText, ByteSink } from '../../../base/index.js';
-import type { LogTail } from '../../../wire/index.js';
+import type { LogTail } from '../../../codecs/index.js';
 import type { Coverage, IndexPart, KeyCursor } from '../keys/posting.js';
 import { Shapes } from '../keys/shapes.js';
 import { appendChecksum, verified } from './block.js';

@@ -1,5 +1,5 @@
+import type { LogRecord } from '../../../codecs/index.js';
 import { ERASED_NAMESPACE } from '../../../event/index.js';
-import type { LogRecord } from '../../../wire/index.js';
 import { namespaceKeyIn } from '../keys/id-pages.js';
 import { KEY_KINDS, keyOf } from '../keys/keys.js';
 import { type Posting, readPosting, type Span } from '../keys/posting.js';

@@ -1,7 +1,7 @@
 import type { ActorId, LogIndex } from '../../../base/index.js';
-import type { Ancestry, LinkDirectory } from '../../../machine/stream/index.js';
+import type { LogRecord } from '../../../codecs/index.js';
 import type { Clock, CurrentRedaction, GroupLog } from '../../../raft-group/index.js';
-import type { LogRecord } from '../../../wire/index.js';
+import type { Ancestry, LinkDirectory } from '../../../state-machines/stream/index.js';
 import type { CountedLog } from '../links/events-at.js';
 import type { IndexBudget } from '../tree/budget.js';
 import type { IndexFolder } from '../tree/folder.js';

@@ -1,8 +1,8 @@
 import { runSliced } from '../../../async/index.js';
 import { FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../../base/index.js';
-import { type Ancestry, StreamMachine } from '../../../machine/stream/index.js';
+import { isSamePosition, type LogRecord, type LogTail } from '../../../codecs/index.js';
 import { type GroupLog, systemClock } from '../../../raft-group/index.js';
-import { isSamePosition, type LogRecord, type LogTail } from '../../../wire/index.js';
+import { type Ancestry, StreamMachine } from '../../../state-machines/stream/index.js';
 import { type LinkedEvents, readLinked } from '../keys/link-keys.js';
 import { IndexBudget, tableBytesOf } from '../tree/budget.js';
 import { IndexFault, type IndexFolder } from '../tree/folder.js';

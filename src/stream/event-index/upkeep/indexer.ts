@@ -1,7 +1,7 @@
 import { runSliced } from '../../../async/index.js';
 import { FlotillaError, finish, LIMITS, logIndex, type Work } from '../../../base/index.js';
+import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../../codecs/index.js';
 import type { Timer } from '../../../raft-group/index.js';
-import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../../wire/index.js';
 import { type LinkedEvents, readLinked } from '../keys/link-keys.js';
 import { type BudgetUser, tableBytesOf } from '../tree/budget.js';
 import { IndexFault, type IndexReader, type Purge } from '../tree/folder.js';

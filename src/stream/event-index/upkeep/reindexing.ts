@@ -1,6 +1,6 @@
 import { runSliced, type TimeSlices } from '../../../async/index.js';
 import { logIndex, present } from '../../../base/index.js';
-import { type LogRecord, type LogTail, tailAfter } from '../../../wire/index.js';
+import { type LogRecord, type LogTail, tailAfter } from '../../../codecs/index.js';
 import { readLinked } from '../keys/link-keys.js';
 import type { CountedLog } from '../links/events-at.js';
 import { IndexFault } from '../tree/folder.js';

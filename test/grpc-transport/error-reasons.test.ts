@@ -1,0 +1,62 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { type ErrorCode, type ErrorReason, errorFromRecord, FlotillaError } from '../../src/base/index.js';
+import { decodeMessage, encodeMessage, failureFromProto, failureToProto, proto } from '../../src/codecs/index.js';
+import { budgetExhausted } from '../../src/grpc-transport/port-connections.js';
+import { errorFromStatus, statusFromError } from '../../src/grpc-transport/status.js';
+import { problemOf } from '../../src/http/server/problem.js';
+import type { TokenKeys } from '../../src/security/index.js';
+import { authenticate } from '../../src/service/auth/authenticate.js';
+import { requireIncarnation } from '../../src/service/context/streams.js';
+import { AppendWindow } from '../../src/service/produce/append-window.js';
+
+test('trailers, Failure messages and HTTP problems carry the reason, whatever the wording', () => {
+  const error = new FlotillaError('TOO_MANY_REQUESTS', 'any wording', { reason: 'APPEND_OVERLOAD' });
+  const failure = decodeMessage(proto.Failure, encodeMessage(proto.Failure, failureToProto(error)));
+  assert.equal(errorFromStatus(statusFromError(error), { address: 'a:1' }).reason, 'APPEND_OVERLOAD');
+  assert.equal(failureFromProto(failure).reason, 'APPEND_OVERLOAD');
+  assert.equal(problemOf(error).reason, 'APPEND_OVERLOAD');
+});
+
+test('ignores an unknown error reason from a later release', () => {
+  const error = errorFromRecord({ code: 'NOT_FOUND', message: 'x', reason: 'LATER' });
+  assert.deepEqual([error.code, 'reason' in error], ['NOT_FOUND', false]);
+});
+
+test('derives the error reason from the message text of earlier releases', () => {
+  const messages: [ErrorCode, string, ErrorReason | undefined][] = [
+    ['POSITION_MISMATCH', "producer.incarnation: the stream's is a, not b", 'INCARNATION_MISMATCH'],
+    ['NO_LEADER', "producer.incarnation: does not match this node's", undefined],
+    ['UNAUTHENTICATED', 'authorization: the token is none of this cluster', 'INVALID_TOKEN'],
+    ['UNAUTHENTICATED', 'user, password: invalid user name or password', undefined],
+    ['TOO_MANY_REQUESTS', 'key a has reached its grpc_connections limit of 3 on this node', 'CONNECTION_LIMIT'],
+    ['TOO_MANY_REQUESTS', 'key append_bytes has reached its rate limit', undefined],
+  ];
+  for (const [code, message, reason] of messages)
+    assert.equal(errorFromRecord({ code, message }).reason, reason, message);
+});
+
+const FAILING_CALLS: Partial<Record<ErrorReason, () => unknown>> = {
+  MALFORMED_MESSAGE: () => decodeMessage(proto.Failure, Uint8Array.of(0x0a, 0x05)),
+  INVALID_TOKEN: () =>
+    authenticate({ authorization: 'Basic x', hasClusterKey: false }, { apiKeys: [], users: [] }, {} as TokenKeys),
+  INCARNATION_MISMATCH: () =>
+    requireIncarnation({ group: { incarnation: 'a', hasLeaderContact: true } } as never, 'b', 'producer.incarnation'),
+  APPEND_OVERLOAD: () => {
+    const window = new AppendWindow(() => undefined);
+    void window.track('a', 2 ** 31, new Promise<void>(() => undefined));
+    window.requireRoom('a');
+  },
+  CONNECTION_LIMIT: () => {
+    throw budgetExhausted('grpc_connections', { used: 1, limit: 1 });
+  },
+};
+
+for (const [reason, call] of Object.entries(FAILING_CALLS))
+  test(`a node reports ${reason} with the message text that earlier clients match`, () => {
+    assert.throws(call, (error: FlotillaError) => {
+      assert.equal(error.reason, reason);
+      assert.equal(errorFromRecord({ code: error.code, message: error.message }).reason, reason);
+      return true;
+    });
+  });
