@@ -131,8 +131,8 @@ test('the import rules detect each deliberately added violation', async () => {
     assert.ok(isSeen || rule === 'no-circular-import', `${rule} missed ${path}:\n${output}`);
     remove(path);
   }
-  assert.match(output, /no-circular-import: src\/wire\/(egg|hen)\.ts/);
-  assert.match(output, /no-circular-import: src\/wire\/(head|tail)\.ts/);
+  assert.match(output, /no-circular-import: src\/codecs\/(egg|hen)\.ts/);
+  assert.match(output, /no-circular-import: src\/codecs\/(head|tail)\.ts/);
   for (const path of Object.keys(companions)) remove(path);
 });
 

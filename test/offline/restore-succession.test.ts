@@ -4,7 +4,8 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { openObjectStore } from '../../src/object-store/index.js';
-import { previewRestore, type RestoreOptions, restoreFrom, verifyBackupHistory } from '../../src/offline/index.js';
+import { previewRestore, restoreFrom, verifyBackupHistory } from '../../src/offline/index.js';
+import type { RestoreOptions } from '../../src/offline/restore/restore.js';
 import { HOUR_MS, MINUTE_MS, Site } from '../backup/fixture.js';
 import { scratchDirectory } from '../storage/fixture.js';
 
