@@ -470,15 +470,7 @@ exports:
   flotilla/offline value listBackupHistories:
     (): { arg0: $BackupLocation, returns: { Promise<0>: { Array<0>: $BackupHistory } } }
   flotilla/offline value listForBackup:
-    ():
-      {
-        arg0:
-          {
-            readCatalogue: unknown,
-            streams: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $StreamSummary } } } }
-          },
-        returns: { Promise<0>: $CatalogueListing }
-      }
+    (): { arg0: $FlotillaClient, returns: { Promise<0>: $CatalogueListing } }
   flotilla/offline value nodesIn:
     (): { arg0: string, returns: { Promise<0>: { Array<0>: number } } }
   flotilla/offline value previewRestore:
@@ -677,7 +669,7 @@ types:
         ():
           {
             arg0: string,
-            arg1: { (): { arg0: { readLog: unknown }, returns: { Promise<0>: $BackupRun } } },
+            arg1: { (): { arg0: $FlotillaClient, returns: { Promise<0>: $BackupRun } } },
             returns: { Promise<0>: $BackupRun }
           }
       }
@@ -708,7 +700,7 @@ types:
     backupKey?: string
     url: string
   $BackupOptions:
-    client: { readLog: unknown }
+    client: $FlotillaClient
     directory: string
     onProgress?: { (): { arg0: { bytes: number, index: number, through: number }, returns: void } }
     stream: string
@@ -2188,7 +2180,7 @@ types:
   $RestoreIntoOptions:
     backupDirectory: string
     backupKey?: string
-    client: { restoreLog: unknown }
+    client: $FlotillaClient
     erasures?: { Array<0>: $ExportedErasure }
     history?: string
     intactOnly?: boolean

@@ -35,10 +35,7 @@ export interface BackupAllOptions {
   /** From {@link listForBackup}. Without it, users and API keys are not backed up. */
   readonly catalogue?: CatalogueCopy | undefined;
   /** Calls `run` with a client for the given stream. */
-  readonly withClientOf: (
-    stream: string,
-    run: (client: Pick<FlotillaClient, 'readLog'>) => Promise<BackupRun>,
-  ) => Promise<BackupRun>;
+  readonly withClientOf: (stream: string, run: (client: FlotillaClient) => Promise<BackupRun>) => Promise<BackupRun>;
   readonly directory: string;
 }
 
@@ -53,9 +50,7 @@ export interface CatalogueListing extends Pick<BackupAllOptions, 'streams' | 'ca
 }
 
 /** Fetches the streams and accounts for {@link backUpAll}, or only the streams if the accounts are unavailable. */
-export async function listForBackup(
-  client: Pick<FlotillaClient, 'readCatalogue' | 'streams'>,
-): Promise<CatalogueListing> {
+export async function listForBackup(client: FlotillaClient): Promise<CatalogueListing> {
   try {
     const catalogue = await client.readCatalogue();
     return { streams: catalogue.streams, catalogue };
@@ -231,7 +226,7 @@ async function gapError(previous: BackupFolder, { backup, addedGaps = [] }: Back
   );
 }
 
-async function clusterOf(client: Pick<FlotillaClient, 'readLog'>): Promise<string> {
+async function clusterOf(client: FlotillaClient): Promise<string> {
   for await (const part of client.readLog()) if (part.kind === 'start') return part.start.clusterId;
   throw new FlotillaError('INTERNAL', 'the log transfer ended before any data arrived');
 }

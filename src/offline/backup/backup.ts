@@ -36,7 +36,7 @@ export interface BackupSummary
 }
 
 export interface BackupOptions {
-  readonly client: Pick<FlotillaClient, 'readLog'>;
+  readonly client: FlotillaClient;
   readonly stream: string;
   readonly directory: string;
   /** Called with the bytes received and the current log position. */

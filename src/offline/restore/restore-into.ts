@@ -10,7 +10,7 @@ import { erasureSteps, streamSteps } from './restore-steps.js';
 import { requireEvents, type StreamOutcome, StreamRestore } from './restore-stream.js';
 
 export interface RestoreIntoOptions extends RestoreSelection {
-  readonly client: Pick<FlotillaClient, 'restoreLog'>;
+  readonly client: FlotillaClient;
   /** The name of the new stream. */
   readonly stream: string;
   /** The number of replicas, up to 7. Default: 3, or the cluster size if smaller. */
