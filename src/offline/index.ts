@@ -17,6 +17,7 @@ export { type InspectedGroup, type InspectedNode, type InspectedSegment, inspect
 export type { Corruption, RepairAction, VerifiedGroup } from './inspect/verify-group.js';
 export { type Verification, verifyNode } from './inspect/verify-node.js';
 export type { StoppedNodeAddress } from './locked-node.js';
+export type { LogClient } from './log-client.js';
 export {
   inspectSurvivor,
   recoverSurvivor,

@@ -26,7 +26,7 @@ function setUp() {
 
 for (const harm of ['missing', 'corrupt'])
   for (const isDeleted of [false, true])
-    test(`the last release takes over after a ${harm} delta of a ${isDeleted ? 'deleted' : 'live'} stream`, async () => {
+    test(`the last release continues after a ${harm} delta of a ${isDeleted ? 'deleted' : 'live'} stream`, async () => {
       const { site, cluster, rollBack, upgrade, damages } = setUp();
       const orders = cluster.create('orders');
       for (const text of ['a', 'b', 'secret']) {

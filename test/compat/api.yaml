@@ -428,6 +428,7 @@ exports:
   flotilla/offline type InspectedGroup: $InspectedGroup
   flotilla/offline type InspectedNode: $InspectedNode
   flotilla/offline type InspectedSegment: $InspectedSegment
+  flotilla/offline type LogClient: $LogClient
   flotilla/offline type Repair: $Repair
   flotilla/offline type RepairAction: $RepairAction
   flotilla/offline type RepairOptions: $RepairOptions
@@ -470,7 +471,7 @@ exports:
   flotilla/offline value listBackupHistories:
     (): { arg0: $BackupLocation, returns: { Promise<0>: { Array<0>: $BackupHistory } } }
   flotilla/offline value listForBackup:
-    (): { arg0: $FlotillaClient, returns: { Promise<0>: $CatalogueListing } }
+    (): { arg0: $LogClient, returns: { Promise<0>: $CatalogueListing } }
   flotilla/offline value nodesIn:
     (): { arg0: string, returns: { Promise<0>: { Array<0>: number } } }
   flotilla/offline value previewRestore:
@@ -669,7 +670,7 @@ types:
         ():
           {
             arg0: string,
-            arg1: { (): { arg0: $FlotillaClient, returns: { Promise<0>: $BackupRun } } },
+            arg1: { (): { arg0: $LogClient, returns: { Promise<0>: $BackupRun } } },
             returns: { Promise<0>: $BackupRun }
           }
       }
@@ -700,7 +701,7 @@ types:
     backupKey?: string
     url: string
   $BackupOptions:
-    client: $FlotillaClient
+    client: $LogClient
     directory: string
     onProgress?: { (): { arg0: { bytes: number, index: number, through: number }, returns: void } }
     stream: string
@@ -1698,6 +1699,8 @@ types:
   $Loaded:
     position: string
     state: generic
+  $LogClient:
+    streams: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $StreamSummary } } } }
   $LoopOptions:
     consumerName?: string
     maxRunMs?: number
@@ -2180,7 +2183,7 @@ types:
   $RestoreIntoOptions:
     backupDirectory: string
     backupKey?: string
-    client: $FlotillaClient
+    client: $LogClient
     erasures?: { Array<0>: $ExportedErasure }
     history?: string
     intactOnly?: boolean

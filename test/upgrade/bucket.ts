@@ -4,7 +4,8 @@ import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { listBackupHistories, verifyBackupHistory } from '../../src/offline/index.js';
-import { assertContains, assertNoOtherKeys, type Expected, type ExpectedIncomplete } from './expected.js';
+import { assertContains, assertNoOtherKeys } from './assertions.js';
+import type { Expected, ExpectedIncomplete } from './expected.js';
 import type { Unpacked } from './fixtures.js';
 
 function locationOf({ bucketUrl, folder }: Unpacked, key?: string): { url: string; backupKey: string | undefined } {

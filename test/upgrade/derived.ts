@@ -5,14 +5,8 @@
 import assert from 'node:assert/strict';
 import type { CheckpointStore, Event, FlotillaClient } from '../../src/client/index.js';
 import { toArray } from '../support/to-array.js';
-import {
-  assertDelivers,
-  assertNoOtherKeys,
-  type ExpectedAggregate,
-  type ExpectedDerived,
-  type ExpectedProjection,
-  summaryOf,
-} from './expected.js';
+import { assertDelivers, assertNoOtherKeys } from './assertions.js';
+import { type ExpectedAggregate, type ExpectedDerived, type ExpectedProjection, summaryOf } from './expected.js';
 
 /** Checks the whole section. It runs the consumer groups and projections, so it can be called only once. */
 export async function assertDerived(client: FlotillaClient, derived: ExpectedDerived): Promise<void> {

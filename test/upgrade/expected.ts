@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Event, EventInput, FlotillaClient, ReadOptions } from '../../src/client/index.js';
 import { toArray } from '../support/to-array.js';
-import { until } from '../support/until.js';
+import { assertContains, assertNoOtherKeys } from './assertions.js';
 import { FIXTURES } from './fixtures.js';
 import type { ExpectedLenient } from './lenient.js';
 import type { ExpectedVersion8 } from './version-8.js';
@@ -151,26 +151,9 @@ export function expectedOf(fixture: string): Expected {
   return expected;
 }
 
-/** Fails if the fixture of a new release has an expected property that no test checks yet. */
-export function assertNoOtherKeys(others: object): void {
-  assert.deepEqual(Object.keys(others), [], 'no test checks these keys of the fixture');
-}
-
 export function summaryOf(events: readonly Event[]): { events: number; sha256: string } {
   const lines = events.map(({ id, namespace, data }) => `${id}\t${namespace}\t${Buffer.from(data).toString('base64')}`);
   return { events: events.length, sha256: digest(lines) };
-}
-
-/** Asserts that the consumer group delivers these events, in any order, and then has no lag. */
-export async function assertDelivers(client: FlotillaClient, name: string, ids: readonly string[]): Promise<void> {
-  const delivered: string[] = [];
-  for await (const delivery of client.group(name).deliveries()) {
-    delivered.push(delivery.event.id);
-    await delivery.acknowledge();
-    if (delivered.length === ids.length) break;
-  }
-  assert.deepEqual(delivered.sort(), ids);
-  await until(`${name} has nothing pending`, async () => (await client.group(name).info()).lag === 0);
 }
 
 /** Checks every key except `pending` and `undelivered`, which can only be checked by consuming the events. */
@@ -206,26 +189,6 @@ export async function assertStream(client: FlotillaClient, stream: ExpectedStrea
   };
   assertContains(actual, expected);
   if (refuses !== undefined) await assert.rejects(client.append([refuses]), /schema/);
-}
-
-/** Asserts deep equality, but allows extra keys in `actual`. */
-export function assertContains(actual: unknown, expected: unknown): void {
-  assert.deepEqual(restricted(actual, expected), expected);
-}
-
-/** Converts dates to the strings that the JSON files hold. */
-export function asJson(value: unknown): unknown {
-  return JSON.parse(JSON.stringify(value));
-}
-
-function restricted(actual: unknown, shape: unknown): unknown {
-  if (Array.isArray(actual) && Array.isArray(shape)) return actual.map((each, at) => restricted(each, shape[at]));
-  if (!isObject(actual) || !isObject(shape) || Object.keys(shape).length === 0) return actual;
-  return Object.fromEntries(Object.keys(shape).map((key) => [key, restricted(actual[key], shape[key])]));
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null;
 }
 
 export function digest(lines: readonly string[]): string {

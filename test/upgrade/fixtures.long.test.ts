@@ -18,12 +18,10 @@ import { freePort, isReserved } from '../support/processes/free-ports.js';
 import { TestKey } from '../support/processes/secure-cluster.js';
 import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
+import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
 import { assertHistories, assertIncomplete, assertUploaded } from './bucket.js';
 import { assertDerived, assertDerivedAgain } from './derived.js';
 import {
-  assertContains,
-  assertDelivers,
-  assertNoOtherKeys,
   assertStream,
   type Expected,
   type ExpectedCsv,
@@ -212,7 +210,7 @@ for (const name of ARCHIVES) {
 
   if (lenient !== undefined)
     for (const isChanged of [false, true])
-      test(`the state of the fixture ${name} keeps its meaning${isChanged ? ' after other changes' : ''}`, async (context) => {
+      test(`the fixture ${name} keeps its meaning${isChanged ? ' after other changes' : ''}`, async (context) => {
         const fixture = new Unpacked(context, name);
         await start(fixture, expected);
         const access = await assertAccess(fixture, expected);

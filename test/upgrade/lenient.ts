@@ -8,7 +8,7 @@ import { defineEvents, type EventInput, type FlotillaClient } from '../../src/cl
 import { Receiver } from '../support/clients/receiver.js';
 import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
-import { assertContains, assertDelivers, assertNoOtherKeys } from './expected.js';
+import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
 
 type Ids = readonly string[];
 

@@ -10,7 +10,8 @@ import {
 } from '../../src/client/index.js';
 import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
-import { asJson, assertContains, assertNoOtherKeys, digest } from './expected.js';
+import { asJson, assertContains, assertNoOtherKeys } from './assertions.js';
+import { digest } from './expected.js';
 
 /** All other keys are compared with the projection's `info()`. */
 interface ExpectedProjection {

@@ -4,7 +4,8 @@ import { defineEvents, type EventInput, type FlotillaClient, type ReadOptions } 
 import type { StandardSchema } from '../../src/client/typed/standard-schema.js';
 import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
-import { asJson, assertContains, assertDelivers, assertNoOtherKeys, digest } from './expected.js';
+import { asJson, assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
+import { digest } from './expected.js';
 
 interface Pending {
   readonly group: string;

@@ -3,7 +3,8 @@ import assert from 'node:assert/strict';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
-import { assertContains, assertDelivers, assertNoOtherKeys, digest, type ExpectedQuota } from './expected.js';
+import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
+import { digest, type ExpectedQuota } from './expected.js';
 
 interface ExpectedJobs {
   readonly group: string;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import type { FlotillaClient } from '../../src/client/index.js';
 import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
-import { assertContains, assertDelivers, assertNoOtherKeys } from './expected.js';
+import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
 
 interface Holder {
   readonly group: string;

@@ -10,8 +10,8 @@ export function encodePlainData(value: unknown): Uint8Array {
 }
 
 /**
- * The inverse of {@link encodePlainData}. It also reads `v8.serialize`, which a node of 0.7.0 sends until it has learned
- * the active version. Byte arrays may be views of the input. Throws INVALID_ARGUMENT.
+ * The inverse of {@link encodePlainData}. It also reads `v8.serialize`, which a node of 0.7.0 sends until it has
+ * learned the active version. Byte arrays may be views of the input. Throws INVALID_ARGUMENT.
  */
 export function decodePlainData(bytes: Uint8Array): unknown {
   try {

@@ -15,9 +15,10 @@ import {
 } from '../../backup/directory/index.js';
 import { checkpointNotesOf } from '../../backup/index.js';
 import { FlotillaError, ignoreFailure, toFlotillaError } from '../../base/index.js';
-import type { FlotillaClient, StreamSummary } from '../../client/index.js';
+import type { StreamSummary } from '../../client/index.js';
 import type { CatalogueCopy } from '../../codecs/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
+import type { LogClient } from '../log-client.js';
 import { type BackupRun, backUpAfter } from './backup.js';
 
 /**
@@ -35,7 +36,7 @@ export interface BackupAllOptions {
   /** From {@link listForBackup}. Without it, users and API keys are not backed up. */
   readonly catalogue?: CatalogueCopy | undefined;
   /** Calls `run` with a client for the given stream. */
-  readonly withClientOf: (stream: string, run: (client: FlotillaClient) => Promise<BackupRun>) => Promise<BackupRun>;
+  readonly withClientOf: (stream: string, run: (client: LogClient) => Promise<BackupRun>) => Promise<BackupRun>;
   readonly directory: string;
 }
 
@@ -50,7 +51,7 @@ export interface CatalogueListing extends Pick<BackupAllOptions, 'streams' | 'ca
 }
 
 /** Fetches the streams and accounts for {@link backUpAll}, or only the streams if the accounts are unavailable. */
-export async function listForBackup(client: FlotillaClient): Promise<CatalogueListing> {
+export async function listForBackup(client: LogClient): Promise<CatalogueListing> {
   try {
     const catalogue = await client.readCatalogue();
     return { streams: catalogue.streams, catalogue };
@@ -226,7 +227,7 @@ async function gapError(previous: BackupFolder, { backup, addedGaps = [] }: Back
   );
 }
 
-async function clusterOf(client: FlotillaClient): Promise<string> {
+async function clusterOf(client: LogClient): Promise<string> {
   for await (const part of client.readLog()) if (part.kind === 'start') return part.start.clusterId;
   throw new FlotillaError('INTERNAL', 'the log transfer ended before any data arrived');
 }

@@ -14,6 +14,7 @@ import { warnIfRejected } from '../../client/options/index.js';
 import type { LogTail } from '../../codecs/index.js';
 import { type Ancestry, without } from '../../state-machines/stream/index.js';
 import { extentOf } from '../counter-extent.js';
+import type { LogClient } from '../log-client.js';
 import { purgeBackup } from './directory-purge.js';
 
 /** Summarizes a backup's contents. */
@@ -36,7 +37,7 @@ export interface BackupSummary
 }
 
 export interface BackupOptions {
-  readonly client: FlotillaClient;
+  readonly client: LogClient;
   readonly stream: string;
   readonly directory: string;
   /** Called with the bytes received and the current log position. */

@@ -1,7 +1,7 @@
 import { present } from '../../base/index.js';
-import type { FlotillaClient } from '../../client/index.js';
 import { encodeCheckpoint } from '../../codecs/index.js';
 import { countUnusedErasures } from '../../state-machines/stream/index.js';
+import type { LogClient } from '../log-client.js';
 import type { RestoredLog } from './restore.js';
 import { checkRestoreOptions } from './restore-options.js';
 import { concludeRestore, planRestore, type RestoreReport } from './restore-plan.js';
@@ -10,7 +10,7 @@ import { erasureSteps, streamSteps } from './restore-steps.js';
 import { requireEvents, type StreamOutcome, StreamRestore } from './restore-stream.js';
 
 export interface RestoreIntoOptions extends RestoreSelection {
-  readonly client: FlotillaClient;
+  readonly client: LogClient;
   /** The name of the new stream. */
   readonly stream: string;
   /** The number of replicas, up to 7. Default: 3, or the cluster size if smaller. */

@@ -106,7 +106,7 @@ test('many waiting jobs expire in steps, with no pause between them', async (con
   assert.deepEqual([steps, group.state.skipped], [[9, 9, 9, 9, 4], COUNT]);
 });
 
-test('at the limit of waiting jobs, a full consumer group tells its consumers and doctor, and loses nothing', async () => {
+test('at the limit of waiting jobs, a full group notifies its consumers and doctor, and loses nothing', async () => {
   const group = await crowded();
   const { consumers } = group.stream;
   memoryOf(group).unloadedBytes = LIMITS.unloadedJobsBytes - 5000;

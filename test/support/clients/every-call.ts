@@ -42,8 +42,8 @@ function without(names: string): Record<string, []> {
 
 /** The calls that a typed client forwards. */
 const FORWARDED = {
-  ...without(`recurringSchedules discardSnapshots erasures exportErasures definitions imports groups projections channels
-    webhooks`),
+  ...without(`recurringSchedules discardSnapshots erasures exportErasures definitions imports groups projections
+    channels webhooks`),
   findReceipt: ['key'],
   trace: [ID],
   scheduledState: [ID],

@@ -1,0 +1,11 @@
+import type { FlotillaClient } from '../client/index.js';
+
+/** A `FlotillaClient`, plain or typed. */
+export interface LogClient extends Pick<FlotillaClient, 'streams'> {
+  /** @internal */
+  readonly readLog: FlotillaClient['readLog'];
+  /** @internal */
+  readonly readCatalogue: FlotillaClient['readCatalogue'];
+  /** @internal */
+  readonly restoreLog: FlotillaClient['restoreLog'];
+}
