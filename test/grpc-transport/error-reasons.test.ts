@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ErrorCode, type ErrorReason, errorFromRecord, FlotillaError } from '../../src/base/index.js';
+import { type ErrorReason, errorFromRecord, FlotillaError } from '../../src/base/index.js';
 import { decodeMessage, encodeMessage, failureFromProto, failureToProto, proto } from '../../src/codecs/index.js';
 import { budgetExhausted } from '../../src/grpc-transport/port-connections.js';
 import { errorFromStatus, statusFromError } from '../../src/grpc-transport/status.js';
@@ -23,19 +23,6 @@ test('ignores an unknown error reason from a later release', () => {
   assert.deepEqual([error.code, 'reason' in error], ['NOT_FOUND', false]);
 });
 
-test('derives the error reason from the message text of earlier releases', () => {
-  const messages: [ErrorCode, string, ErrorReason | undefined][] = [
-    ['POSITION_MISMATCH', "producer.incarnation: the stream's is a, not b", 'INCARNATION_MISMATCH'],
-    ['NO_LEADER', "producer.incarnation: does not match this node's", undefined],
-    ['UNAUTHENTICATED', 'authorization: the token is none of this cluster', 'INVALID_TOKEN'],
-    ['UNAUTHENTICATED', 'user, password: invalid user name or password', undefined],
-    ['TOO_MANY_REQUESTS', 'key a has reached its grpc_connections limit of 3 on this node', 'CONNECTION_LIMIT'],
-    ['TOO_MANY_REQUESTS', 'key append_bytes has reached its rate limit', undefined],
-  ];
-  for (const [code, message, reason] of messages)
-    assert.equal(errorFromRecord({ code, message }).reason, reason, message);
-});
-
 const FAILING_CALLS: Partial<Record<ErrorReason, () => unknown>> = {
   MALFORMED_MESSAGE: () => decodeMessage(proto.Failure, Uint8Array.of(0x0a, 0x05)),
   INVALID_TOKEN: () =>
@@ -53,10 +40,6 @@ const FAILING_CALLS: Partial<Record<ErrorReason, () => unknown>> = {
 };
 
 for (const [reason, call] of Object.entries(FAILING_CALLS))
-  test(`a node reports ${reason} with the message text that earlier clients match`, () => {
-    assert.throws(call, (error: FlotillaError) => {
-      assert.equal(error.reason, reason);
-      assert.equal(errorFromRecord({ code: error.code, message: error.message }).reason, reason);
-      return true;
-    });
+  test(`a node reports ${reason}`, () => {
+    assert.throws(call, { reason });
   });

@@ -65,7 +65,8 @@ test('maps the consistency level of a read and rejects unknown values', () => {
 });
 
 test('a read of an empty stream starts with an empty end id', () => {
-  const started = { kind: 'started', incarnation: 'f', endId: undefined, confirmed: true } as const;
+  const counters = { firstCounter: 0, erasureGeneration: 0 };
+  const started = { kind: 'started', incarnation: 'f', endId: undefined, confirmed: true, ...counters } as const;
   assert.deepEqual(partToProto(started), {
     $case: 'started',
     value: {

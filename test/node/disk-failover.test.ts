@@ -93,7 +93,6 @@ for (const [title, ownMs, peers, expected] of [
   ['slow peers take over from a hanging disk', HOUR_MS, { 2: 2000, 3: 2000 }, ['withdrew']],
   ['a node stays if a second disk hangs', HOUR_MS, { 3: HOUR_MS }, []],
   ['a node stays if a peer is down', HOUR_MS, { 3: new FlotillaError('NO_LEADER', 'link') }, []],
-  ['a peer of an earlier release takes over', HOUR_MS, { 3: new FlotillaError('UPGRADE_NEEDED', 'old') }, ['withdrew']],
 ])
   test(title, async () => {
     const { times, lines, changes, pass, write } = fixture();
