@@ -15,3 +15,6 @@ export const VERSION_7 = 7;
 
 /** The cluster version of release 0.7.0. */
 export const VERSION_8 = 8;
+
+/** The cluster version of release 0.8.0. */
+export const VERSION_9 = 9;

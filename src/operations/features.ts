@@ -1,4 +1,4 @@
-import { VERSION_8 } from '../base/index.js';
+import { VERSION_8, VERSION_9 } from '../base/index.js';
 
 /** Something that older nodes lack, or would silently ignore. */
 export interface Feature {
@@ -6,6 +6,8 @@ export interface Feature {
   readonly version: number;
   /** Its name in the UPGRADE_NEEDED message. */
   readonly name: string;
+  /** Whether a request uses the feature, if its operation lists it in `requires`. Default: every request does. */
+  readonly usedBy?: (request: never) => boolean;
 }
 
 /**
@@ -13,6 +15,22 @@ export interface Feature {
  * does not support it is refused.
  */
 export const BASELINE: Feature = { version: VERSION_8, name: 'serving streams' };
+
+/** What the last release would reject, ignore or misread. The next release deletes these entries. */
+export const FEATURES = {
+  // Retention of jobs
+  keptJobs: { version: VERSION_9, name: 'keeping unfinished jobs by default' },
+
+  // Leases
+
+  // Single jobs
+
+  // Selections and settings
+
+  // Rules and history
+
+  // Webhooks and copies
+} as const satisfies Record<string, Feature>;
 
 /** Whether a cluster version includes a feature. UNKNOWN_VERSION includes none. */
 export function versionHas(version: number, feature: Feature): boolean {

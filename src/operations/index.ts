@@ -9,6 +9,6 @@ export {
   parseConnectionString,
   streamForKey,
 } from './connection-string.js';
-export { BASELINE, type Feature, versionHas } from './features.js';
-export type { Operation, Placement } from './operation.js';
+export { BASELINE, FEATURES, type Feature, versionHas } from './features.js';
+export { type Operation, type Placement, requirementOf } from './operation.js';
 export { OPERATIONS, operationOfRpc } from './table.js';

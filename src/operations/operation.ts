@@ -1,4 +1,5 @@
 import type { Action } from '../base/index.js';
+import type { Feature } from './features.js';
 
 /**
  * Where an operation runs. Any node accepts it and forwards it if necessary.
@@ -35,6 +36,8 @@ export interface Operation {
    * large, unless it must skip many events that no index can exclude, as for a `where` term.
    */
   readonly growsWithHistory?: boolean;
+  /** The versioned features that a request can use. Both the client and the receiving node check them. */
+  readonly requires?: readonly Feature[];
   /**
    * Also runs on a leader before the baseline version is active. Set it only if the call helps to remove a missing
    * member or to withdraw access, and proposes nothing that the first cluster version lacks.
@@ -42,4 +45,9 @@ export interface Operation {
   readonly precedesBaseline?: true;
   /** Records every call in the audit log. Otherwise only rejected callers are recorded. */
   readonly audit?: true;
+}
+
+/** Returns a feature that a request uses. All listed features have the same version. */
+export function requirementOf({ requires }: Operation, request: unknown): Feature | undefined {
+  return requires?.find(({ usedBy }) => usedBy?.(request as never) ?? true);
 }

@@ -1,3 +1,4 @@
+import { UNKNOWN_VERSION } from '../base/index.js';
 import type { EventLimits } from '../event/index.js';
 import type { Endpoint } from '../operations/index.js';
 import type { GroupRestoring, Storage } from '../raft-group/index.js';
@@ -150,7 +151,14 @@ export class Service {
     this.access = new AccessUseCases({ view, dispatcher, passwords, logIn, revocations });
     this.catalogueBackup = new CatalogueBackup(view);
     this.restores = new RestoreUseCases({ streams, catalogue, storage, view });
-    const logs = { streams, storage, readResources, dispatcher, clusterId: () => view().clusterId };
+    const logs = {
+      activeVersion: () => view().cluster?.activeVersion ?? UNKNOWN_VERSION,
+      streams,
+      storage,
+      readResources,
+      dispatcher,
+      clusterId: () => view().clusterId,
+    };
     this.backups = new BackupUseCases(logs);
     this.replicaLogs = new ReplicaLogs(logs, view);
     this.backupProgress = new BackupProgress(dispatcher, view);

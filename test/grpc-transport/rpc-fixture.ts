@@ -1,5 +1,5 @@
 import type { TestContext } from 'node:test';
-import { VERSION_8 } from '../../src/base/index.js';
+import { VERSION_9 } from '../../src/base/index.js';
 import { proto } from '../../src/codecs/index.js';
 import { type Handlers, RpcClient } from '../../src/grpc-transport/index.js';
 import { RpcServer, type RpcServerOptions } from '../../src/grpc-transport/server.js';
@@ -17,7 +17,7 @@ export interface Fixture {
 
 /** The member list of a node that passes the client's version check. */
 export async function listMembers(): Promise<proto.ListMembersResponse> {
-  return { members: [], highestVersion: VERSION_8, activeVersion: VERSION_8 };
+  return { members: [], highestVersion: VERSION_9, activeVersion: VERSION_9 };
 }
 
 /** Starts a server and a client, and closes both after the test. Methods without a given handler fail. */

@@ -110,6 +110,7 @@ export async function backUpRecords(
   const { fileBytes = 4096, disk, confirmed = true, laterMs = 0 } = options;
   const folder = await BackupFolder.open(path, disk);
   const writer = await BackupWriter.begin({
+    activeVersion: 9,
     folder,
     subject: SUBJECT,
     checkpoint: encodeCheckpoint(checkpoint),

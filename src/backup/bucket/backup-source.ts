@@ -12,6 +12,7 @@ export type SourcePart =
       readonly start: {
         readonly throughIndex: number;
         readonly confirmed: boolean;
+        readonly activeVersion?: number | undefined;
         readonly checkpoint: Uint8Array | undefined;
       };
     }

@@ -6,6 +6,7 @@ import {
   isSamePosition,
   type LogTail,
 } from '../../codecs/index.js';
+import { backupVersionOf } from '../model/backup-version.js';
 import { ChunkBuilder, checkpointNotesOf } from '../model/chunk-builder.js';
 import type { BackupSource, TimedCatalogue } from './backup-source.js';
 import { DeltaWriter, type NewPiece } from './delta-writer.js';
@@ -267,9 +268,10 @@ async function copyRecords(round: Round, stream: CopiedStream, stored: StreamSta
   let start: NewPiece['start'];
   let end = { throughIndex: Number.POSITIVE_INFINITY, confirmed: false };
   let fullChunks = 0;
+  let version = backupVersionOf();
   const flush = async (): Promise<void> => {
     if (builder === undefined || (builder.isEmpty && start === undefined)) return;
-    const piece = { name, incarnation, catalogueIndex, start, ...builder.take() };
+    const piece = { name, incarnation, catalogueIndex, start, ...builder.take(version) };
     start = undefined;
     tail = piece.notes.tail;
     await deltas.addPiece(piece);
@@ -278,10 +280,11 @@ async function copyRecords(round: Round, stream: CopiedStream, stored: StreamSta
     for await (const part of source.readLog(stream, tail)) {
       if (part.kind === 'start') {
         end = part.start;
+        version = backupVersionOf(part.start.activeVersion);
         const { checkpoint, throughIndex: commitIndex } = part.start;
         if (builder !== undefined || checkpoint === undefined) continue;
         const decoded = decodeCheckpoint(checkpoint);
-        start = { checkpoint, commitIndex, ...checkpointNotesOf(decoded) };
+        start = { checkpoint, commitIndex, version, ...checkpointNotesOf(decoded) };
         builder = new ChunkBuilder(decoded.before, start.forks, objectBytes);
         continue;
       }

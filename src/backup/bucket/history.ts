@@ -283,7 +283,7 @@ export class History {
     };
   }
 
-  private runOf({ incarnation, links }: StreamState, run: Run): BucketRun {
+  private runOf({ incarnation, links, version }: StreamState, run: Run): BucketRun {
     const { begin, chunks, lacksErasures } = run;
     const tail = tailOfRun(run);
     return {
@@ -291,6 +291,7 @@ export class History {
       tail,
       bytes: bytesOf(chunks),
       files: chunks.length,
+      version,
       mayHaveAddedTags: links !== undefined,
       lacksErasures,
       checkpoint: () => this.reader.checkpoint(incarnation, begin),

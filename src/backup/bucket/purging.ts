@@ -1,7 +1,7 @@
 import { logIndex } from '../../base/index.js';
 import { encodeCheckpoint } from '../../codecs/index.js';
 import { type Erased, mergeRanges, recurringRecordsOf, without } from '../../state-machines/stream/index.js';
-import { BACKUP_VERSION } from '../model/backup-version.js';
+import { backupVersionOf } from '../model/backup-version.js';
 import { mayHoldErased, purgeCheckpoint, purgingChunk } from '../model/chunk-purge.js';
 import type { Generation } from './generation.js';
 import { type Chunk, type Run, type StoredErasure, type StreamState, tailOfStream } from './history-state.js';
@@ -32,7 +32,7 @@ export async function purged(
     isComplete &&= checkpoint !== undefined;
     runs.push({ ...run, checkpoint: checkpoint ?? run.checkpoint, chunks });
   }
-  const rewritten = { ...stream, runs, version: Math.max(stream.version, BACKUP_VERSION) };
+  const rewritten = { ...stream, runs, version: backupVersionOf(stream.version) };
   if (!isComplete) return rewritten;
   const [done, own] = [new Set(due), new Set(stream.erasures)];
   const inherited = due.flatMap((erasure) => (own.has(erasure) ? [] : erasure.ranges));

@@ -7,13 +7,14 @@ import { lockDirectory, makeDirectories } from '../../storage/directory/index.js
 import {
   type Disk,
   guardedFor,
+  guardedVersionOf,
   NEWEST_GUARD_FORMAT,
   readCheckedFile,
   replaceCheckedFile,
 } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
 import type { BackedUpRun, BackedUpStream, StreamIdentity } from '../model/backed-up-stream.js';
-import { BACKUP_VERSION } from '../model/backup-version.js';
+import { backupVersionOf } from '../model/backup-version.js';
 import { corruptionError, openingChunk, piecesOfChunk } from '../model/chunks.js';
 
 const MANIFEST = 'manifest';
@@ -125,6 +126,10 @@ export class BackupFolder implements BackedUpRun, StreamIdentity {
     return this.requireManifest().erasureIndex ?? 0;
   }
 
+  get version(): number {
+    return guardedVersionOf(this.requireManifest());
+  }
+
   get mayHaveAddedTags(): boolean {
     return this.requireManifest().links !== undefined;
   }
@@ -140,7 +145,7 @@ export class BackupFolder implements BackedUpRun, StreamIdentity {
    * raised in the same step, so its release cannot open the files that were added.
    */
   async writeManifest(manifest: BackupManifest): Promise<void> {
-    const guarded = guardedFor(manifest, BACKUP_VERSION);
+    const guarded = guardedFor(manifest, backupVersionOf());
     await replaceCheckedFile(this.disk, join(this.path, MANIFEST), guarded);
     this.current = guarded;
   }

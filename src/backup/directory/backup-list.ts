@@ -10,7 +10,7 @@ import {
   unlessDataLoss,
 } from '../../storage/disk/index.js';
 import { nodeDisk } from '../../storage/level/index.js';
-import { BACKUP_VERSION } from '../model/backup-version.js';
+import { backupVersionOf } from '../model/backup-version.js';
 import { BackupFolder } from './backup-folder.js';
 
 /** Stream names cannot contain `@`. */
@@ -78,7 +78,7 @@ export function readBackupList(directory: string): Promise<BackupList | undefine
 }
 
 export function writeBackupList(directory: string, list: BackupList): Promise<void> {
-  return replaceCheckedFile(nodeDisk, join(directory, LIST), { ...list, format: guardFormatOf(BACKUP_VERSION) });
+  return replaceCheckedFile(nodeDisk, join(directory, LIST), { ...list, format: guardFormatOf(backupVersionOf()) });
 }
 
 /** Lists the stream backups from the latest run, or returns undefined if this is not a backup of all streams. */

@@ -2,7 +2,7 @@ import { basename, join } from 'node:path';
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../codecs/index.js';
 import { Ancestry, withLinkExtent } from '../../state-machines/stream/index.js';
-import { replaceFile } from '../../storage/disk/index.js';
+import { guardedFor, guardedVersionOf, replaceFile } from '../../storage/disk/index.js';
 import { ChunkBuilder, checkpointNotesOf, unexplainedBlanks } from '../model/chunk-builder.js';
 import { planMerges } from '../model/chunks.js';
 import {
@@ -19,6 +19,8 @@ interface BackupWriterOptions {
   readonly subject: Pick<BackupManifest, 'stream' | 'clusterId' | 'incarnation'>;
   /** The encoded snapshot before the first record. Needed only if the directory has no backup yet. */
   readonly checkpoint: Uint8Array | undefined;
+  /** The cluster version that was active when the records were read. */
+  readonly activeVersion: number;
   /** The backup that a new one continues after a gap. */
   readonly previous?: BackupFolder | undefined;
   /** Default: `LIMITS.backupFileBytes`. */
@@ -44,7 +46,7 @@ export class BackupWriter {
     this.folder = options.folder;
     this.fileBytes = options.fileBytes ?? LIMITS.backupFileBytes;
     this.utcMs = options.utcMs ?? Date.now;
-    this.manifest = manifest;
+    this.manifest = guardedFor(manifest, options.activeVersion);
     this.builder = new ChunkBuilder(tailOf(manifest), manifest.forks ?? [], this.fileBytes);
   }
 
@@ -99,7 +101,7 @@ export class BackupWriter {
   }
 
   private async writeChunk(): Promise<void> {
-    const { content, notes } = this.builder.take();
+    const { content, notes } = this.builder.take(guardedVersionOf(this.manifest));
     const { before, tail, forks, erasures } = notes;
     const erasure = erasures?.at(-1);
     this.manifest = {

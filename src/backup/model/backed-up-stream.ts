@@ -16,6 +16,8 @@ export interface BackedUpStream<Run extends BackedUpRun = BackedUpRun> extends S
 export interface BackedUpRun {
   readonly begin: LogTail;
   readonly tail: LogTail;
+  /** A cluster version that can apply the records. */
+  readonly version: number;
   readonly mayHaveAddedTags: boolean;
   /** Whether a later erasure is known to be missing, so that the run may hold erased events. */
   readonly lacksErasures?: boolean;

@@ -1,7 +1,9 @@
-import { VERSION_8 } from '../../base/index.js';
+import { BASELINE } from '../../operations/index.js';
 
 /**
- * The cluster version that every backup is marked with, whatever it holds. A release that adds a cluster version must
- * keep writing this one until the new version is active, so that the previous release can still restore the backup.
+ * Returns the cluster version that a backup is marked with, whatever it holds: the one that was active when its records
+ * were read. The last release can therefore restore it until an upgrade is complete. Its nodes report no version.
  */
-export const BACKUP_VERSION = VERSION_8;
+export function backupVersionOf(activeVersion = 0): number {
+  return Math.max(activeVersion, BASELINE.version);
+}

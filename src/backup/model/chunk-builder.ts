@@ -15,7 +15,6 @@ import {
   without,
 } from '../../state-machines/stream/index.js';
 import { findingBlanks } from '../../stream/index.js';
-import { BACKUP_VERSION } from './backup-version.js';
 import type { Span } from './chunks.js';
 
 /** What a backup must know about a chunk without reading it again. */
@@ -79,12 +78,12 @@ export class ChunkBuilder {
   }
 
   /** Ends the chunk. Its content is valid until the next record is added. */
-  take(): { readonly content: Buffer; readonly notes: ChunkNotes } {
+  take(version: number): { readonly content: Buffer; readonly notes: ChunkNotes } {
     const { erasures, blanks, purgedBy, ...rest } = this.noted;
     const notes = {
       before: this.before,
       tail: this.last === undefined ? this.before : tailAfter(this.last),
-      version: BACKUP_VERSION,
+      version,
       ...rest,
       ...(erasures.length > 0 && { erasures }),
       ...(blanks.length > 0 && { blanks: { ranges: mergeRanges(blanks), purgedBy } }),
@@ -136,10 +135,10 @@ export interface CheckpointNotes {
   readonly forks: Ancestry['counterGaps'];
 }
 
-export function checkpointNotesOf({ state }: Checkpoint): CheckpointNotes {
-  if (isLegacyState(state)) return { version: BACKUP_VERSION, erasureIndex: 0, forks: [] };
+export function checkpointNotesOf({ state }: Checkpoint): Omit<CheckpointNotes, 'version'> {
+  if (isLegacyState(state)) return { erasureIndex: 0, forks: [] };
   const { erasureIndex, ancestry } = StreamMachine.decode(state);
-  return { version: BACKUP_VERSION, erasureIndex, forks: ancestry.counterGaps };
+  return { erasureIndex, forks: ancestry.counterGaps };
 }
 
 /**

@@ -2,7 +2,8 @@ import { FlotillaError, LIMITS } from '../../base/index.js';
 import { type LogRecord, proto } from '../../codecs/index.js';
 import { checkStreamName } from '../../event/index.js';
 import { type ClientDuplex, RpcClient } from '../../grpc-transport/index.js';
-import { withRetry } from '../connection/call-with-retry.js';
+import { BASELINE } from '../../operations/index.js';
+import { requireFeature, withRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { connected } from '../connection/connected.js';
 import { refreshMembersDuring } from '../connection/member-discovery.js';
@@ -15,6 +16,8 @@ import { replicasOf } from './streams.js';
 /** A stream's log, as returned by `readLog`. */
 export interface LogCopy {
   readonly checkpoint: Uint8Array;
+  /** The cluster version that the records may need. */
+  readonly version?: number | undefined;
   /** Must restart at the first record on every call, because the restore may be retried on another node. */
   readonly records: () => AsyncIterable<readonly Pick<LogRecord, 'bytes'>[]>;
 }
@@ -40,6 +43,8 @@ export async function restoreLog(
   checkOptions(copy, { checkpoint: 'object', records: 'function' }, 'copy');
   checkRestore(options, 'options', name);
   const replicas = replicasOf(options.replicas);
+  if (copy.version !== undefined && copy.version > BASELINE.version)
+    await requireFeature(context, { version: copy.version, name: 'restoring this backup' }, options);
   const { signal, release } = linkSignals([context.closing, options.signal]);
   try {
     return await withRetry(context, { signal }, async (retry) => {

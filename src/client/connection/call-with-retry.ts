@@ -1,10 +1,14 @@
-import { type FlotillaError, present, toFlotillaError } from '../../base/index.js';
+import { type FlotillaError, present, toFlotillaError, versionError } from '../../base/index.js';
+import { proto } from '../../codecs/index.js';
 import type { MethodNames, RequestOf, ResponseOf, RpcService } from '../../grpc-transport/index.js';
-import { operationOfRpc } from '../../operations/index.js';
+import { type Feature, operationOfRpc, requirementOf } from '../../operations/index.js';
 import type { ClientContext } from './client-context.js';
 import { plainUnary, probeConnection } from './plain-calls.js';
 import { type AttemptOptions, RetryState } from './retry-state.js';
 import { carriedMethodOf } from './session/client-session.js';
+
+/** A version becomes active shortly after its last member has started. */
+const ACTIVATION_WAIT_MS = 2000;
 
 export interface RetryOptions extends AttemptOptions {
   /** Whether to retry after an error that is not normally retryable. */
@@ -49,7 +53,7 @@ export async function withRetry<Result>(
  * Makes a unary call through {@link withRetry}. The operation's table entry determines whether it is retried after an
  * unknown outcome. `isRead` overrides the entry for one request.
  */
-export function callWithRetry<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
+export async function callWithRetry<Service extends RpcService, Name extends MethodNames<Service, false, false>>(
   context: ClientContext,
   service: Service,
   name: Name,
@@ -63,13 +67,32 @@ export function callWithRetry<Service extends RpcService, Name extends MethodNam
   const { isRead = operation.effect === 'read', attemptMs = Number.POSITIVE_INFINITY, signal } = options;
   const shouldRetry: RetryOptions['shouldRetry'] = (failure, waitedMs) =>
     (!isRead && operation.effect !== 'write' && failure.uncertain) || options.shouldRetry?.(failure, waitedMs) === true;
-  return withRetry(context, { ...options, isRead, shouldRetry }, async (retry) => {
+  const needed = requirementOf(operation, request);
+  if (needed !== undefined) await requireFeature(context, needed, options);
+  return await withRetry(context, { ...options, isRead, shouldRetry }, async (retry) => {
     if (!isRead) await probeNode(context, retry, options);
     const limitMs = Math.max(attemptMs, context.pool.firstContact.minTimeoutMs);
     const timeoutMs = isRead ? retry.attemptTimeoutMs() : Math.min(retry.writeTimeoutMs(), limitMs);
     // The probe has checked the node's version too.
     const send = isRead ? callNode : sendToNode;
     return await send(context, retry.address, service, name, request, { timeoutMs, signal });
+  });
+}
+
+/** Rejects with UPGRADE_NEEDED unless a feature is active, because a node of the last release would ignore its fields. */
+export async function requireFeature(context: ClientContext, feature: Feature, options: AttemptOptions): Promise<void> {
+  const { versionCheck } = context.pool;
+  if (versionCheck.has(feature)) return;
+  const shouldRetry: RetryOptions['shouldRetry'] = ({ code }, waitedMs) =>
+    code === 'UPGRADE_NEEDED' && waitedMs < ACTIVATION_WAIT_MS;
+  await withRetry(context, { ...options, isRead: true, shouldRetry }, async (retry) => {
+    const { address } = retry;
+    const call = { timeoutMs: retry.attemptTimeoutMs(), signal: options.signal };
+    versionCheck.verify(
+      address,
+      await sendToNode(context, address, proto.ClusterServiceDefinition, 'listMembers', {}, call),
+    );
+    if (!versionCheck.has(feature)) throw versionError(feature, versionCheck.current);
   });
 }
 

@@ -1,6 +1,7 @@
-import { FlotillaError, toFlotillaError, VERSION_8 } from '../../base/index.js';
+import { FlotillaError, toFlotillaError, UNKNOWN_VERSION, VERSION_8 } from '../../base/index.js';
 import { proto } from '../../codecs/index.js';
 import { type CallOptions, probeError, type RpcClient, type RpcService } from '../../grpc-transport/index.js';
+import { ActiveVersion, BASELINE } from '../../operations/index.js';
 
 type Connection = Pick<RpcClient<RpcService>, 'address' | 'unaryOf'>;
 
@@ -15,23 +16,26 @@ const REQUIRED = { version: VERSION_8, release: '0.7.0' } as const;
  * checked, because a load balancer has one address for all nodes. A node that passes refuses by itself what its cluster
  * cannot do yet, and still serves the calls that complete an upgrade.
  */
-export class VersionCheck {
-  private isActive = false;
+export class VersionCheck extends ActiveVersion {
   private readonly passed = new WeakSet<Connection>();
+
+  constructor() {
+    super(UNKNOWN_VERSION);
+  }
 
   /** Whether a new connection must be checked. */
   get isNeeded(): boolean {
-    return !this.isActive;
+    return !this.has(BASELINE);
   }
 
   hasPassed(connection: Connection): boolean {
-    return this.isActive || this.passed.has(connection);
+    return !this.isNeeded || this.passed.has(connection);
   }
 
   /** Throws UPGRADE_NEEDED if the node that sent this response is too old. */
   verify(address: string, { highestVersion, activeVersion }: proto.ListMembersResponse): void {
     if (highestVersion < REQUIRED.version) throw nodeTooOld(address);
-    if (activeVersion >= REQUIRED.version) this.isActive = true;
+    this.raiseTo(activeVersion);
   }
 
   /** Asks a node for its versions. If it does not respond, rejects with UNREACHABLE, since no request was sent. */

@@ -30,6 +30,7 @@ export interface LogStart {
   readonly throughIndex: number;
   /** True if a majority confirmed that the copy includes all previously acknowledged events. */
   readonly confirmed: boolean;
+  readonly activeVersion: number;
   /** The state before the first record. Undefined if the caller passed `after`. */
   readonly checkpoint: Uint8Array | undefined;
 }
@@ -147,11 +148,11 @@ export class LogRead implements ResumableRead<proto.ReadLogResponse, LogPart> {
   }
 
   private begin(
-    { clusterId, incarnation, throughIndex, confirmed }: proto.LogStarted,
+    { clusterId, incarnation, throughIndex, confirmed, activeVersion }: proto.LogStarted,
     checkpoint: Uint8Array | undefined,
   ): LogPart {
     this.incarnation = incarnation;
-    this.start = { clusterId, incarnation, throughIndex, confirmed, checkpoint };
+    this.start = { clusterId, incarnation, throughIndex, confirmed, activeVersion, checkpoint };
     return { kind: 'start', start: this.start };
   }
 }

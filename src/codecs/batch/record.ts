@@ -345,8 +345,7 @@ export interface Checkpoint extends LogOrigin {
 
 /**
  * Formats 1 to 7 have the same keys, and all are read alike. A higher number only keeps the releases that do not know
- * it from misreading the state, or the records that follow in a backup. Format 7 stands for cluster version 8, and must
- * be written until a later version is active.
+ * it from misreading the state. It would also stop their backup jobs, so format 7 covers cluster versions 8 and 9.
  */
 const CHECKPOINT_FORMAT = 7;
 const LINE_END = 0x0a;

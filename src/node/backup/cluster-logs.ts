@@ -93,19 +93,23 @@ export class ClusterLogs {
 async function* decoded(log: AsyncIterable<LogPart>, confirmedIndex: number): AsyncGenerator<SourcePart> {
   let throughIndex = 0;
   let missingBytes = 0;
+  let activeVersion = 0;
   const pieces: Uint8Array[] = [];
   for await (const part of log) {
     if (part.kind === 'records') {
       yield { kind: 'records', records: part.records.map((bytes) => openRecord(bytes)) };
       continue;
     }
-    if (part.kind === 'started') ({ throughIndex, checkpointBytes: missingBytes } = part);
+    if (part.kind === 'started') ({ throughIndex, activeVersion, checkpointBytes: missingBytes } = part);
     else {
       pieces.push(part.piece);
       missingBytes -= part.piece.byteLength;
     }
     if (missingBytes > 0) continue;
     const checkpoint = pieces.length === 0 ? undefined : Buffer.concat(pieces.splice(0));
-    yield { kind: 'start', start: { throughIndex, confirmed: throughIndex >= confirmedIndex, checkpoint } };
+    yield {
+      kind: 'start',
+      start: { throughIndex, confirmed: throughIndex >= confirmedIndex, activeVersion, checkpoint },
+    };
   }
 }

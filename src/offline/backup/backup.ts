@@ -87,7 +87,6 @@ export async function backUpAfter(previous: BackupFolder | undefined, options: B
     const added = await copyLog(folder, previous, options);
     const purgedEvents = await purgeBackup(folder);
     const backup = summaryOf(folder);
-    // The public type of `client` promises only `readLog`.
     if (backup.confirmed) await (options.client as Partial<FlotillaClient>).recordBackup?.(backup);
     const before = manifest ?? previous?.manifest;
     const addedGaps = before ? without(folder.requireManifest().missed ?? [], before.missed ?? []).map(gapOf) : [];
@@ -113,9 +112,9 @@ async function copyLog(
     for await (const part of client.readLog({ after })) {
       if (part.kind === 'start') {
         const { start } = part;
-        const { clusterId, incarnation, checkpoint } = start;
+        const { clusterId, incarnation, checkpoint, activeVersion } = start;
         const subject = { stream, clusterId, incarnation };
-        run = { start, writer: await BackupWriter.begin({ folder, subject, checkpoint, previous }) };
+        run = { start, writer: await BackupWriter.begin({ folder, subject, checkpoint, activeVersion, previous }) };
         continue;
       }
       if (run === undefined) throw new FlotillaError('INTERNAL', 'received records before their checkpoint');

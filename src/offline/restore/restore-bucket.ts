@@ -171,6 +171,7 @@ function contentsOf(
   const dropped = new Set(erasures.filter((erasure) => skipped.includes(erasure)).map(({ index }) => index));
   const unerased = CounterSet.union(erasures.flatMap((each) => (skipped.includes(each) ? each.counters : [])));
   return {
+    version: run.version,
     pending:
       through === 0
         ? undefined

@@ -184,6 +184,7 @@ async function logOf(
   const folder = point === undefined ? newest : selectRun(stream, (await newest.stream()).runs, point, warnings);
   return {
     summary: summaryOf(folder),
+    version: folder.version,
     pending: await erasedIn(folder, (error) =>
       warnings.tolerate(error, `erased events of stream ${stream} may be restored`),
     ),

@@ -43,7 +43,7 @@ export async function restoreInto(options: RestoreIntoOptions): Promise<Restored
     outcome = yield* restore.records();
     requireEvents([outcome]);
   }
-  const { incarnation } = await client.restoreLog(stream, { checkpoint, records }, { replicas });
+  const { incarnation } = await client.restoreLog(stream, { checkpoint, records, version: log.version }, { replicas });
   const sent = present(outcome, 'the restore ended before its last record');
   const restored = { stream, incarnation, ...sent.contents };
   return {

@@ -41,6 +41,8 @@ export interface RestoreProgress {
 /** One stream of a backup, wherever it is stored. */
 export interface SourceLog {
   readonly summary: BackupSummary;
+  /** A cluster version that can apply the records. */
+  readonly version?: number;
   readonly wantedReplicas?: number | undefined;
   readonly initialSettings?: InitialSettings | undefined;
   /** Erasures that are not yet applied to the records. */

@@ -14,6 +14,7 @@ export interface BackupSource {
   readonly streams: Streams;
   /** Empty while the cluster is still forming. */
   readonly clusterId: () => string;
+  readonly activeVersion: () => number;
   readonly storage: Pick<Storage, 'group'>;
   readonly readResources: ReadResources;
   readonly dispatcher: Dispatcher;
@@ -53,7 +54,7 @@ interface LogRange {
 }
 
 export async function sendLog(
-  { storage, clusterId, readResources }: BackupSource,
+  { storage, clusterId, activeVersion, readResources }: BackupSource,
   { stream, after, end }: LogRange,
   sink: Sink<LogPart>,
   reader: Reader,
@@ -68,6 +69,7 @@ export async function sendLog(
     throughIndex: end.index,
     confirmed: end.confirmed,
     checkpointBytes: checkpoint.bytes.byteLength,
+    activeVersion: activeVersion(),
   });
   for (let offset = 0; offset < checkpoint.bytes.byteLength; offset += LIMITS.snapshotChunkBytes) {
     const piece = checkpoint.bytes.subarray(offset, offset + LIMITS.snapshotChunkBytes);

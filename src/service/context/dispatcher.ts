@@ -1,6 +1,6 @@
 import { type ActorId, type Caller, FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
-import { BASELINE, type Operation } from '../../operations/index.js';
+import { BASELINE, type Operation, requirementOf } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
 import { authorizeCall, type Scope } from './authorize.js';
 import { behindBaseline } from './baseline-gate.js';
@@ -121,6 +121,8 @@ export class Dispatcher {
     });
     return async (caller, request, signal) => {
       const context = this.authorize(operation, caller, request, signal);
+      const needed = requirementOf(operation, request);
+      if (needed !== undefined) await requireCluster(this.view()).requireFeature(needed);
       let response: unknown;
       try {
         response = await run(context, request);
@@ -157,6 +159,8 @@ export class Dispatcher {
     });
     return async (caller, request, sink, signal) => {
       const context = authorize(caller, request, sink, signal);
+      const needed = requirementOf(operation, request);
+      if (needed !== undefined) await requireCluster(this.view()).requireFeature(needed);
       try {
         await handler(context, request);
       } catch (error) {

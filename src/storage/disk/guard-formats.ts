@@ -1,4 +1,4 @@
-import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7, VERSION_8 } from '../../base/index.js';
+import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7, VERSION_8, VERSION_9 } from '../../base/index.js';
 
 /*
  * Every release reads a directory's identity, or a backup's manifest, before anything else, and stops if it does not
@@ -6,7 +6,7 @@ import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7, VERSION_8 } 
  */
 
 /** The cluster version that each format number stands for, starting with format 1. */
-const GUARDED_VERSIONS = [FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7, VERSION_8];
+const GUARDED_VERSIONS = [FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7, VERSION_8, VERSION_9];
 
 export const NEWEST_GUARD_FORMAT = GUARDED_VERSIONS.length;
 

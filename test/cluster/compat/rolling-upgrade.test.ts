@@ -6,6 +6,7 @@ import { test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
 import { listBackupHistories, verifyBackupHistory } from '../../../src/offline/index.js';
 import { RecordedProducers } from '../../support/clients/recorded-producers.js';
 import { withCluster } from '../../support/processes/cluster.js';
@@ -103,10 +104,12 @@ test(
         { old: unused(byOldLeader, byOldCaller), new: unused(byNewLeader, byNewCaller) },
         { old: [], new: [] },
       );
+      // A rollback is possible until the last node is upgraded.
       await restart(third, ROOT);
-      await restart(first, ROOT);
-      // A release without a new cluster version can be rolled back even after the last node.
-      for (const node of cluster.nodes) await restart(node, released);
+      for (const node of [second, third]) await restart(node, released);
+      for (const node of cluster.nodes) await restart(node, ROOT);
+      await until('the new version is active', () => isActive(SUPPORTED_VERSIONS.highest));
+      await progress();
     } finally {
       await Promise.all(loads.map((load) => load.stop()));
     }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
+import { VERSION_8, VERSION_9 } from '../../../src/base/index.js';
 import { backUp, restoreInto } from '../../../src/offline/index.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import { CommandProcess } from '../../support/processes/command-process.js';
@@ -12,12 +12,12 @@ import { killAll, start, versionActive } from './releases.js';
 const EVENT = { namespace: '/a', data: 'x' };
 
 test(
-  'the last release opens the data directories and backups of this one',
+  'the last release opens the data directories and backups of this one until the new version is active',
   withCluster({ nodes: 2 }, async (cluster) => {
     const [one, two] = [cluster.node(1), cluster.node(2)];
     const client = cluster.client();
     await start(cluster, LAST_RELEASE);
-    await versionActive(two, SUPPORTED_VERSIONS.highest);
+    await versionActive(two, VERSION_8);
     await two.kill();
     await start(cluster, 'current', [two]);
     await client.transferLeadership(two.actor);
@@ -48,9 +48,11 @@ test(
 
     await killAll(cluster);
     await start(cluster, 'current');
-    await versionActive(two, SUPPORTED_VERSIONS.highest);
-    await two.kill('SIGTERM');
-    await start(cluster, LAST_RELEASE, [two]);
+    await versionActive(two, VERSION_9);
     assert.equal((await cluster.equalDumps()).length, 2);
+    await backUp({ client, stream: 'default', directory });
+    const refused = await new CommandProcess(process.execPath, command).result();
+    assert.notEqual(refused.code, 0);
+    assert.match(refused.stderr, /has format 7/);
   }),
 );

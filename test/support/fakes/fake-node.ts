@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError, VERSION_8 } from '../../../src/base/index.js';
+import { FlotillaError, VERSION_9 } from '../../../src/base/index.js';
 import {
   checkPackedBody,
   compileFilter,
@@ -57,8 +57,8 @@ export class FakeNode {
   connections = 0;
   leader: Omit<proto.LeaderNotice, 'isThisNode'> | undefined;
   nodes: Partial<proto.NodeStatus>[] = [];
-  activeVersion = VERSION_8;
-  highestVersion = VERSION_8;
+  activeVersion = VERSION_9;
+  highestVersion = VERSION_9;
   onListMembers: () => void = () => undefined;
   onRemove: (actor: number) => Promise<proto.RemoveMemberResponse> = () =>
     Promise.reject(new FlotillaError('INTERNAL', 'not in this test'));

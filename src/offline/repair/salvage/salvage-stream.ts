@@ -8,6 +8,7 @@ import {
   encodeCheckpoint,
   eventsOf,
   eventToJson,
+  SUPPORTED_VERSIONS,
   tailAfter,
 } from '../../../codecs/index.js';
 import { ERASED_NAMESPACE } from '../../../event/index.js';
@@ -130,7 +131,8 @@ async function writeBackup(
     // gaps.
     const incarnation = randomBytes(16).toString('hex');
     const checkpoint = encodeCheckpoint(checkpointOf(log, incarnation));
-    const writer = await BackupWriter.begin({ folder, subject: { stream, clusterId, incarnation }, checkpoint });
+    const subject = { stream, clusterId, incarnation };
+    const writer = await BackupWriter.begin({ folder, subject, checkpoint, activeVersion: SUPPORTED_VERSIONS.highest });
     let tail = log.start.before;
     for await (const { record } of log.records()) {
       await writer.add(record);

@@ -70,6 +70,7 @@ export interface LogStarted {
   throughIndex: number;
   confirmed: boolean;
   checkpointBytes: number;
+  activeVersion: number;
 }
 
 export interface RecordList {
@@ -726,7 +727,7 @@ export const ReadLogResponse: MessageFns<ReadLogResponse> = {
 };
 
 function createBaseLogStarted(): LogStarted {
-  return { clusterId: "", incarnation: "", throughIndex: 0, confirmed: false, checkpointBytes: 0 };
+  return { clusterId: "", incarnation: "", throughIndex: 0, confirmed: false, checkpointBytes: 0, activeVersion: 0 };
 }
 
 export const LogStarted: MessageFns<LogStarted> = {
@@ -745,6 +746,9 @@ export const LogStarted: MessageFns<LogStarted> = {
     }
     if (message.checkpointBytes !== 0) {
       writer.uint32(40).uint64(message.checkpointBytes);
+    }
+    if (message.activeVersion !== 0) {
+      writer.uint32(48).uint32(message.activeVersion);
     }
     return writer;
   },
@@ -800,6 +804,14 @@ export const LogStarted: MessageFns<LogStarted> = {
             }
 
             message.checkpointBytes = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.activeVersion = reader.uint32();
             continue;
           }
         }
