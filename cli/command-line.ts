@@ -147,7 +147,7 @@ function prepared(command: Command): Command {
       outputError: (message, write) => {
         const isUnknown = message.startsWith('error: unknown option');
         // The value of a misspelled option may be a password.
-        const shown = isUnknown ? message.replace(/=.*'/s, `=${MASK}'`) : message;
+        const shown = isUnknown ? withCompletions(command, message.replace(/=.*'/s, `=${MASK}'`)) : message;
         const hint = usageHint(command) ?? (isUnknown ? `${fullName(command)} --help lists them` : '');
         write(`${oneLine(maskSecrets(shown.trim()))}${hint && ` (${hint})`}\n`);
       },
@@ -157,6 +157,13 @@ function prepared(command: Command): Command {
   addFlagChecks(command, fullName(command).slice('flotilla '.length), allCommands);
   for (const child of command.commands) prepared(child);
   return command;
+}
+
+/** Suggests every flag that an unknown one abbreviates. Commander names only the shortest. */
+function withCompletions({ options }: Command, message: string): string {
+  const [, flag] = /'(--[\w-]+)/.exec(message) ?? [];
+  const flags = options.flatMap(({ long, hidden }) => (!hidden && long?.startsWith(`${flag}-`) ? long : []));
+  return flags.length > 1 ? `${message.split('\n')[0]} (Did you mean ${flags.join(' or ')}?)` : message;
 }
 
 /** Returns the command's name as it is typed, including its parents. */

@@ -40,6 +40,7 @@ const INVALID_COMMANDS: readonly (readonly [line: string, message: RegExp, env?:
     ['produce', /^error: option '-n, --namespace <namespace>': is required/],
     ['produce -n /$x', /^error: option '-n, --namespace <namespace>'.*system/],
     ['produce -n /a -P 4.', /^error: option '-P, --parent <id>'.*"4\."/],
+    ['consume --start 1', /^error: unknown option '--start' \(Did you mean --start-after or --start-at\?\)/],
     ['produce -n /a --nonsense', /^error: unknown option '--nonsense' \(flotilla produce --help lists them\)/],
     ['cluster status --nonsense', /^error: unknown option '--nonsense' \(flotilla cluster status --help lists them\)/],
     ['produce -n /a --stdin -d x', /^error: option '-d, --data <text>'.*--stdin/],

@@ -79,7 +79,7 @@ export async function callWithRetry<Service extends RpcService, Name extends Met
   });
 }
 
-/** Rejects with UPGRADE_NEEDED unless a feature is active, because a node of the last release would ignore its fields. */
+/** Rejects with UPGRADE_NEEDED unless a feature is active, because an older node would ignore its fields. */
 export async function requireFeature(context: ClientContext, feature: Feature, options: AttemptOptions): Promise<void> {
   const { versionCheck } = context.pool;
   if (versionCheck.has(feature)) return;

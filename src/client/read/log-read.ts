@@ -14,12 +14,14 @@ import type { ResumableRead } from '../connection/resumable-read.js';
 import { optionsCheck } from '../options/option-check.js';
 
 export interface LogOptions {
+  /** Default: the client's stream. */
+  readonly stream?: string | undefined;
   /** The position to resume after. Default: the start of the log. */
   readonly after?: { readonly tail: LogTail; readonly incarnation: string } | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
-const checkLogOptions = optionsCheck<LogOptions>({ after: 'object', signal: 'signal' });
+const checkLogOptions = optionsCheck<LogOptions>({ stream: 'string', after: 'object', signal: 'signal' });
 
 /** Describes a log copy. It precedes the first record. */
 export interface LogStart {
@@ -58,7 +60,7 @@ export class LogRead implements ResumableRead<proto.ReadLogResponse, LogPart> {
     checkLogOptions(options, 'options', stream);
     const { after, signal } = options;
     this.signal = signal;
-    this.stream = stream;
+    this.stream = options.stream ?? stream;
     this.tail = after?.tail;
     this.incarnation = after?.incarnation ?? '';
   }

@@ -64,7 +64,7 @@ export interface BackupRun {
  * contents, and with POSITION_MISMATCH or POSITION_REMOVED if the stream does not continue the backup.
  *
  * @example
- * await backUp({ client, stream: 'default', directory: '/backups/default' });
+ * await backUp({ client, stream: 'orders', directory: '/backups/orders' });
  */
 export function backUp(options: BackupOptions): Promise<BackupRun> {
   return backUpAfter(undefined, options);
@@ -109,7 +109,7 @@ async function copyLog(
     const after = manifest === undefined ? undefined : { tail: tailOf(manifest), incarnation: manifest.incarnation };
     let run: { readonly start: LogStart; readonly writer: BackupWriter } | undefined;
     let lastErasure = 0;
-    for await (const part of client.readLog({ after })) {
+    for await (const part of client.readLog({ stream, after })) {
       if (part.kind === 'start') {
         const { start } = part;
         const { clusterId, incarnation, checkpoint, activeVersion } = start;

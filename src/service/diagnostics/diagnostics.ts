@@ -62,6 +62,9 @@ export class DiagnosticsUseCases {
     const reports = members.flatMap(({ response }) => (response.kind === 'report' ? [response.report] : []));
     const survey: Survey = { self, members, reports, streams };
     const shared = cluster === undefined ? [] : shortened([...checkMembers(survey), ...checkQuorums(survey)]);
+    const evidence = cluster?.baselineProblem;
+    if (evidence !== undefined)
+      shared.unshift({ check: 'version', severity: 'failure', evidence, command: 'flotilla cluster status' });
     const rank = ({ severity }: Finding): number => (severity === 'failure' ? 0 : 1);
     return {
       findings: [...shared, ...reports.flatMap(({ findings }) => findings)].sort((a, b) => rank(a) - rank(b)),
