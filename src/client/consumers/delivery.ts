@@ -75,8 +75,8 @@ export class Delivery<Out = Event, In = EventInput> {
 
   /**
    * Aborted when this consumer loses the event: at the acknowledgement timeout, on a disconnect, leader change or
-   * reset, or at the deadline of a stop. Another consumer may then be handling the event. If the job was cancelled,
-   * `signal.reason` is an error with the reason JOB_CANCELLED.
+   * reset, or at the deadline of a stop. Another consumer may then be handling the event. If the job was cancelled or
+   * erased, `signal.reason` is an error with the reason JOB_CANCELLED.
    *
    * @example
    * await group.run(({ event, signal }) => fetch(url, { method: 'POST', body: event.data, signal }));

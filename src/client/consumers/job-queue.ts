@@ -114,9 +114,11 @@ export class JobQueue {
     else this.options.long.closed(reason);
   }
 
-  /** Gives back these deliveries, unless their handlers have started. */
-  releaseUnstarted(ids: ReadonlySet<number>): void {
+  /** Gives back the deliveries of erased events, or aborts their handlers if they have started. */
+  erase(ids: ReadonlySet<number>): void {
     for (const job of this.takeUnstarted(({ delivered }) => ids.has(delivered.id))) job.release();
+    // The delivery ids of an earlier session may name other jobs.
+    for (const job of this.running) if (job.session === this.session && ids.has(job.delivered.id)) job.erase();
     this.proceed();
   }
 

@@ -17,6 +17,8 @@ export class Job implements DeliveryActions {
   private isStartReported = false;
   /** The reason the lease ended, or undefined while it is held. */
   lost: FlotillaError | undefined = undefined;
+  /** Set once the event is erased. The lease lasts until the handler returns, which keeps the order of its key. */
+  erased: FlotillaError | undefined = undefined;
   /** Whether the acknowledgement timeout had passed when the handler settled the event or lost it. */
   isOverdue = false;
   /** Whether the last settlement failed because of the leader or the connection. */
@@ -36,7 +38,8 @@ export class Job implements DeliveryActions {
   /** Created on first use, because it costs more than the rest of a delivery. */
   get signal(): AbortSignal {
     this.controller ??= new AbortController();
-    if (this.lost !== undefined) this.controller.abort(this.lost);
+    const reason = this.erased ?? this.lost;
+    if (reason !== undefined) this.controller.abort(reason);
     return this.controller.signal;
   }
 
@@ -67,6 +70,11 @@ export class Job implements DeliveryActions {
     if (this.isOpen) this.checkDue();
     this.lost ??= reason;
     this.controller?.abort(this.lost);
+  }
+
+  erase(): void {
+    this.erased ??= new FlotillaError('DELIVERY_EXPIRED', 'the job was erased', { reason: 'JOB_CANCELLED' });
+    this.controller?.abort(this.erased);
   }
 
   /** Must precede the release or decline of a job whose handler has started, or it would not count for a rate limit. */
@@ -116,6 +124,7 @@ export class Job implements DeliveryActions {
   }
 
   async extend(): Promise<void> {
+    if (this.erased !== undefined) throw this.erased;
     if (this.lost !== undefined) throw this.lost;
     this.dueMs = performance.now() + this.session.ackTimeoutMs;
     await this.session.extend(this.delivered.id);

@@ -78,6 +78,7 @@ export class LongJob extends Job {
   }
 
   override async extend(): Promise<void> {
+    if (this.erased !== undefined) throw this.erased;
     if (this.lost !== undefined) throw this.lost;
     const { ackTimeoutMs } = this.session;
     this.runEndsMs = Math.max(this.runEndsMs, this.owner.clock.nowMs() + ackTimeoutMs);

@@ -156,7 +156,7 @@ export class Worker<Out, In> {
         },
         delivered: (deliveries) => this.jobs.add(deliveries, session),
         expired: (ids, reason) => this.jobs.lose(reason, new Set(ids)),
-        erased: (ids) => this.jobs.releaseUnstarted(new Set(ids)),
+        erased: (ids) => this.jobs.erase(new Set(ids)),
         closed: (reason) => this.jobs.closed(reason),
       });
       if (signal.aborted) break;
@@ -257,7 +257,11 @@ export class Worker<Out, In> {
   }
 
   private fail(job: Job, delivery: Delivery<Out, In>, error: unknown): void {
-    if (job.lost?.reason === 'JOB_CANCELLED') return;
+    if (job.erased !== undefined || job.lost?.reason === 'JOB_CANCELLED') {
+      job.reportStart();
+      job.release();
+      return;
+    }
     const isUnknown = error instanceof FlotillaError && error.reason === 'UNKNOWN_DEFINITION';
     if (isUnknown) job.reportStart();
     if (isUnknown && this.decline(job, 'unreadable', describe(error))) {

@@ -78,6 +78,35 @@ test(
   }),
 );
 
+for (const options of [{}, { maxRunMs: 60_000 }])
+  test(
+    `an erasure aborts the handler of its job and reports no failure, with ${JSON.stringify(options)}`,
+    withStream(async ({ client }) => {
+      await client.append(['ann', 'bob'].map((tag) => ({ namespace: `/people/${tag}`, tags: [tag] })));
+      const group = client.group('mail', { glob: '/people/*' });
+      const [stop, signals, failures] = [new AbortController(), [] as AbortSignal[], [] as unknown[]];
+      const running = group.run(
+        async (delivery) => {
+          signals.push(delivery.signal);
+          await until('the first job is aborted', () => signals[0]?.aborted === true);
+          await delivery.extend();
+          await client.append([{ namespace: '/steps', tags: [...delivery.event.tags] }]);
+        },
+        { ...options, concurrency: 2, signal: stop.signal, onFailure: (error) => void failures.push(error) },
+      );
+      await until('both jobs run', () => signals.length === 2);
+      await client.erase({ tags: ['ann'] });
+      await until('both jobs have ended', async () => (await group.info()).inFlight === 0);
+      stop.abort();
+      await running;
+      assert.deepEqual([signals.map(({ reason }) => reason?.reason), failures], [['JOB_CANCELLED', undefined], []]);
+      assert.deepEqual(
+        (await toArray(client.read({ glob: '/steps' }))).map(({ tags }) => tags),
+        [['bob']],
+      );
+    }),
+  );
+
 test(
   'a worker cannot respond to an erased event, directly or with a command, but can acknowledge it',
   withStream(async ({ client }) => {
