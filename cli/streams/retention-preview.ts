@@ -21,7 +21,7 @@ export function previewText(stream: string, preview: RetentionPreview): string {
 /** Asks on the terminal if a change would delete events. Rejects with CANCELLED if the user declines. */
 export async function confirmRetention(client: FlotillaClient, stream: string, changes: StreamChanges): Promise<void> {
   const hasLimit = [changes.maxEvents, changes.maxBytes, changes.maxAgeMs].some((limit) => typeof limit === 'number');
-  if (!hasLimit && changes.keepUnfinished !== false) return;
+  if (!hasLimit && (changes.keepUnfinished === undefined || changes.keepUnfinished === true)) return;
   const preview = await previewRetention(client, changes);
   if (preview.deletedEvents > 0 && !(await confirm(`${previewText(stream, preview)}. Continue?`)))
     throw new FlotillaError('CANCELLED', 'nothing was changed');

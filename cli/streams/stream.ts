@@ -49,7 +49,7 @@ const CREATE_HELP = `Each stream has its own order, ids, consumer groups and cha
 Examples:
   $ flotilla stream create orders
   $ flotilla stream create logs --replicas 1 --max-age 7d
-  $ flotilla stream create jobs --max-age 1h --max-bytes 20GiB --keep-unfinished
+  $ flotilla stream create jobs --max-age 7d --max-bytes 20GiB
   $ flotilla produce --stream orders -n /orders/1 -d '{"total":20}'`;
 
 function createCommand(): Command {
@@ -189,7 +189,14 @@ function showCommand(): Command {
 
 const RETENTION_OPTIONS = ['max-events', 'max-bytes', 'max-age'] as const;
 
-const CHANGES = [...RETENTION_OPTIONS, 'keep-unfinished', 'writer', 'schema', 'dead-letter'] as const;
+const CHANGES = [
+  ...RETENTION_OPTIONS,
+  'keep-unfinished',
+  'reset-keep-unfinished',
+  'writer',
+  'schema',
+  'dead-letter',
+] as const;
 
 const SET_HELP = `Omitted settings are unchanged. Retention permanently deletes older events on all
 replicas. Disk space is freed in the background. On a terminal, the command asks for
@@ -209,6 +216,7 @@ function setCommand(): Command {
   const about = "change a stream's retention, schemas or writer";
   const command = addSettings(clientCommand('set', about, SET_HELP))
     .argument('[name]', 'stream name (default: --stream)')
+    .option('--reset-keep-unfinished', 'make the limits wait for the jobs of existing consumer groups (the default)')
     .option('--dry-run', 'only show which events the new limits would delete')
     .option('-y, --yes', 'skip the confirmation prompt')
     .option('--json', 'print the result as JSON');
@@ -218,6 +226,7 @@ function setCommand(): Command {
       settings.fail(`specify a setting to change: --${CHANGES.join(', --')}`);
     const changes = {
       ...settingsOf(settings),
+      ...resetsOf(settings),
       schemas: schemasOf(settings),
     };
     const target = streamNamed(settings, name, true);
@@ -242,11 +251,8 @@ function addSettings(command: Command): Command {
     .option('--max-events <n>', 'number of events to retain, or none for no limit')
     .option('--max-bytes <size>', 'log size to retain, or none for no limit')
     .option('--max-age <duration>', 'how long to retain events, or none for no limit')
-    .option(
-      '--keep-unfinished',
-      'stop --max-age and --max-events at the oldest unfinished job, even if it has personal data',
-    )
-    .option('--no-keep-unfinished', 'let all limits delete unfinished jobs')
+    .option('--keep-unfinished', 'make --max-age and --max-events also wait for the first consumer group')
+    .option('--no-keep-unfinished', 'let the limits delete unfinished jobs')
     .option('--writer <name>', 'allow only this named producer to append, or none to allow all')
     .option(
       '--schema <glob=file>',
@@ -266,6 +272,13 @@ function settingsOf(settings: Settings): StreamChanges {
     writer: writerOf(settings),
     deadLetters: settings.isGiven('dead-letter') ? settings.flag('dead-letter') : undefined,
   };
+}
+
+function resetsOf(settings: Settings): StreamChanges {
+  if (!settings.flag('reset-keep-unfinished')) return {};
+  if (settings.isGiven('keep-unfinished'))
+    settings.reject('reset-keep-unfinished', 'contradicts --keep-unfinished and --no-keep-unfinished; specify one');
+  return { keepUnfinished: null };
 }
 
 function writerOf(settings: Settings): string | null | undefined {
@@ -335,6 +348,11 @@ function replicaText({ actorId, leader, voter, lag }: Replica): string {
   return leader ? `actor ${actorId}, leader` : `actor ${actorId}, ${role}, lag ${lag ?? 'unknown'}`;
 }
 
+function unfinishedText(keepUnfinished: boolean | null): string {
+  if (keepUnfinished === null) return 'kept for existing consumer groups';
+  return keepUnfinished ? 'kept' : 'deleted by the limits';
+}
+
 function textOf(info: StreamInfo): string {
   const { name, incarnation, settings, firstId, lastId, events, storedBytes, beginIndex, replicas, snapshots } = info;
   const { maxEvents, maxBytes, maxAgeMs, keepUnfinished, schemas, deadLetters, writer } = settings;
@@ -354,7 +372,7 @@ function textOf(info: StreamInfo): string {
     ['max events', maxEvents === null ? 'none' : String(maxEvents)],
     ['max bytes', maxBytes === null ? 'none' : String(maxBytes)],
     ['max age', maxAgeMs === null ? 'none' : `${maxAgeMs} ms`],
-    ...(keepUnfinished ? ([['unfinished', 'kept']] as [string, string][]) : []),
+    ['unfinished', unfinishedText(keepUnfinished)],
     ...(info.retentionHold ? ([['held', retentionHoldText(info.retentionHold)]] as [string, string][]) : []),
     ...Object.entries(schemas).map(([glob, schema]): [string, string] => [
       'schema',

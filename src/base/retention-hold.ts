@@ -29,17 +29,3 @@ export function retentionHoldText({ group, eventId, state, events, bytes }: Rete
     'free space at the cost of unfinished jobs, lower max-bytes or delete the consumer group'
   );
 }
-
-export const UNLIMITED_HOLD_WARNING =
-  'with keepUnfinished and without maxBytes, one unfinished job can keep events until the disk is full; set maxBytes';
-
-interface HoldSettings {
-  readonly keepUnfinished?: boolean | undefined;
-  readonly maxBytes?: number | null | undefined;
-}
-
-/** Whether a change of one of these settings has resulted in `keepUnfinished` without max-bytes. */
-export function makesHoldUnlimited(changes: HoldSettings, result: HoldSettings): boolean {
-  const isChanged = changes.keepUnfinished !== undefined || changes.maxBytes !== undefined;
-  return isChanged && result.keepUnfinished === true && !result.maxBytes;
-}

@@ -286,11 +286,6 @@ export const WARNINGS = {
     cause: 'A typed call selects by a tag that no definition derives.',
     remedy: 'Check the name of the tag.',
   },
-  FLOTILLA_UNLIMITED_HOLD: {
-    cause:
-      'A stream has `keepUnfinished` but no `maxBytes`, so one unfinished job can keep events until the disk is full.',
-    remedy: 'Set `maxBytes`. See [Keep unfinished jobs](../operations/streams.md#keep-unfinished-jobs).',
-  },
   FLOTILLA_UNSECURED_STORE: {
     cause: 'An embedded store has accounts or was secured before, but now serves a port without authentication.',
     remedy: 'Pass `cluster-key` in `flags`. If this is intended, confirm it as the message describes.',

@@ -52,6 +52,7 @@ export * from './protobuf/event-mapping.js';
 export * from './protobuf/failure.js';
 export * from './protobuf/filter-mapping.js';
 export * from './protobuf/finding-mapping.js';
+export { keepUnfinishedFrom, keepUnfinishedToProto } from './protobuf/keep-unfinished.js';
 export * from './protobuf/message-schema.js';
 export * from './protobuf/messages.js';
 export * from './protobuf/order-mapping.js';

@@ -1,5 +1,5 @@
 import { invalidArgument, LIMITS, pageOf } from '../base/index.js';
-import { proto } from '../codecs/index.js';
+import { keepUnfinishedFrom, keepUnfinishedToProto, proto } from '../codecs/index.js';
 import { type EventId, formatEventId } from '../event/index.js';
 import type { Handlers } from '../grpc-transport/index.js';
 import type {
@@ -111,14 +111,14 @@ function streamChangeOf({ stream, settings }: proto.SetStreamRequest): Parameter
 
 /** A value of 0 leaves the setting unchanged. */
 function changesFromProto({ maxEvents, maxBytes, maxAgeMs, keepUnfinished }: proto.StreamSettings): SettingsChanges {
-  const { UNSPECIFIED, ON, OFF } = KeepUnfinished;
-  if (![UNSPECIFIED, ON, OFF].includes(keepUnfinished))
+  const { UNSPECIFIED, ON, OFF, DEFAULT } = KeepUnfinished;
+  if (![UNSPECIFIED, ON, OFF, DEFAULT].includes(keepUnfinished))
     throw invalidArgument(`settings.keep_unfinished: unknown value ${keepUnfinished}`);
   return {
     ...(maxEvents === 0 ? {} : { maxEvents }),
     ...(maxBytes === 0 ? {} : { maxBytes }),
     ...(maxAgeMs === 0 ? {} : { maxAgeMs }),
-    ...(keepUnfinished === UNSPECIFIED ? {} : { keepUnfinished: keepUnfinished === ON }),
+    ...(keepUnfinished === UNSPECIFIED ? {} : { keepUnfinished: keepUnfinishedFrom(keepUnfinished) }),
   };
 }
 
@@ -150,7 +150,7 @@ function infoToProto({
   const { schemas = [], deadLetters = false, writer: producer } = validation ?? {};
   const writer = producer === undefined ? undefined : { producer };
   const violationPolicy = deadLetters ? ViolationPolicy.DEAD_LETTER : ViolationPolicy.REFUSE;
-  const keepUnfinished = settings.keepUnfinished ? KeepUnfinished.ON : KeepUnfinished.UNSPECIFIED;
+  const keepUnfinished = keepUnfinishedToProto(settings.keepUnfinished);
   return {
     ...info,
     retentionHold: hold && { ...hold, group: hold.group ?? '', eventId: hold.eventId ?? '', state: hold.state ?? '' },

@@ -1,4 +1,5 @@
 import { VERSION_8, VERSION_9 } from '../base/index.js';
+import { proto } from '../codecs/index.js';
 
 /** Something that older nodes lack, or would silently ignore. */
 export interface Feature {
@@ -19,7 +20,15 @@ export const BASELINE: Feature = { version: VERSION_8, name: 'serving streams' }
 /** What the last release would reject, ignore or misread. The next release deletes these entries. */
 export const FEATURES = {
   // Retention of jobs
-  keptJobs: { version: VERSION_9, name: 'keeping unfinished jobs by default' },
+  keptJobs: {
+    version: VERSION_9,
+    name: 'keeping unfinished jobs by default',
+    // A client has the protocol's form of the request, and a node has the service's.
+    usedBy: (request: Partial<Record<'settings' | 'changes', { readonly keepUnfinished?: unknown }>>): boolean => {
+      const { keepUnfinished } = request.settings ?? request.changes ?? {};
+      return keepUnfinished === null || keepUnfinished === proto.KeepUnfinished.DEFAULT;
+    },
+  },
 
   // Leases
 

@@ -1,3 +1,4 @@
+import { FEATURES } from './features.js';
 import type { Operation } from './operation.js';
 
 export const OPERATIONS = {
@@ -849,6 +850,7 @@ export const OPERATIONS = {
   createStream: {
     rpc: 'StreamService/CreateStream',
     relayName: 'streams.create',
+    requires: [FEATURES.keptJobs],
     permission: 'manage',
     runsOn: 'cluster-leader',
     effect: 'write',
@@ -873,6 +875,7 @@ export const OPERATIONS = {
   setStream: {
     rpc: 'StreamService/SetStream',
     relayName: 'streams.change',
+    requires: [FEATURES.keptJobs],
     permission: 'manage',
     runsOn: 'stream-leader',
     effect: 'write',
@@ -881,6 +884,7 @@ export const OPERATIONS = {
   previewRetention: {
     rpc: 'StreamService/PreviewRetention',
     relayName: 'streams.previewRetention',
+    requires: [FEATURES.keptJobs],
     permission: 'manage',
     runsOn: 'stream-leader',
     confirmsLeadership: true,

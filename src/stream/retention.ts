@@ -1,6 +1,7 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex, type RetentionHold } from '../base/index.js';
 import type { LogRecord } from '../codecs/index.js';
 import { formatEventId } from '../event/index.js';
+import { FEATURES } from '../operations/index.js';
 import type { Deadline } from '../raft-group/index.js';
 import {
   changedSettings,
@@ -11,8 +12,9 @@ import {
   type StreamMachine,
   type StreamSettings,
   settingsCommand,
+  withJobRules,
 } from '../state-machines/stream/index.js';
-import { firstOf, indexFrom } from './base/stream-group.js';
+import { DEFAULT_GROUP, firstOf, indexFrom } from './base/stream-group.js';
 import type { UnfinishedEvent, UnfinishedEvents } from './consumers/backlog/unfinished-events.js';
 import type { BackupHold, StreamOptions } from './context/stream-options.js';
 
@@ -87,8 +89,15 @@ export class Retention {
   async initialize(): Promise<void> {
     const { group, initialSettings } = this.options;
     if (initialSettings === undefined || this.state.settings !== undefined) return;
-    const { validation, ...changes } = initialSettings;
+    const { validation, ...given } = initialSettings;
+    // The catalogue marks the settings of all other streams, because they may be older than this leader's version.
+    const changes = group.id === DEFAULT_GROUP ? this.marked(given) : given;
     await group.execute(settingsCommand(group.self, { changes, validation, onlyFirst: true }));
+  }
+
+  /** Returns changes as they are stored under the active cluster version. */
+  marked(changes: SettingsChanges): SettingsChanges {
+    return this.options.activeVersion.has(FEATURES.keptJobs) ? withJobRules(changes) : changes;
   }
 
   stop(): void {

@@ -96,7 +96,7 @@ export class Stream {
   readonly projectionMonitor: ProjectionMonitor;
   readonly eraser: Eraser;
   readonly tagger: Tagger;
-  readonly retention: Pick<Retention, 'preview' | 'hold' | 'initialize'>;
+  readonly retention: Pick<Retention, 'preview' | 'hold' | 'initialize' | 'marked'>;
   readonly purge: Pick<Purger, 'progress'>;
   private readonly options: StreamOptions;
   private readonly positions: LogPositions;
@@ -308,7 +308,8 @@ export class Stream {
     if (validation !== undefined) await this.checkValidation(validation);
     // The initial settings would be ignored once the stream has others.
     await this.retention.initialize();
-    await this.group.execute(settingsCommand(this.group.self, { changes, validation, onlyFirst: false }));
+    const command = { changes: this.retention.marked(changes), validation, onlyFirst: false };
+    await this.group.execute(settingsCommand(this.group.self, command));
   }
 
   async checkValidation(validation: ValidationChanges): Promise<void> {

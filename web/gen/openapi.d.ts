@@ -1578,7 +1578,7 @@ export interface operations {
                     maxEvents?: number | null;
                     maxBytes?: number | null;
                     maxAgeMs?: number | null;
-                    keepUnfinished?: boolean;
+                    keepUnfinished?: boolean | null;
                     deadLetters?: boolean;
                     writer?: string | null;
                 };
@@ -1634,7 +1634,7 @@ export interface operations {
                             maxEvents: number | null;
                             maxBytes: number | null;
                             maxAgeMs: number | null;
-                            keepUnfinished: boolean;
+                            keepUnfinished: boolean | null;
                             schemas: {
                                 [key: string]: unknown;
                             };
@@ -1718,7 +1718,7 @@ export interface operations {
                     maxEvents?: number | null;
                     maxBytes?: number | null;
                     maxAgeMs?: number | null;
-                    keepUnfinished?: boolean;
+                    keepUnfinished?: boolean | null;
                     deadLetters?: boolean;
                     writer?: string | null;
                     schemas?: {
@@ -1747,7 +1747,7 @@ export interface operations {
                             maxEvents: number | null;
                             maxBytes: number | null;
                             maxAgeMs: number | null;
-                            keepUnfinished: boolean;
+                            keepUnfinished: boolean | null;
                             schemas: {
                                 [key: string]: unknown;
                             };
@@ -1803,7 +1803,7 @@ export interface operations {
                     maxEvents?: number | null;
                     maxBytes?: number | null;
                     maxAgeMs?: number | null;
-                    keepUnfinished?: boolean;
+                    keepUnfinished?: boolean | null;
                     deadLetters?: boolean;
                     writer?: string | null;
                     schemas?: {

@@ -7,15 +7,22 @@ import { href } from '../state/route.js';
 import { Button } from '../ui/button.js';
 import { Dialog } from '../ui/dialog.js';
 import { Banner, notify } from '../ui/feedback.js';
-import { Checkbox, NumberField } from '../ui/fields.js';
+import { NumberField, SelectField } from '../ui/fields.js';
 import { Form, type Values } from '../ui/form.js';
 import { BYTE_UNITS, formatBytes, formatCount, formatDuration, plural, shortId, TIME_UNITS } from '../ui/format.js';
 import { Card, Facts } from '../ui/layout.js';
 import { Confirmation } from './confirmation.js';
 
-type Retention = Pick<Stream['settings'], 'maxAgeMs' | 'maxBytes' | 'maxEvents'> & { keepUnfinished?: boolean };
+type Retention = Pick<Stream['settings'], 'maxAgeMs' | 'maxBytes' | 'maxEvents'> & { keepUnfinished?: boolean | null };
 
 const UNLIMITED = 'Unlimited';
+
+/** By the JSON of `keepUnfinished`. */
+const UNFINISHED: Readonly<Record<string, string>> = {
+  null: 'Kept for existing consumer groups',
+  true: 'Kept, also for the first consumer group',
+  false: 'Deleted like other events',
+};
 
 export function describeRetention({ maxAgeMs, maxBytes, maxEvents, keepUnfinished }: Retention): string {
   const limits = [
@@ -28,6 +35,8 @@ export function describeRetention({ maxAgeMs, maxBytes, maxEvents, keepUnfinishe
 }
 
 export function RetentionFields({ current }: { current?: Retention }): VNode {
+  // The first option is selected.
+  const chosen = JSON.stringify(current?.keepUnfinished ?? null);
   return (
     <>
       <div class="field-row">
@@ -55,19 +64,20 @@ export function RetentionFields({ current }: { current?: Retention }): VNode {
         placeholder={UNLIMITED}
         hint="When any limit is exceeded, the oldest events are permanently deleted."
       />
-      <Checkbox label="Keep unfinished jobs" name="keepUnfinished" defaultChecked={current?.keepUnfinished === true} />
-      <small>
-        The maximum age and events then stop at the oldest unfinished job, even if it has personal data. Set a maximum
-        size too, or one job can fill the disk.
-      </small>
+      <SelectField
+        label="Unfinished jobs"
+        name="keepUnfinished"
+        options={{ [chosen]: UNFINISHED[chosen] ?? '', ...UNFINISHED }}
+        hint="A kept job keeps all later events, even with personal data. At the maximum size, it can stop appends."
+      />
     </>
   );
 }
 
 export function retentionOf(values: Values, current?: Retention): Retention {
-  const keepUnfinished = values.checked('keepUnfinished');
+  const keepUnfinished = JSON.parse(values.text('keepUnfinished')) as boolean | null;
   return {
-    ...((keepUnfinished || current?.keepUnfinished) && { keepUnfinished }),
+    ...(keepUnfinished !== (current?.keepUnfinished ?? null) && { keepUnfinished }),
     maxAgeMs: values.number('maxAgeMs') ?? null,
     maxBytes: values.number('maxBytes') ?? null,
     maxEvents: values.number('maxEvents') ?? null,
@@ -100,7 +110,7 @@ export function RetentionCard({
           'Maximum age': maxAgeMs ? formatDuration(maxAgeMs) : UNLIMITED,
           'Maximum size': maxBytes ? formatBytes(maxBytes) : UNLIMITED,
           'Maximum events': maxEvents ? formatCount(maxEvents) : UNLIMITED,
-          'Unfinished jobs': keepUnfinished ? 'Kept up to the maximum size' : 'Deleted like other events',
+          'Unfinished jobs': UNFINISHED[JSON.stringify(keepUnfinished)],
         }}
       />
       {retentionHold && <HoldBanner stream={stream} hold={retentionHold} />}
@@ -116,8 +126,7 @@ function HoldBanner({ stream, hold }: { stream: string; hold: NonNullable<Stream
   return (
     <Banner tone="warning">
       Consumer group <a href={href(['streams', stream, 'groups', group])}>{group}</a> keeps {kept}, because event{' '}
-      {shortId(eventId ?? '')} is {state}. Finish or drop that job. To free space at the cost of unfinished jobs, lower
-      the maximum size or delete the consumer group.
+      {shortId(eventId ?? '')} is {state}. Finish or drop that job, or delete the consumer group.
     </Banner>
   );
 }

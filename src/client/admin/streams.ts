@@ -4,16 +4,16 @@ import {
   isError,
   isStackOverflow,
   LIMITS,
-  makesHoldUnlimited,
   type RetentionHold,
   schemaNestingProblem,
-  UNLIMITED_HOLD_WARNING,
   type UnfinishedState,
 } from '../../base/index.js';
 import {
   ancestorsIn,
   encodePayload,
   invalidPayload,
+  keepUnfinishedFrom,
+  keepUnfinishedToProto,
   misspelledKeywordIn,
   proto,
   type StreamAncestor,
@@ -30,7 +30,7 @@ import { listPage, type PageOptions } from './list-page.js';
 
 const STREAM = proto.StreamServiceDefinition;
 
-const { KeepUnfinished, ViolationPolicy } = proto;
+const { ViolationPolicy } = proto;
 
 /** A stream's retention and validation settings. A null limit means unlimited. */
 export interface StreamSettings {
@@ -39,7 +39,7 @@ export interface StreamSettings {
   readonly maxBytes: number | null;
   readonly maxAgeMs: number | null;
   /** See {@link StreamChanges.keepUnfinished}. */
-  readonly keepUnfinished: boolean;
+  readonly keepUnfinished: boolean | null;
   /** The schemas that event data must satisfy, keyed by namespace glob. */
   readonly schemas: Readonly<Record<string, EventSchema>>;
   /** If true, invalid events are stored under `/$dead` and listed in the receipt instead of being rejected. */
@@ -57,10 +57,11 @@ export interface StreamChanges {
   readonly maxBytes?: number | null | undefined;
   readonly maxAgeMs?: number | null | undefined;
   /**
-   * Makes `maxEvents` and `maxAgeMs` stop at the oldest event that a consumer group or webhook has not finished, so
-   * `maxAgeMs` no longer limits how long personal data stays. `maxBytes` still deletes unfinished jobs.
+   * By default (`null`), the limits stop at the oldest job that a consumer group has not finished, and `maxBytes` then
+   * refuses new events. `maxEvents` and `maxAgeMs` also wait for webhooks and, with `true`, for the first consumer
+   * group. With `false`, the limits delete unfinished jobs, so `maxAgeMs` limits how long personal data stays.
    */
-  readonly keepUnfinished?: boolean | undefined;
+  readonly keepUnfinished?: boolean | null | undefined;
   /** Schemas by glob. Null removes a glob's schema; unlisted globs are unchanged. */
   readonly schemas?: Readonly<Record<string, EventSchema | null>> | undefined;
   readonly deadLetters?: boolean | undefined;
@@ -111,7 +112,7 @@ export interface StreamInfo {
    * The size of the aggregate snapshots in the log, including superseded and discarded ones, and its limit.
    */
   readonly snapshots?: { readonly bytes: number; readonly maxBytes: number | null };
-  /** Set if `keepUnfinished` keeps events beyond `maxEvents` or `maxAgeMs`, or more than half of `maxBytes`. */
+  /** Set if an unfinished job keeps events beyond `maxEvents` or `maxAgeMs`, or more than half of `maxBytes`. */
   readonly retentionHold?: RetentionHold;
 }
 
@@ -144,7 +145,7 @@ const SETTINGS = {
   maxEvents: 'any',
   maxBytes: 'any',
   maxAgeMs: 'any',
-  keepUnfinished: 'boolean',
+  keepUnfinished: 'any',
   schemas: 'any',
   deadLetters: 'boolean',
   writer: 'any',
@@ -165,7 +166,6 @@ export async function createStream(
   const request = { stream: name, replicas: replicasOf(replicas), settings: settingsToProto(settings) };
   const { stream } = await callWithRetry(context, STREAM, 'createStream', request, { signal });
   if (stream === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the stream");
-  warnOfHold(settings, settings);
   return stream;
 }
 
@@ -187,17 +187,9 @@ export async function setStream(
     if (entry.schema !== '') warnOfSchema(entry.glob, JSON.parse(entry.schema));
   }
   const call = { signal: signalOf(options, checkSetOptions) };
-  if (options.dryRun !== true) {
-    const info = streamInfoFrom(await callWithRetry(context, STREAM, 'setStream', request, call));
-    warnOfHold(changes, info.settings);
-    return info;
-  }
+  if (options.dryRun !== true) return streamInfoFrom(await callWithRetry(context, STREAM, 'setStream', request, call));
   const preview = await callWithRetry(context, STREAM, 'previewRetention', request, call);
   return { ...preview, firstDeletedId: preview.firstDeletedId || null, lastDeletedId: preview.lastDeletedId || null };
-}
-
-function warnOfHold(changes: StreamChanges, result: StreamChanges): void {
-  if (makesHoldUnlimited(changes, result)) warnOnce('FLOTILLA_UNLIMITED_HOLD', UNLIMITED_HOLD_WARNING);
 }
 
 function warnOfSchema(glob: string, schema: unknown): void {
@@ -246,7 +238,7 @@ export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo 
       maxEvents: limitFrom(settings?.maxEvents),
       maxBytes: limitFrom(settings?.maxBytes),
       maxAgeMs: limitFrom(settings?.maxAgeMs),
-      keepUnfinished: settings?.keepUnfinished === KeepUnfinished.ON,
+      keepUnfinished: keepUnfinishedFrom(settings?.keepUnfinished),
       schemas: Object.fromEntries(
         (settings?.schemas ?? []).map(({ glob, schema }) => [glob, JSON.parse(schema) as EventSchema]),
       ),
@@ -284,6 +276,8 @@ function limitFrom(value = NO_LIMIT): number | null {
 function settingsToProto(changes: StreamChanges): proto.StreamSettings {
   const { maxEvents, maxBytes, maxAgeMs, keepUnfinished, schemas = {}, deadLetters, writer } = changes;
   checkOptions(schemas, {}, 'schemas');
+  if (typeof (keepUnfinished ?? false) !== 'boolean')
+    throw invalidArgument(`keepUnfinished: must be true, false or null, but its type is ${typeof keepUnfinished}`);
   if (writer !== undefined && writer !== null) checkText(writer, 'writer');
   const of = (name: string, value: number | null | undefined): number => {
     if (value === undefined || value === null) return value === null ? NO_LIMIT : 0;
@@ -294,7 +288,7 @@ function settingsToProto(changes: StreamChanges): proto.StreamSettings {
     maxEvents: of('maxEvents', maxEvents),
     maxBytes: of('maxBytes', maxBytes),
     maxAgeMs: of('maxAgeMs', maxAgeMs),
-    keepUnfinished: KeepUnfinished[keepUnfinished === undefined ? 'UNSPECIFIED' : keepUnfinished ? 'ON' : 'OFF'],
+    keepUnfinished: keepUnfinishedToProto(keepUnfinished),
     schemas: Object.entries(schemas).map(([glob, schema]) => ({ glob, schema: schemaText(glob, schema) })),
     violationPolicy: policyOf(deadLetters),
     writer: writer === undefined ? undefined : { producer: writer ?? '' },

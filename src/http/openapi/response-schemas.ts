@@ -173,7 +173,7 @@ export const STREAM = object(
       maxEvents: LIMIT,
       maxBytes: LIMIT,
       maxAgeMs: LIMIT,
-      keepUnfinished: FLAG,
+      keepUnfinished: { type: ['boolean', 'null'] },
       schemas: { type: 'object', description: 'JSON Schemas by glob', additionalProperties: {} },
       deadLetters: FLAG,
       writer: TEXT_OR_NONE,

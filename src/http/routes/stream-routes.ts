@@ -1,12 +1,4 @@
-import {
-  invalidArgument,
-  LIMITS,
-  makesHoldUnlimited,
-  type PageRequest,
-  pageOf,
-  schemaNestingProblem,
-  UNLIMITED_HOLD_WARNING,
-} from '../../base/index.js';
+import { invalidArgument, LIMITS, type PageRequest, pageOf, schemaNestingProblem } from '../../base/index.js';
 import { ancestorsIn, misspelledKeywordIn } from '../../codecs/index.js';
 import { excerpt, formatEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
@@ -26,7 +18,10 @@ const SETTINGS = {
   maxEvents: LIMIT,
   maxBytes: LIMIT,
   maxAgeMs: LIMIT,
-  keepUnfinished: { type: 'boolean', description: 'maxEvents and maxAgeMs stop at the oldest unfinished job' },
+  keepUnfinished: {
+    type: ['boolean', 'null'],
+    description: 'the limits wait for unfinished jobs (null), also for a first consumer group (true), or not (false)',
+  },
   deadLetters: { type: 'boolean', description: 'store invalid events under /$dead' },
   writer: { type: ['string', 'null'], description: 'the only named producer allowed to append; null allows all' },
 } as const satisfies Record<string, Schema>;
@@ -88,12 +83,11 @@ export function streamRoutes({ streams }: Service): Route[] {
       '/v1/streams',
       OPERATIONS.createStream,
       { summary: 'Create a stream', response: responses.STREAM_SUMMARY, body: { [JSON_TYPE]: NEW_STREAM } },
-      async ({ caller, body, warn }) => {
+      async ({ caller, body }) => {
         const { name: stream, replicas = 0, ...settings } = await body.json(NEW_STREAM);
         const { changes, validation } = changesOf(settings);
         const begin = { ...changes, ...(validation && { validation }) };
         const summary = await streams.create(caller, { stream, replicas, settings: begin });
-        if (settings.keepUnfinished && !settings.maxBytes) warn(UNLIMITED_HOLD_WARNING);
         return created(streamToJson(summary));
       },
     ),
@@ -113,11 +107,9 @@ export function streamRoutes({ streams }: Service): Route[] {
         response: responses.STREAM,
         body: { [JSON_TYPE]: CHANGES },
       },
-      async ({ caller, names, body, warn }) => {
+      async ({ caller, names, body }) => {
         const update = changesOf(await body.json(CHANGES));
-        const info = await streams.change(caller, { ...names, ...update });
-        if (makesHoldUnlimited(update.changes, info.settings)) warn(UNLIMITED_HOLD_WARNING);
-        return infoToJson(info);
+        return infoToJson(await streams.change(caller, { ...names, ...update }));
       },
     ),
     apiRoute(
@@ -232,7 +224,9 @@ function changesOf({ schemas, deadLetters, writer, ...bounds }: ValueOf<typeof C
   readonly validation: ValidationChanges | undefined;
 } {
   const given = Object.entries(bounds).filter(([, bound]) => bound !== undefined);
-  const changes = Object.fromEntries(given.map(([name, bound]) => [name, bound ?? NO_BOUND]));
+  const changes = Object.fromEntries(
+    given.map(([name, bound]) => [name, bound ?? (name === 'keepUnfinished' ? null : NO_BOUND)]),
+  );
   if (schemas === undefined && deadLetters === undefined && writer === undefined)
     return { changes, validation: undefined };
   const texts = Object.entries(schemas ?? {}).map(([glob, schema]) => ({

@@ -207,7 +207,7 @@ export const SERVER_OPTIONS = {
   },
   'keep-unfinished': {
     group: 'Storage',
-    summary: 'initially stop --max-age and --max-events at the oldest unfinished job, even if it has personal data',
+    summary: 'initially make --max-age and --max-events also wait for the first consumer group',
   },
   'backup-url': {
     argument: 'URL',

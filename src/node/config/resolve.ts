@@ -445,7 +445,7 @@ function configOf(values: Values, env: ConfigInput['env']): Omit<ServerConfig, '
       ...(values['max-events'] === undefined ? {} : { maxEvents: values['max-events'] }),
       ...(values['max-bytes'] === undefined ? {} : { maxBytes: values['max-bytes'] }),
       ...(values['max-age'] === undefined ? {} : { maxAgeMs: values['max-age'] }),
-      ...(values['keep-unfinished'] === true && { keepUnfinished: true }),
+      ...(values['keep-unfinished'] !== undefined && { keepUnfinished: values['keep-unfinished'] }),
     }),
     logLevels: values.log,
     logDestination: logFile === undefined ? { kind: 'stdout' } : { kind: 'file', path: resolve(logFile) },

@@ -1,7 +1,14 @@
 import { CounterSet, finish, type LogIndex } from '../../base/index.js';
 import { type Checkpoint, type LogRecord, type LogTail, sha256Hex, tailAfter } from '../../codecs/index.js';
 import { originalDigestsIn } from '../../event/index.js';
-import { type CounterRange, StreamMachine, type StreamSettings } from '../../state-machines/stream/index.js';
+import {
+  type CounterRange,
+  isWebhook,
+  protectsJobs,
+  StreamMachine,
+  type StreamSettings,
+  waitsForJobs,
+} from '../../state-machines/stream/index.js';
 import { findingBlanks } from '../../stream/index.js';
 import { extentOf } from '../counter-extent.js';
 
@@ -76,17 +83,24 @@ export class RestoreCensus {
     return this.blanks.reduce((sum, [first, last]) => sum + counters.countBetween(first, last), 0);
   }
 
+  /** The limits that no unfinished job can hold. */
+  private certainLimits(settings: StreamSettings): StreamSettings {
+    const groups = this.machine.groups.all();
+    if (!waitsForJobs(settings) || (groups.length === 0 && settings.keepUnfinished !== true)) return settings;
+    const { maxBytes } = settings;
+    return maxBytes === undefined || (protectsJobs(settings) && !groups.every(isWebhook)) ? {} : { maxBytes };
+  }
+
   result(nowMs: number): RestoredEvents {
-    const { ancestry, begin, lastCounter, settings: limits = {} } = this.machine;
+    const { ancestry, begin, lastCounter, settings = {} } = this.machine;
+    const { jobRules: _, ...limits } = settings;
     const retained = Math.max(begin.firstCounter, this.begin.nextCounter);
     const firstCounter = Math.min(ancestry.firstFrom(retained), lastCounter + 1);
-    const { keepUnfinished, maxBytes = Number.POSITIVE_INFINITY } = limits;
-    const certain = keepUnfinished ? { maxBytes } : limits;
     return {
       ...extentOf(ancestry, firstCounter, lastCounter),
       readableEvents: this.count(firstCounter, lastCounter),
       deletedEvents: this.count(this.begin.nextCounter, firstCounter - 1),
-      expiringEvents: this.count(firstCounter, this.firstWithin(certain, nowMs) - 1),
+      expiringEvents: this.count(firstCounter, this.firstWithin(this.certainLimits(settings), nowMs) - 1),
       limits,
     };
   }

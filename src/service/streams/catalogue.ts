@@ -15,7 +15,7 @@ import {
 } from '../../base/index.js';
 import type { Cluster } from '../../cluster/index.js';
 import { checkStreamName } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+import { FEATURES, OPERATIONS } from '../../operations/index.js';
 import {
   type CatalogueEntry,
   type ClusterState,
@@ -29,6 +29,7 @@ import {
   checkValidationChanges,
   type InitialSettings,
   NO_BOUND,
+  withJobRules,
 } from '../../state-machines/stream/index.js';
 import type { ClusterView } from '../cluster/cluster.js';
 import { DiskUsage } from '../cluster/disk-usage.js';
@@ -276,7 +277,9 @@ export class Catalogue {
     requireName(name);
     if (!Number.isInteger(replicas) || replicas < 0 || replicas > LIMITS.streamReplicas)
       throw invalidArgument(`replicas: ${replicas} is not a whole number from 1 to ${LIMITS.streamReplicas}`);
-    const initialSettings = initialSettingsOf(settings);
+    // A restored stream's settings keep the meaning that they had in its backup.
+    const hasJobRules = restoredBy === undefined && cluster.has(FEATURES.keptJobs);
+    const initialSettings = initialSettingsOf(settings, hasJobRules);
     if (restoredBy !== undefined) await giveUpUnfinished(cluster, name);
     const incarnation = randomBytes(16).toString('hex');
     const wanted = replicas === 0 ? LIMITS.streamReplicasDefault : replicas;
@@ -314,11 +317,15 @@ function requireName(name: string): void {
   checkStreamName(name, 'stream');
 }
 
-function initialSettingsOf({ validation, ...settings }: InitialSettings = {}): InitialSettings {
+function initialSettingsOf({ validation, ...settings }: InitialSettings = {}, hasJobRules = false): InitialSettings {
   checkSettingsChanges(settings, (setting) => SETTING_FIELDS[setting]);
-  const bounds = Object.fromEntries(
-    Object.entries(settings).filter(([, bound]) => bound !== NO_BOUND && bound !== false),
+  const isMarked = hasJobRules || settings.jobRules !== undefined;
+  const given = Object.fromEntries(
+    Object.entries(settings).filter(
+      ([, value]) => value !== NO_BOUND && value !== null && (isMarked || value !== false),
+    ),
   );
+  const bounds = hasJobRules ? withJobRules(given) : given;
   if (validation === undefined) return bounds;
   if (validation.schemas !== undefined && validation.schemas.length > 0)
     throw invalidArgument('settings.schemas: cannot be set at creation; call SetStream after creating the stream');

@@ -1,9 +1,11 @@
 import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, type RetentionHold } from '../../base/index.js';
 import type { proto } from '../../codecs/index.js';
 import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId, formatEventId, narrowed } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+import { FEATURES, OPERATIONS } from '../../operations/index.js';
 import {
   checkSettingsChanges,
+  hasEarlierJobRules,
+  hasRetention,
   type SettingsChanges,
   type StreamSettings,
   type Validation,
@@ -30,7 +32,8 @@ export interface StreamInfo
   extends Omit<proto.StreamInfo, 'settings' | 'firstId' | 'lastId' | 'ancestry' | 'retentionHold'> {
   readonly retentionHold?: RetentionHold;
   readonly ancestry: proto.StreamAncestry | undefined;
-  readonly settings: StreamSettings;
+  /** `keepUnfinished` is null by default. If it is absent, the stream has the default of cluster version 8. */
+  readonly settings: SettingsChanges;
   /** Undefined if the stream has no validation rules. */
   readonly validation: Validation | undefined;
   /** The id of the first retained event, or undefined if the stream is empty. */
@@ -126,7 +129,9 @@ export class StreamUseCases {
       const signal = AbortSignal.timeout(LIMITS.replicaLagMs);
       const request = [uncounted(caller), { stream: name }, signal] as const;
       const replicas = await this.replicasByLeader(...request);
-      const retentionHold = info.settings.keepUnfinished && (await this.holdByLeader(...request));
+      const { keepUnfinished } = info.settings;
+      const mayHold = keepUnfinished === true || (keepUnfinished === null && hasRetention(info.settings));
+      const retentionHold = mayHold && (await this.holdByLeader(...request));
       return { ...info, replicas, ...(retentionHold && { retentionHold }) };
     } catch (error) {
       // Only the leader knows these. Still return the other fields, which matter most when there is no leader.
@@ -169,7 +174,7 @@ function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
       // The catalogue does not exist until the cluster's first leader creates it.
       name: catalogue.entryOf(stream.group.id)?.name ?? DEFAULT_STREAM,
       incarnation,
-      settings,
+      settings: reportedSettings(catalogue, settings),
       validation,
       firstId: await idOf(ancestry.firstFrom(firstCounter)),
       lastId: await idOf(lastCounter),
@@ -183,6 +188,12 @@ function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
       snapshots: stream.aggregateSnapshots.usage,
     };
   });
+}
+
+function reportedSettings({ cluster }: Catalogue, stored: StreamSettings): SettingsChanges {
+  const { jobRules: _, ...settings } = stored;
+  if (hasEarlierJobRules(stored) || !cluster.has(FEATURES.keptJobs)) return settings;
+  return { keepUnfinished: null, ...settings };
 }
 
 async function previewOf(

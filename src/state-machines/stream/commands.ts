@@ -25,6 +25,7 @@ import { groupKey } from './consumers/group-state.js';
 import type { Definition } from './definitions.js';
 import type { ErasureCommand } from './erasures.js';
 import type { ProposedImportStep } from './imports.js';
+import { changedJobRules, type RetentionSettings } from './job-rules.js';
 import type { BatchBody } from './known-batches.js';
 import type { OpenProducer } from './producers.js';
 import type { ProjectionChange } from './projections/projections.js';
@@ -35,34 +36,18 @@ import type { EncodedScheduleUpdate } from './schedule/schedule.js';
 import type { LinkCommand } from './tag-links.js';
 import type { BatchCheck, ValidationChanges } from './validation.js';
 
-/** A stream's retention limits. An omitted field means no limit. */
-export interface StreamSettings {
-  readonly maxEvents?: number;
-  /** The stored size of the log records that hold events. */
-  readonly maxBytes?: number;
-  /** Measured in log time. See src/codecs/batch/record.ts. */
-  readonly maxAgeMs?: number;
-  /** Stops max-age and max-events at the oldest unfinished event of any consumer group. */
-  readonly keepUnfinished?: boolean;
-}
-
-/** Whether any retention limit is set. */
-export function hasRetention({ maxEvents, maxBytes, maxAgeMs }: StreamSettings = {}): boolean {
-  return maxEvents !== undefined || maxBytes !== undefined || maxAgeMs !== undefined;
-}
-
-/** The age at which an event is deleted even if its job is unfinished. */
-export function jobExpiryMsOf({ maxAgeMs, keepUnfinished }: StreamSettings = {}): number | undefined {
-  return keepUnfinished ? undefined : maxAgeMs;
-}
+export interface StreamSettings extends RetentionSettings {}
 
 /** A partial update. Omitted fields are unchanged, and {@link NO_BOUND} removes a limit. */
-export type SettingsChanges = StreamSettings;
+export interface SettingsChanges extends Omit<StreamSettings, 'keepUnfinished'> {
+  /** Null restores the default. */
+  readonly keepUnfinished?: boolean | null;
+}
 
 export const NO_BOUND = -1;
 
 /** The settings of a new stream. */
-export interface InitialSettings extends StreamSettings {
+export interface InitialSettings extends SettingsChanges {
   readonly validation?: ValidationChanges;
 }
 
@@ -90,7 +75,7 @@ export interface LogBegin {
 }
 
 const LIMIT_NAMES = ['maxEvents', 'maxBytes', 'maxAgeMs'] as const;
-const SETTING_NAMES = [...LIMIT_NAMES, 'keepUnfinished'] as const;
+const SETTING_NAMES = [...LIMIT_NAMES, 'keepUnfinished', 'jobRules'] as const;
 
 export type LimitName = (typeof LIMIT_NAMES)[number];
 
@@ -110,17 +95,20 @@ export function checkSettingsChanges(
 }
 
 /** Returns only the retention fields, in a fixed order, for encoding, comparison and display. */
-export function plainSettings(settings: StreamSettings): StreamSettings {
+export function plainSettings(settings: StreamSettings): StreamSettings;
+export function plainSettings(settings: SettingsChanges): SettingsChanges;
+export function plainSettings(settings: SettingsChanges): SettingsChanges {
   const given = SETTING_NAMES.filter((name) => settings[name] !== undefined).map((name) => [name, settings[name]]);
   return Object.fromEntries(given);
 }
 
-export function limitsRemoved({ keepUnfinished }: StreamSettings): StreamSettings {
-  return keepUnfinished === undefined ? {} : { keepUnfinished };
+export function limitsRemoved<Settings extends SettingsChanges>(settings: Settings): Omit<Settings, LimitName> {
+  const { maxEvents: _, maxBytes: __, maxAgeMs: ___, ...rest } = settings;
+  return rest;
 }
 
 export function settingsAreEqual(one: StreamSettings, other: StreamSettings): boolean {
-  return SETTING_NAMES.every((name) => one[name] === other[name]);
+  return SETTING_NAMES.every((name) => name === 'jobRules' || one[name] === other[name]);
 }
 
 /** Applies changes to the settings. `before` is undefined if the stream has none yet. */
@@ -129,14 +117,15 @@ export function changedSettings(before: StreamSettings | undefined, changes: Set
   // Release 0.1.0a stored 0 instead of NO_BOUND.
   const bounded = LIMIT_NAMES.filter((name) => (merged[name] ?? NO_BOUND) > 0);
   const limits = Object.fromEntries(bounded.map((name) => [name, merged[name]]));
-  return merged.keepUnfinished ? { ...limits, keepUnfinished: true } : limits;
+  return { ...limits, ...changedJobRules(before, changes) };
 }
 
 export function decodeSettings(payload: Uint8Array): SettingsCommand {
   const names = { maxEvents: 'number', maxBytes: 'number', maxAgeMs: 'number', onlyFirst: 'number' } as const;
   const { onlyFirst, validation, ...changes } = decode<SettingsContent>('settings', payload, {
     ...names,
-    keepUnfinished: 'boolean',
+    keepUnfinished: 'boolean or null',
+    jobRules: 'number',
     validation: 'object',
   });
   return {
@@ -146,7 +135,7 @@ export function decodeSettings(payload: Uint8Array): SettingsCommand {
   };
 }
 
-interface SettingsContent extends StreamSettings {
+interface SettingsContent extends SettingsChanges {
   readonly onlyFirst: number;
   readonly validation: ValidationChanges;
 }
@@ -179,12 +168,13 @@ export function checkSnapshotDiscard(payload: Uint8Array): void {
 function decode<Fields>(
   kind: string,
   payload: Uint8Array,
-  types: Readonly<Record<keyof Fields, 'number' | 'string' | 'boolean' | 'object'>>,
+  types: Readonly<Record<keyof Fields, 'number' | 'string' | 'boolean' | 'boolean or null' | 'object'>>,
 ): Partial<Fields> {
   const fields = decodeContent<Partial<Fields>>(`a ${kind} record`, payload);
   const known: Readonly<Record<string, string>> = types;
   for (const [name, value] of Object.entries(fields))
-    if (typeof value !== known[name]) throw unknownContent(`a ${kind} record with ${JSON.stringify(name)}`);
+    if (!known[name]?.split(' or ').includes(value === null ? 'null' : typeof value))
+      throw unknownContent(`a ${kind} record with ${JSON.stringify(name)}`);
   return fields;
 }
 

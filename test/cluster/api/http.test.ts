@@ -25,7 +25,7 @@ const PRINTED: readonly (readonly RegExp[])[] = [
   [/"type":"placed"/, /"depth":0/, /"namespace":"\/orders\/8","count":1/],
   [/"name":"paid"/, /^\{"events":\[[^\n]*"type":"paid"\}\],"inc/m, /"name":"billing"/, /"parked":\[\]\}/, /"count":0/],
   [/"deliveryId":\d+,"attempt":1,"event":\{"id":"[^\n]*\n\{\}/],
-  [/"actorIds":\[1\]/, /"maxAgeMs":null,"keepUnfinished":false,"schemas":\{"\/\*\*":\{"type":"object"\}\}/],
+  [/"actorIds":\[1\]/, /"maxAgeMs":null,"keepUnfinished":null,"schemas":\{"\/\*\*":\{"type":"object"\}\}/],
   [/"secret":"flotilla-api-key-/, /"keys":\[\{"name":"shop"/, /"users":\[\{"name":"ann"/, /"role":"leader"/],
   [/"namespace":"\/reminders\/7".*"deliverAt":.*"total":1/],
   [/"projections":\[\]/],

@@ -52,7 +52,7 @@ describe('the console on a secured cluster', () => {
     await jobs.append([{ namespace: '/b' }, { namespace: '/c' }]);
     await using tab = await openAsAdmin('#/streams');
     await tab.link('Settings', tab.row('jobs')).click();
-    await tab.submit('Edit retention', { 'Maximum events': '3', 'Keep unfinished jobs': true });
+    await tab.submit('Edit retention', { 'Maximum events': '3', 'Unfinished jobs': 'true' });
     await tab.dialog.getByRole('textbox').fill('jobs');
     await tab.submit(undefined);
     await until('the setting is stored', async () => (await jobs.stream()).settings.keepUnfinished);

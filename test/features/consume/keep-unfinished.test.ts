@@ -120,17 +120,6 @@ test(
 );
 
 test(
-  'the setting causes a warning without maxBytes',
-  withTestCluster({}, async ({ client }, context) => {
-    const warnings = captureCodedWarnings(context);
-    await client.createStream('limited', KEEP);
-    assert.deepEqual(warnings, []);
-    await client.forStream('limited').setStream({ maxBytes: null });
-    assert.match(warnings.join(), /^FLOTILLA_UNLIMITED_HOLD/);
-  }),
-);
-
-test(
   'the loss of a parked job and of its hold on a key is reported after a failover',
   withTestCluster({ nodes: 3 }, async (cluster) => {
     const { client } = cluster;
@@ -182,9 +171,8 @@ test(
     assert.match(await metrics(), /flotilla_consumer_group_parked_lost_total{[^}]*} 1\n/);
     assert.doesNotMatch(await metrics(), /flotilla_retention_held_bytes{/);
 
-    assert.match(await cli('stream create a --keep-unfinished'), /set maxBytes/);
-    const created = await http('POST', '', { name: 'b', keepUnfinished: true });
-    assert.match(created.headers.get('warning') ?? '', /set maxBytes/);
+    await cli('stream create a --keep-unfinished');
+    await http('POST', '', { name: 'b', keepUnfinished: true });
     for (const name of ['a', 'b'])
       await until('it has the setting', async () => (await client.forStream(name).stream()).settings.keepUnfinished);
     assert.equal((await http('PATCH', '/b', { keepUnfinished: 'yes' })).status, 400);

@@ -13,6 +13,7 @@ export enum KeepUnfinished {
   UNSPECIFIED = 0,
   ON = 1,
   OFF = 2,
+  DEFAULT = 3,
 }
 
 export enum ViolationPolicy {
