@@ -57,7 +57,9 @@ function watchValues(command: Command, option: Option, name: string): void {
   command.on(`option:${option.name()}`, (value: string) => {
     checkSwallowedFlag(command, option, value);
     if (value.startsWith('=') && process.argv.includes(`${option.short}${value}`))
-      warn(`the "=" after ${option.short} is part of the value; use a space instead`);
+      command.error(`error: the "=" would be part of the value; write a space after ${option.short}`, {
+        exitCode: EXIT.usage,
+      });
     if (
       values.has(value) ||
       values.add(value).size === 1 ||
@@ -76,9 +78,7 @@ function checkSwallowedFlag(command: Command, option: Option, value: string): vo
   const swallowed = command.options.find(({ long, short }) => flag === long || value === short);
   if (swallowed === undefined || process.argv.includes(`${option.long}=${value}`)) return;
   const problem = `${flag} was taken as the value of ${option.long}; is that value missing?`;
-  if (swallowed.name() === 'dry-run' || (command.name() === 'erase' && swallowed.required))
-    command.error(`error: ${problem} If not, write ${option.long}=VALUE`, { exitCode: EXIT.usage });
-  warn(problem);
+  command.error(`error: ${problem} If not, write ${option.long}=VALUE`, { exitCode: EXIT.usage });
 }
 
 function checkStream(command: Command, name: string): void {
@@ -131,7 +131,7 @@ const variablesOf = (command: Command): string[] => [
   ...command.commands.flatMap(variablesOf),
 ];
 
-/** Warns about likely typos: variables that resemble one of this command's variables and belong to no other command. */
+/** Reports likely typos: variables that resemble one of this command's variables and belong to no other command. */
 async function checkVariables(command: Command, allCommands: () => Promise<Command[]>): Promise<void> {
   const suffixOf = (variable: string): string => variable.replace(/^FLOTILLA_(?:CLIENT_)?/, '').toLowerCase();
   const own = variablesOf(command);
@@ -147,6 +147,11 @@ async function checkVariables(command: Command, allCommands: () => Promise<Comma
       ? !(await allCommands()).flatMap(variablesOf).includes(variable)
       : suffixOf(variable) === suffixOf(intended);
     const remedy = readsVariable(command, option.name()) ? intended : option.long;
-    if (isStray) warn(`${variable} has no effect; did you mean ${remedy}?`);
+    if (!isStray) continue;
+    const problem = `${variable} has no effect; did you mean ${remedy}?`;
+    // A variable without the full prefix may belong to the application, so only a stream is worth a refusal.
+    if (variable.startsWith(ENVIRONMENT_PREFIX) || option.name() === 'stream')
+      new Settings(command).fail(`${problem} If not, unset it, or pass ${option.long}`);
+    warn(problem);
   }
 }

@@ -52,8 +52,8 @@ You can set each option of \`flotilla serve\` in three places, listed from highe
 [Input formats](input.md) lists the spellings of sizes, durations and log levels.
 Relative paths start at the working directory. Empty variables are ignored.
 
-If any option is invalid, the node lists each problem with its source and exits with code 2. An unknown YAML key is an
-error, and an unknown \`FLOTILLA_SERVER_\` variable produces a warning.
+If any option is invalid, the node lists each problem with its source and exits with code 2. An unknown YAML key or a
+misspelled \`FLOTILLA_SERVER_\` variable is an error, and another unknown variable produces a warning.
 [Deployment](../operations/deployment.md#systemd) has an example file.`;
 
 const sentence = (text: string): string => escaped(text.charAt(0).toUpperCase() + text.slice(1));

@@ -19,6 +19,7 @@ export function addPermissionOptions(command: Command): Command {
     })
     .option('--allow <actions>', 'comma-separated actions and roles to allow; repeatable', collect)
     .option('--on <stream>', 'limit the permission to this stream; repeatable (default: --stream, or all)', collect)
+    .option('--all-streams', 'cover all streams, even if a variable or context names one')
     .option('-n, --namespace <glob>', 'limit the permission to these namespaces; repeatable (default: all)', collect)
     .option('--group <name>', 'limit read, consume and manage to this consumer group; repeatable', collect);
 }
@@ -55,15 +56,17 @@ function groupsOf(settings: Settings): readonly string[] {
   return groups;
 }
 
-/** A stream from the environment or a context is a default for reads and writes, and does not limit a permission. */
+/** A stream from the environment or a context may be meant as a limit, or only as a default for reads and writes. */
 function streamsOf(settings: Settings): readonly string[] {
+  if (settings.flag('all-streams')) {
+    const limit = ['on', 'stream'].find((name) => settings.isFlagGiven(name));
+    return limit === undefined ? [] : settings.reject(limit, 'cannot be combined with --all-streams');
+  }
   const on = settings.list('on')?.flatMap((names) => names.split(','));
   if (!settings.isGiven('stream')) return on ?? [];
   const stream = streamOf(settings);
-  if (!settings.isFlagGiven('stream')) {
-    if (on === undefined) warn(`the permission covers all streams; add --on ${stream} to limit it`);
-    return on ?? [];
-  }
+  if (!settings.isFlagGiven('stream'))
+    return on ?? settings.fail(`add --on ${stream} to limit the permission to your current stream, or --all-streams`);
   if (on === undefined || !settings.isFlagGiven('on')) return [stream];
   if (!on.includes(stream)) warn(`--on overrides --stream; the permission does not cover "${stream}"`);
   return on;

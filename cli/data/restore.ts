@@ -5,7 +5,7 @@ import { checkStreamName, DEFAULT_STREAM, parseEventId } from '../../src/event/i
 import { isObjectUrl } from '../../src/object-store/index.js';
 import type { RestorePoint, RestoreSelection } from '../../src/offline/index.js';
 import { actorIdOf, clientCommand, dataDirOf, Settings, withClient } from '../io/options.js';
-import { EXIT, printResult, sizeText, warn, withLoggedProgress } from '../io/output.js';
+import { EXIT, printResult, sizeText, withLoggedProgress } from '../io/output.js';
 import { limitHeapOfTool } from '../server/heap.js';
 import { accountsText, nonEmpty } from './backup.js';
 import { HISTORY_OPTION, KEY_OPTION, verifyBucket } from './backups.js';
@@ -65,7 +65,7 @@ export function restoreCommand(): Command {
       return;
     }
     const selection = selectionOf(backup, settings);
-    if (into === undefined) warnOfMissingUnit(selection);
+    if (into === undefined) requireUnit(selection, settings);
     if (settings.flag('dry-run')) await preview(selection, into, settings);
     else await (into === undefined ? restore(selection, settings) : restoreStream(selection, into, settings));
   });
@@ -111,11 +111,11 @@ function selectionOf(backup: string, settings: Settings): RestoreSelection {
 }
 
 /** A counter belongs to one stream. If none of a cluster's streams is named, the number may be meant as an age. */
-function warnOfMissingUnit({ backupDirectory, sourceStream, point }: RestoreSelection): void {
+function requireUnit({ backupDirectory, sourceStream, point }: RestoreSelection, settings: Settings): void {
   if (!isObjectUrl(backupDirectory) || sourceStream !== undefined || point?.kind !== 'event' || point.id) return;
-  warn(
-    `--through ${point.counter} means event ${point.counter}; for an age, add a unit, as in 30m. ` +
-      "To select an event without this warning, give the event's id",
+  settings.reject(
+    'through',
+    `for an age, add a unit, as in ${point.counter}m. For an event, give its id, or add --source-stream`,
   );
 }
 

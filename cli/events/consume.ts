@@ -9,7 +9,7 @@ import { clientCommand, Settings, withReader } from '../io/options.js';
 import { EXIT, Output, warn } from '../io/output.js';
 import { onInterrupt } from '../server/stop-requests.js';
 import { occurrenceOf } from './event-options.js';
-import { type EventStyle, printerFor } from './event-printer.js';
+import { type EventStyle, type Print, printerFor } from './event-printer.js';
 
 const HELP = `Examples:
   $ flotilla consume
@@ -141,7 +141,7 @@ export async function runConsume(
   client: FlotillaClient,
   job: ConsumeJob,
   output: Output,
-  onEvent?: (event: Event) => void,
+  printerOf?: (events: readonly Event[]) => Promise<Print>,
 ): Promise<number> {
   const stop = new AbortController();
   let interrupted = false;
@@ -152,11 +152,11 @@ export async function runConsume(
     stop.abort();
   }, interruptedCode);
   const { json, verbose, ...options } = job;
-  const print = printerFor({ json, verbose }, output);
+  const plain = printerFor({ json, verbose }, output);
   try {
     for await (const events of client.readBatches({ ...options, signal: stop.signal, ...notices(job) })) {
+      const print = printerOf === undefined ? plain : await printerOf(events);
       for (const event of events) {
-        onEvent?.(event);
         const pending = print(event);
         if (pending !== undefined) await pending;
         if (stop.signal.aborted) break;

@@ -6,6 +6,7 @@ import { collect } from '../command-word.js';
 import { earlierExport, erasuresIn } from '../data/erasure-file.js';
 import { confirm } from '../io/confirm.js';
 import { warnOfTemplate } from '../io/filter-options.js';
+import { addLiteralOption } from '../io/literal-values.js';
 import { clientCommand, pathOf, Settings, streamOf, withClient, withReader } from '../io/options.js';
 import { EXIT, note, Output, printResult, sizeText, tableOf, warn, withProgress } from '../io/output.js';
 import { writeToFile } from '../io/output-file.js';
@@ -51,6 +52,7 @@ export function eraseCommand(): Command {
     .option('-y, --yes', 'skip the confirmation prompt')
     .option('--wait', 'wait until every replica has purged the events')
     .option('--json', 'print the result as JSON');
+  addLiteralOption(command);
   return command.action(async () => {
     const settings = new Settings(command);
     const selector = await selectorOf(settings);

@@ -1,5 +1,6 @@
 import { checkRestriction, compileNamespaces, parseEventId } from '../../src/event/index.js';
-import { tagsOf, warnOfList } from '../io/filter-options.js';
+import { selectedTagsOf } from '../io/filter-options.js';
+import { requireLiteral } from '../io/literal-values.js';
 import type { Settings } from '../io/options.js';
 import { warn, withProgress } from '../io/output.js';
 
@@ -13,13 +14,14 @@ export async function selectorOf(settings: Settings): Promise<Selector> {
     if (values !== undefined) settings.checked(name, () => checkRestriction(values, name));
     return values;
   });
-  const tags = tagsOf(settings, 'tag');
+  const tags = selectedTagsOf(settings, 'tag');
   const given = Object.entries({ glob, subtree, tags, types, ids }).filter(([, values]) => values !== undefined);
   if (given.length === 0) settings.fail('specify the events to erase with --subtree, -n, --tag, --type or --id');
   settings.checked('namespace', () => compileFilter({ globs: glob }));
   settings.checked('subtree', () => compileFilter({ subtrees: subtree }));
   for (const id of ids ?? []) settings.checked('id', () => parseEventId(id, 'id'));
-  for (const text of glob ?? []) warnOfList(text);
+  for (const name of ['namespace', 'subtree']) requireLiteral(settings, name, 'globs');
+  requireLiteral(settings, 'type', 'types');
   for (const root of subtree ?? [])
     if (root.includes('*')) warn(`--subtree ${root} is not a glob; use -n for patterns`);
   return Object.fromEntries(given);

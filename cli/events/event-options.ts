@@ -14,6 +14,7 @@ import {
 import { EARLIEST_OCCURRENCE_MS, type Schedule } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { tagsOf } from '../io/filter-options.js';
+import { addLiteralOption, requireLiteral } from '../io/literal-values.js';
 import { durationOrZeroOf, type Settings } from '../io/options.js';
 import { warn } from '../io/output.js';
 import { pipedInput } from '../io/piped-input.js';
@@ -37,11 +38,12 @@ export function addEventOptions(command: Command): Command {
 }
 
 export function addAttributeOptions(command: Command): Command {
-  return command
+  command
     .option('--type <type>', 'event type')
     .option('--tag <tag>', 'tag, such as course:c1; repeatable', collect)
     .option('--content-type <type>', 'MIME type of the data')
     .option('--metadata <key=value>', 'metadata entry; repeatable', collect);
+  return addLiteralOption(command);
 }
 
 export function fieldsOf(settings: Settings): EventFields {
@@ -53,12 +55,12 @@ export function fieldsOf(settings: Settings): EventFields {
 }
 
 export function attributesOf(settings: Settings): EventFields {
+  requireLiteral(settings, 'metadata', 'metadata');
   const metadata = new Map<string, string>();
   for (const entry of settings.list('metadata') ?? []) {
     const [, key, value = ''] = /^([^={][^=]*)=(.*)$/s.exec(entry) ?? [];
     if (key === undefined) settings.reject('metadata', `${JSON.stringify(entry)} is not KEY=VALUE`);
     if (metadata.has(key)) settings.reject('metadata', `the key ${JSON.stringify(key)} appears twice`);
-    if (/,\s*[\w.-]+=/.test(value)) warn(`--metadata ${entry} is one entry; repeat the flag for several`);
     metadata.set(key, value);
   }
   const contentType = settings.text('content-type');
@@ -88,13 +90,17 @@ export async function dataOf(settings: Settings): Promise<readonly EventInput['d
     return contents;
   }
   const data = settings.list('data');
-  if (!settings.isFlagGiven('data') && data !== undefined && data.length > 1)
-    warn(`FLOTILLA_CLIENT_DATA was split at commas into ${data.length} events; use -d to keep them together`);
-  for (const text of data ?? [])
-    if (text.startsWith('@') && existsSync(text.slice(1))) warn(`-d ${text} is stored as text; use --file to read it`);
-  const expectsInput = data === undefined || data.includes('-') || data.includes('@-');
-  const piped = await pipedInput(expectsInput);
-  if (piped) warn('piped input is not read; add --stdin for one event per line, or --file - for one event');
+  // The variable is a list that commas separate, which would cut JSON or a sentence into pieces.
+  if (!settings.isFlagGiven('data') && data?.[1] !== undefined && data.some((text) => /^[\s[{"]/.test(text)))
+    settings.reject('data', 'would be split into events at each comma; pass each event with -d');
+  const file = data?.find((text) => text.startsWith('@') && existsSync(text.slice(1)));
+  if (file !== undefined && !settings.flag('literal'))
+    settings.reject('data', `to read the file, use --file ${file.slice(1)}. To store the text, add --literal`);
+  const expectsInput = data === undefined || (!settings.flag('literal') && data.some((text) => /^@?-$/.test(text)));
+  const input = await pipedInput(expectsInput);
+  const unread = 'piped input is not read; add --stdin for one event per line, or --file - for one event';
+  if (input === 'present' && expectsInput) settings.fail(`${unread}. For an empty event, pass -d ''`);
+  if (input === 'present' || (input === 'unknown' && expectsInput)) warn(unread);
   return data ?? [undefined];
 }
 

@@ -5,7 +5,7 @@ import { DEFAULT_GLOB } from '../../src/event/index.js';
 import { clientCommand, pathOf, Settings, withReader } from '../io/options.js';
 import { EXIT, Output, warn, withProgress } from '../io/output.js';
 import { writeToFile } from '../io/output-file.js';
-import { Cancellations } from './cancellations.js';
+import { cancelledAmong } from './cancellations.js';
 import { addReadOptions, type ConsumeJob, jobOf, runConsume } from './consume.js';
 import { SYSTEM_GLOBS, systemEventsText } from './system-globs.js';
 
@@ -34,14 +34,17 @@ export function exportCommand(): Command {
     const file = pathOf(settings, 'output');
     process.exitCode = await withReader(settings, async (client) => {
       const omission = await omissionOf(client, job);
-      const cancellations = new Cancellations();
-      const write = (output: Output) => runConsume(client, job, output, (event) => cancellations.add(event));
+      const write = (output: Output): Promise<number> =>
+        runConsume(client, job, output, async (events) => {
+          const cancelled = await cancelledAmong(client, events);
+          return (event) =>
+            output.write(`${JSON.stringify(cancelled.has(event) ? { ...event.toJSON(), cancelled: true } : event)}\n`);
+        });
       const exit = await (file === undefined || file === '-' || file === '/dev/stdout'
         ? write(new Output())
         : withProgress(`writing ${file}`, () => writeToFile(file, write)));
       if (exit !== EXIT.success) return exit;
       if (omission !== undefined) warn(omission);
-      for (const warning of await cancellations.warnings(client)) warn(warning);
       return exit;
     });
   });

@@ -11,7 +11,8 @@ import {
   parseEventId,
 } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
-import { itemOptionsOf, tagsOf, warnOfList } from '../io/filter-options.js';
+import { itemOptionsOf, selectedTagsOf } from '../io/filter-options.js';
+import { requireLiteral } from '../io/literal-values.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, Output, warn } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
@@ -124,8 +125,8 @@ function conditionsOf(settings: Settings, source: ProduceJob['source']): AppendO
   if (settings.flag('non-durable')) settings.reject(given, 'cannot be combined with --non-durable');
   const globs = settings.list('if-none') ?? [];
   settings.checked('if-none', () => compileNamespaces({ globs }));
-  for (const glob of globs) warnOfList(glob);
-  const tagged = (tagsOf(settings, 'if-none-tag') ?? []).map((tag) => ({ tags: [tag] }));
+  requireLiteral(settings, 'if-none', 'globs');
+  const tagged = (selectedTagsOf(settings, 'if-none-tag') ?? []).map((tag) => ({ tags: [tag] }));
   const items = settings.parsed('if-none-of', (text) => queryItemsFromJson(text, 'anyOf')) ?? [];
   settings.checked('if-none-of', () => compileQuery({ anyOf: items }));
   return { expectNone: [...globs, ...tagged, ...items.map(itemOptionsOf)], after };

@@ -112,7 +112,8 @@ export class Ambiguity {
 export class Ambiguities {
   readonly position: Position = { line: 0, rows: 0, characters: 0 };
   private readonly byName = new Map<string, Ambiguity>();
-  private readonly storedLine: number;
+  /** The last line that an earlier run has imported. */
+  readonly storedLine: number;
   private readonly omissions: Omissions;
 
   constructor(storedLine: number, omissions: Omissions) {

@@ -62,6 +62,7 @@ export class JsonReader implements RowReader {
     const text = this.jsonOf(written);
     if (text.trim() === '' || DUMP_HEADER.test(text)) return undefined;
     checkJsonLine(text, field);
+    if (isCancelled(text)) return void this.omissions.count('cancelled');
     if (this.isMapped) return this.mapped(text, line);
     this.compareEscapes(text, line);
     const { id, timestamp, hasTimeKey, event } = exportedOf(text, field);
@@ -133,6 +134,11 @@ export class JsonReader implements RowReader {
     const advice = missing.includes('namespace') ? '' : `. If only later lines have it, write {${missing[0]}?}`;
     throw invalidArgument(`the start of the input ${missingColumnsText(missing, [...new Set(rows.flat())])}${advice}`);
   }
+}
+
+/** Whether an export marked the line's scheduled delivery as cancelled. Importing the event would deliver it. */
+function isCancelled(text: string): boolean {
+  return text.includes('"cancelled"') && EXPORTED.test(text) && isJson(text) && JSON.parse(text).cancelled === true;
 }
 
 /** SQLite's JSON mode and PostgreSQL's json_agg write an array with one element on each line. */

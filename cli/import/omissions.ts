@@ -13,6 +13,7 @@ const TEXTS = {
   timestamps: (count: number) =>
     `the timestamps of ${count} events are dropped; add --name to keep these times as occurredAt`,
   emptyTimes: (count: number) => `${count} rows have an empty time, so their occurredAt is the time of the import`,
+  cancelled: (count: number) => `skipped ${count} scheduled events that were cancelled`,
   otherLines: (count: number) => `skipped ${count} lines that are titles, repeated headers or row counts`,
   unfinishedLines: () => 'skipped the last line, which is still being written',
   deadLetters: (count: number) => `${count} events failed the stream's checks and are stored as dead letters`,

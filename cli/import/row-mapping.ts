@@ -167,7 +167,7 @@ export class RowMapping {
     if (rule.field === 'data' && rule.key !== undefined)
       return { rule, get: memberGetter(rule, shape, options), set: undefined };
     const set = rule.field === 'data' ? this.dataSetter(rule) : setterOf(rule.field, rule.key, options);
-    const get = rule.field === 'namespace' ? namespaceGetter(rule, shape, this.omissions) : textGetter(rule, shape);
+    const get = rule.field === 'namespace' ? namespaceGetter(rule, shape) : textGetter(rule, shape);
     const isTimestamp = !options.rules.includes(rule) && placeholdersOf([rule])[0]?.name === 'timestamp';
     if (!isTimestamp) return { rule, get, set };
     // An exported CloudEvent has its own time in its metadata.

@@ -62,7 +62,7 @@ export class TableReader implements RowReader {
     if (this.isDecoration(row, written)) return void this.omissions.count('otherLines');
     const cells = this.withNulls(row, written);
     if (cells.every(isBlank)) return undefined;
-    if (this.isFirstRow && header.line === 0) this.warnOfHeader(written, row.line, line);
+    if (this.isFirstRow && header.line === 0) this.refuseHeader(written, row.line, line);
     this.isFirstRow = false;
     if (cells.length !== header.columns.length) this.checkWidth(row, cells);
     readings.compare(row, cells);
@@ -80,16 +80,18 @@ export class TableReader implements RowReader {
     if (row !== undefined) this.checkedCells(row);
   }
 
-  /** The row is still imported, because an import that an earlier release began must resume with the same digest. */
-  private warnOfHeader(cells: readonly Cell[], line: number, lastLine: number): void {
+  /** A row that is already stored is accepted, because its import must resume with the same digest. */
+  private refuseHeader(cells: readonly Cell[], line: number, lastLine: number): void {
     const plain = (names: readonly string[]): string =>
       names
         .join('\0')
         .replace(/[\s_-]/g, '')
         .toLowerCase();
-    if (plain(namesOf(cells)) !== plain(this.header.columns)) return;
-    const advice = `is imported as an event, but looks like a header; to skip it, add --from-line ${lastLine + 1}`;
-    this.omissions.warnOnce('header', `line ${line}: ${advice}`);
+    if (plain(namesOf(cells)) !== plain(this.header.columns) || lastLine <= this.options.ambiguities.storedLine) return;
+    throw invalidArgument(
+      `line ${line}: looks like a header; to skip it, add --from-line ${lastLine + 1}. ` +
+        'To import it, choose other names in --columns',
+    );
   }
 
   private checkedCells(row: Row): Cell[] {

@@ -1,11 +1,11 @@
 /** Compiles the template of a --map rule into a function of a row. */
 
+import { invalidArgument } from '../../src/base/index.js';
 import { valueText } from '../../src/codecs/index.js';
 import { escapeParameter, excerpt } from '../../src/event/index.js';
 import type { Cell } from './csv-cells.js';
 import type { ReadOptions } from './input.js';
 import { findColumn, type MapRule, type Placeholder, resolved } from './map-rules.js';
-import type { Omissions } from './omissions.js';
 import { booleanOf, checkedJson, identifierOf, numberOf, numberReader, textOfJson } from './values.js';
 
 export interface RowShape {
@@ -61,8 +61,8 @@ function identifierGetter(placeholder: Placeholder, shape: RowShape): Getter {
   return (cells) => identifierOf(get(cells)?.trim() ?? '') || null;
 }
 
-/** Escapes each `{column:component}` as the typed client does, and warns if that would change a plain `{column}`. */
-export function namespaceGetter({ parts }: MapRule, shape: RowShape, omissions: Omissions): Getter {
+/** Escapes each `{column:component}` as the typed client does, and refuses a plain `{column}` that needs it. */
+export function namespaceGetter({ parts }: MapRule, shape: RowShape): Getter {
   const getters = parts.map((part, at): Getter => {
     if (typeof part === 'string') return () => part;
     const { name, type = parts.length === 1 ? 'path' : undefined } = part;
@@ -78,7 +78,7 @@ export function namespaceGetter({ parts }: MapRule, shape: RowShape, omissions: 
       if (type === 'component') return escaped;
       // In "/t/acme{namespace}", the value supplies the separator, so it is a path.
       if (escaped !== value && (followsSlash || !value.startsWith('/')))
-        omissions.warnOnce(`namespace ${name}`, unescapedText(name, value, escaped));
+        throw invalidArgument(unescapedText(name, value, escaped));
       return value;
     };
   });
@@ -87,7 +87,7 @@ export function namespaceGetter({ parts }: MapRule, shape: RowShape, omissions: 
 
 function unescapedText(name: string, value: string, escaped: string): string {
   return (
-    `the namespace gets ${excerpt(value)} unchanged, but a typed client looks for this id under ${excerpt(escaped)}; ` +
+    `a typed client looks for the id ${excerpt(value)} under ${excerpt(escaped)}; ` +
     `write {${name}:component} to escape such values, or {${name}:path} to keep them`
   );
 }

@@ -22,7 +22,7 @@ export const OPTED_IN: Readonly<Record<string, string>> = {
   produce: `namespace data file content-type metadata deliver-at delay if-none if-none-tag if-none-of
     after non-durable parent stdin ndjson`,
   backup: 'all json',
-  restore: `${DIRECTORY} into replicas through erasures advertise verify-only json backup-key`,
+  restore: `${DIRECTORY} into replicas through erasures verify-only json backup-key`,
   'backups list': 'backup-key json',
   'backups verify': 'backup-key json',
   consume: `${FILTER} channel start-after start-at end-before end-at since until backwards last latest

@@ -2,12 +2,13 @@ import type { Command } from 'commander';
 import type { ChannelInfo, FilterOptions, QueryItem as ItemOptions } from '../../src/client/index.js';
 import { checkTags, literalParameterIn, type QueryItem } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
+import { addLiteralOption, requireLiteral } from './literal-values.js';
 import type { Settings } from './options.js';
 import { warn } from './output.js';
 
 /** Adds the options that filter events. */
 export function addFilterOptions(command: Command): Command {
-  return command
+  command
     .option(
       '-n, --namespace <glob>',
       'include matching namespaces; repeatable (default: all except system namespaces)',
@@ -19,6 +20,7 @@ export function addFilterOptions(command: Command): Command {
     .option('--any-of <json>', 'require a match of one item, such as \'[{"tags":["a"]},{"glob":"/b/*"}]\'')
     .option('--where <term>', 'require a condition, such as "data.total >= 100"; repeatable', collect)
     .option('--ignore-case', 'match namespaces case-insensitively');
+  return addLiteralOption(command);
 }
 
 /** The filter options that were given. */
@@ -38,16 +40,15 @@ export async function filterOf(settings: Settings, { isStored = false } = {}): P
   const ignoreCase = settings.isGiven('ignore-case') ? settings.flag('ignore-case') : undefined;
   settings.checked('namespace', () => compileFilter({ globs }));
   settings.checked('exclude', () => compileFilter({ exclude }));
-  const tags = tagsOf(settings, 'tag');
+  const tags = selectedTagsOf(settings, 'tag');
   const items = settings.parsed('any-of', (text) => queryItemsFromJson(text, 'anyOf'));
   settings.checked('any-of', () => compileFilter({ anyOf: items, tags }));
   const check = isStored ? checkFilterToStore : compileFilter;
   settings.checked('where', () => check({ globs, exclude, types, where, ignoreCase }));
-  for (const text of [...(globs ?? []), ...(exclude ?? [])]) warnOfList(text);
-  for (const type of types ?? [])
-    if (/[,*|]/.test(type)) warn(`--type ${type} is one exact type; repeat the flag for several`);
-  if (settings.isFlagGiven('ignore-case') && (globs ?? exclude ?? items) === undefined)
-    warn('--ignore-case applies only to the -n and --exclude given with it; in --where, use ilike');
+  for (const name of ['namespace', 'exclude']) requireLiteral(settings, name, 'globs');
+  requireLiteral(settings, 'type', 'types');
+  if (settings.isFlagGiven('ignore-case') && ignoreCase && (globs ?? exclude ?? items) === undefined)
+    settings.reject('ignore-case', 'applies only to the -n and --exclude given with it; in --where, use ilike');
   return { glob: globs, exclude, types, where, ignoreCase, tags, anyOf: items?.map(itemOptionsOf) };
 }
 
@@ -55,21 +56,19 @@ export async function filterOf(settings: Settings, { isStored = false } = {}): P
 export function tagsOf(settings: Settings, name: string): readonly string[] | undefined {
   const tags = settings.list(name);
   settings.checked(name, () => checkTags(tags ?? [], 'tags'));
-  for (const tag of tags ?? []) {
-    if (tag.includes(',')) warn(`--${name} ${tag} is one tag; repeat the flag for several`);
-    if (tag.includes('*')) warn(`--${name} ${tag} is one exact tag; tags are not globs`);
-  }
+  requireLiteral(settings, name, 'tags');
   return tags;
+}
+
+/** Like `tagsOf`, for an option that selects events. */
+export function selectedTagsOf(settings: Settings, name: string): readonly string[] | undefined {
+  requireLiteral(settings, name, 'tagPatterns');
+  return tagsOf(settings, name);
 }
 
 /** Converts a parsed item to the form that the client takes. */
 export function itemOptionsOf({ globs, subtrees, ...item }: QueryItem): ItemOptions {
   return { glob: globs, subtree: subtrees, ...item };
-}
-
-/** Commas and braces are ordinary characters in a glob, so a list would match nothing. */
-export function warnOfList(glob: string): void {
-  if (/,\s*\/|\{.*,.*\}/.test(glob)) warn(`${glob} is one glob with a literal comma; repeat the flag for several`);
 }
 
 /** For a filter that the command applies itself. The client reports the templates in those that it sends. */

@@ -4,13 +4,14 @@ import { statusOf } from '../../src/platform/index.js';
 
 /**
  * Whether stdin holds data that the command is about to ignore. It never waits, and never reads a stream that the
- * parent process shares, such as the input of a `while read` loop. If it cannot tell, it returns `isExpected`.
+ * parent process shares, such as the input of a `while read` loop. `isExpected` is whether the command has no
+ * other data.
  */
-export async function pipedInput(isExpected: boolean): Promise<boolean> {
+export async function pipedInput(isExpected: boolean): Promise<'present' | 'absent' | 'unknown'> {
   const input = statusOf(0);
-  if (!(input.isFIFO() || input.isSocket() || (input.isFile() && input.size > 0))) return false;
-  if (mayBeShared(input)) return isExpected;
-  if (input.isFile()) return true;
+  if (!(input.isFIFO() || input.isSocket() || (input.isFile() && input.size > 0))) return 'absent';
+  if (mayBeShared(input)) return 'unknown';
+  if (input.isFile()) return 'present';
   // Assume that a shell pipe will deliver data, because its writer may be slow. Do not assume that of a socket, which
   // programs give their children by default.
   let found = isExpected && input.isFIFO();
@@ -22,7 +23,7 @@ export async function pipedInput(isExpected: boolean): Promise<boolean> {
   await turn();
   await turn();
   process.stdin.unref();
-  return found;
+  return found ? 'present' : 'absent';
 }
 
 function mayBeShared({ dev, ino }: BigIntStats): boolean {

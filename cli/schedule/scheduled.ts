@@ -3,7 +3,8 @@ import { oneLine } from '../../src/base/index.js';
 import type { Event } from '../../src/client/index.js';
 import { compileNamespaces, formatEventId, parseEventId } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
-import { tagsOf } from '../io/filter-options.js';
+import { selectedTagsOf } from '../io/filter-options.js';
+import { addLiteralOption } from '../io/literal-values.js';
 import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
 import { Output, printResult } from '../io/output.js';
 
@@ -23,7 +24,7 @@ Example:
   $ flotilla scheduled list -n '/reminders/**' -l 10`;
 
 function listCommand(): Command {
-  const command = clientCommand('list', 'list events that are not yet due, earliest first', LIST_HELP)
+  const command = addLiteralOption(clientCommand('list', 'list events that are not yet due, earliest first', LIST_HELP))
     .option('-n, --namespace <glob>', 'namespaces to list; repeatable (default: all)', collect)
     .option('--type <type>', 'list events of this type; repeatable', collect)
     .option('--tag <tag>', 'require this tag; repeatable', collect)
@@ -33,7 +34,7 @@ function listCommand(): Command {
     const settings = new Settings(command);
     const glob = settings.list('namespace');
     settings.checked('namespace', () => compileNamespaces({ globs: glob }));
-    const [types, tags] = [settings.list('type'), tagsOf(settings, 'tag')];
+    const [types, tags] = [settings.list('type'), selectedTagsOf(settings, 'tag')];
     const limit = settings.integer('limit', 0, Number.MAX_SAFE_INTEGER);
     const lineOf = settings.flag('json') ? jsonOf : textOf;
     const output = new Output();

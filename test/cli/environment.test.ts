@@ -39,7 +39,7 @@ async function withVariable(context: TestContext, name: string, args: string, op
 
 test('an option that has not opted in ignores its variable, with a warning', async (context) => {
   for (const [name, args, options] of [
-    ['consume', '', 'added-later start glob'],
+    ['consume', '', 'added-later glob'],
     ['erase', '--dry-run', 'namespace subtree tag type id'],
     ['erase', '--subtree /a --yes', 'namespace max-events'],
     ['erase', '-n /a --yes', 'subtree'],
@@ -144,9 +144,9 @@ test('an option without its value does not swallow a dry run, a limit or part of
     ['erase', '--type a --yes --reason --tag=customer:7'],
     ['erase', '--type a --yes --reason --max-events=1'],
     ['stream set', '--max-events 1 --writer --dry-run'],
+    ['produce', '-d --json'],
   ] as const)
     await assert.rejects(withVariable(context, name, args, 'json'), { exitCode: 2, message: /value missing/ }, args);
-  assert.match((await withVariable(context, 'produce', '-d --json', 'host')).stderr, /^warning: --json was taken/);
 });
 
 test('every option that opts in exists', async () => {

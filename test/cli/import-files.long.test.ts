@@ -42,15 +42,10 @@ test(
 );
 
 test(
-  'an export reports cancellations, and an import keeps or reports its timestamps',
+  'an import keeps or reports its timestamps',
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const cli = (args: string[], stdin = '') => callCli([...args, '-p', String(cluster.node(1).port)], { stdin });
     const client = cluster.client();
-    await client.append([{ namespace: '/pending', delayMs: 3_600_000 }]);
-    const { id } = await client.append([{ namespace: '/cancelled', delayMs: 3_600_000 }]);
-    await client.cancelScheduled(id);
-    assert.match((await cli(['export'])).stderr, new RegExp(`1 scheduled events were cancelled.*: ${id};`));
-    assert.equal((await cli(['export', '-n', '/pending'])).stderr, '');
     const line = (data: string): string => JSON.stringify({ namespace: '/a', timestamp: '2023-05-01T00:00:00Z', data });
     assert.equal((await cli(['import', '--name', 'old'], line('named'))).stderr, '');
     await cli(['group', 'create', 'mail']);

@@ -265,13 +265,13 @@ test('JSON lines with a null occurredAt and no timestamp are counted, even witho
   }
 });
 
-test('a first row that resembles --columns is imported with a warning', async () => {
+test('a first row that resembles --columns is refused', async () => {
   const outcome = (content: string, options = {}) =>
     outcomeOf(content, ['namespace=/{id}', 'data.note={note}'], { columns: ['id', 'note'], ...options });
   for (const header of ['ID,Note', '" I D ", NOTE']) {
-    const { events, warnings } = await outcome(`${header}\n1,a\n`);
-    assert.equal(events.length, 2);
-    assert.match(warnings.join('\n'), /^line 1: .*header.*--from-line 2$/);
+    const { events, error } = await outcome(`${header}\n1,a\n`);
+    assert.deepEqual(events, []);
+    assert.match(error, /line 1: .*header.*--from-line 2\./);
   }
   for (const { warnings } of [
     await outcome('ID,Note\n1,a\n', { fromLine: 2 }),

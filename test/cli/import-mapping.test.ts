@@ -29,14 +29,12 @@ test('a value marked as a component gets the namespace that the typed client use
     }
 });
 
-test('an unmarked value stays unescaped, with one warning if the typed client would escape it', async () => {
+test('an unmarked value is refused if the typed client would escape it', async () => {
   for (const id of ['2024/001', '.net', 'a%2Fb']) {
     const content = `id\n7\n${id}\n${id}\n`;
-    const { namespaces, warnings } = await read(content, 'namespace=/x/{id}');
-    assert.deepEqual([namespaces, warnings.length], [['/x/7', `/x/${id}`, `/x/${id}`], 1]);
-    assert.match(String(warnings), /\{id:component\}.*\{id:path\}/);
+    await assert.rejects(read(content, 'namespace=/x/{id}'), /line 3, .*\{id:component\}.*\{id:path\}/);
     const marked = await read(content, 'namespace=/x/{id:path}');
-    assert.deepEqual([marked.namespaces, marked.warnings], [namespaces, []]);
+    assert.deepEqual([marked.namespaces, marked.warnings], [['/x/7', `/x/${id}`, `/x/${id}`], []]);
   }
   for (const template of ['{name}', '/t/acme{name}', '{name}/old'])
     assert.deepEqual((await read('name\n/orders/7\n', `namespace=${template}`)).warnings, []);

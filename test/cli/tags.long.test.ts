@@ -46,11 +46,6 @@ test(
     assert.match(await run('consume --tag a --tag c'), /^\nEventId: \d+\nNamespace: \/2\nTags: a, c\n/);
     assert.match(await run(`get ${firstBatchId(1)}`), /Tags: a, b\n/);
     assert.deepEqual(eventsIn(await run('consume --json -g tagged --tag c -l 1')), ['/2 a,c']);
-    for (const line of ['consume --tag a:*', 'erase --tag a:* --dry-run']) {
-      const { code, stderr } = await cluster.command(cluster.node(1), line.split(' '));
-      assert.equal(code, 0, stderr);
-      assert.match(stderr, /^warning: --tag a:\* is one exact tag; tags are not globs\n/);
-    }
     assert.match(await run('group show tagged'), /--tag 'c'/);
     await run(`channel create query --any-of ${QUERY}`);
     assert.match(await run('channel list'), /--any-of/);

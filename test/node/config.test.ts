@@ -105,7 +105,7 @@ describe('configuration: sources', () => {
   it('warns about unknown FLOTILLA_ variables, except those that Kubernetes sets', async () => {
     const { warnings } = await resolved({
       env: {
-        FLOTILLA_SERVER_PEER_ADRR: 'a:1',
+        FLOTILLA_SERVER_COLOR: 'blue',
         FLOTILLA_SERVER_SERVICE_HOST: '10.0.0.1',
         FLOTILLA_SERVER_PORT_3000_TCP: 'x',
         FLOTILLA_PORT: 'tcp://10.0.0.1:3000',
@@ -113,9 +113,16 @@ describe('configuration: sources', () => {
       },
     });
     assert.deepEqual(warnings, [
-      'FLOTILLA_SERVER_PEER_ADRR is not a known setting and has no effect',
+      'FLOTILLA_SERVER_COLOR is not a known setting and has no effect',
       'FLOTILLA_MAX_AGE has no effect; use FLOTILLA_SERVER_MAX_AGE',
     ]);
+  });
+
+  it('refuses a misspelled variable', async () => {
+    await assertRejected(
+      { env: { FLOTILLA_SERVER_BACKUP_ULR: 's3://backups/shop' } },
+      'FLOTILLA_SERVER_BACKUP_ULR is not a known setting; did you mean FLOTILLA_SERVER_BACKUP_URL?',
+    );
   });
 
   it('suggests enableServiceLinks if Kubernetes has set the port variable', async () => {

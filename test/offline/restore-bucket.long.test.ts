@@ -252,12 +252,17 @@ test('a restore to a point in a gap reports the missing events and erasures', as
   cluster.main.append('lost too', 'kept');
   cluster.main.retainFrom(5);
   await cluster.round();
-  const preview = (through: string, exit = 0) => outputOf(['restore', url, '--dry-run', '--through', through], exit);
+  const preview = (through: string, exit = 0, ...flags: string[]) =>
+    outputOf(['restore', url, '--dry-run', '--through', through, ...flags], exit);
   const at = (timeMs: number) => preview(new Date(timeMs).toISOString());
   assert.match(await at(withinMs), /may lack events from before that time.*00:00:10.000Z.*events 1 to 2\b/s);
   assert.match(await at(beforeMs), /^warning: stream default may have erased events again[^\n]*\nNothing was/);
-  assert.match(await preview('3', 1), /no event 3: retention deleted events 3 to 4 before their backup/);
-  assert.match(await preview('5'), /--through 5 means event 5; for an age.*has a gap.*events 5 to 5\b/s);
+  assert.match(
+    await preview('3', 1, '--source-stream', 'default'),
+    /no event 3: retention deleted events 3 to 4 before their backup/,
+  );
+  assert.match(await preview('5', 0, '--source-stream', 'default'), /has a gap.*events 5 to 5\b/s);
+  assert.match(await preview('5', 2), /for an age, add a unit, as in 5m/);
 });
 
 test('a node does not start empty beside an interrupted restore', async (t) => {

@@ -9,7 +9,7 @@ import { RestoreWarnings } from '../../src/offline/restore/restore-source.js';
 import { Site } from '../backup/fixture.js';
 import { scratchRoot } from '../support/scratch-root.js';
 
-test('a restore to a time has the accounts that were created by then, even if they were uploaded later', async (t) => {
+test('a restore to a time has the accounts that were created by then, unless they were revoked', async (t) => {
   const folder = mkdtempSync(join(scratchRoot(), 'flotilla-accounts-'));
   t.after(() => rmSync(folder, { recursive: true }));
   const backupDirectory = pathToFileURL(folder).href;
@@ -24,4 +24,13 @@ test('a restore to a time has the accounts that were created by then, even if th
   await cluster.round();
   const source = await openBucket({ backupDirectory, point: { kind: 'time', utcMs } }, new RestoreWarnings());
   assert.deepEqual(source.cluster?.accounts, { apiKeys: [inTime], users: [inTime] });
+
+  const point = { kind: 'time', utcMs: site.nowMs + 1 } as const;
+  await cluster.round();
+  cluster.apiKeys = [inTime];
+  await cluster.round();
+  const warnings = new RestoreWarnings();
+  const revoked = await openBucket({ backupDirectory, point }, warnings);
+  assert.deepEqual(revoked.cluster?.accounts, { apiKeys: [inTime], users: cluster.users });
+  assert.match(String(warnings.all), /API keys that were revoked or changed later are left out: later/);
 });

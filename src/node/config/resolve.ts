@@ -8,6 +8,7 @@ import {
   maskSecrets,
   messageOf,
 } from '../../base/index.js';
+import { isTypo } from '../../codecs/index.js';
 import { isBackupKey, readBackupKey } from '../../object-store/index.js';
 import { ClusterKey } from '../../security/index.js';
 import { plainSettings } from '../../state-machines/stream/index.js';
@@ -123,7 +124,7 @@ async function resolveUnmasked(input: ConfigInput): Promise<Resolution> {
       ? (await import('./config-file.js')).settingsOfFile(path, input.readFile)
       : undefined;
   const settings = withPlatformPort(new Map([...(file?.settings ?? []), ...explicit]), input.env);
-  const problems = [...(file?.problems ?? [])];
+  const problems = [...(file?.problems ?? []), ...misspelledVariables(input.env)];
   const parsed = valuesOf(settings, problems);
   // Check combinations of settings only if each setting is valid.
   if (problems.length > 0) return { problems };
@@ -266,6 +267,15 @@ function strayVariables(environment: Environment): string[] {
       !known.has(name) &&
       !/^(SERVICE|PORT)_/.test(name.slice(ENVIRONMENT_PREFIX.length)),
   );
+}
+
+/** Ignoring a misspelled variable could start the node without its key or backup. Others may be for a later release. */
+function misspelledVariables(environment: Environment): string[] {
+  return strayVariables(environment).flatMap((name) => {
+    const intended = OPTION_NAMES.map(environmentName).find((known) => isTypo(name, known));
+    if (intended === undefined || !environment[name] || environment[intended]) return [];
+    return [`${name} is not a known setting; did you mean ${intended}?`];
+  });
 }
 
 /**

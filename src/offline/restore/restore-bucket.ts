@@ -227,10 +227,12 @@ async function accountsAt(
   ) => {
     const outdated = then.filter((account) => !isDeepStrictEqual(account, accountNamed(now, account.name)));
     const names = outdated.map(({ name }) => name).join(', ');
-    if (names !== '') warnings.add(`${what} that were revoked or changed later work as before again: ${names}`);
+    // The old state may have a leaked secret, and the new one may be the damage that the restore undoes.
+    if (names !== '') warnings.add(`${what} that were revoked or changed later are left out: ${names}`);
+    const unchanged = then.filter((account) => !outdated.includes(account));
     // Add later uploads of accounts that existed then, because an account is uploaded up to one interval
     // after its creation.
-    return [...then, ...now.filter(({ name, createdMs }) => createdMs <= throughMs && !accountNamed(then, name))];
+    return [...unchanged, ...now.filter(({ name, createdMs }) => createdMs <= throughMs && !accountNamed(then, name))];
   };
   return {
     apiKeys: completed('API keys', uploaded.apiKeys, newest.apiKeys),

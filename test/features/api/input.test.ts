@@ -47,9 +47,11 @@ test('produce accepts event fields, files and UTF-16 lines', async () => {
   assert.equal(JSON.parse((await cli('export --glob /lines --since 1h --last 1')).stdout).data, 'twö');
 });
 
-test('unused input is reported, and an idle pipe does not block', async () => {
-  const { stderr } = await cli('produce -n /piped', { stdin: 'hello\n', env: { FLOTILLA_CLIENT_STREAMS: 'a' } });
-  assert.match(stderr, /did you mean FLOTILLA_CLIENT_STREAM\?.*--stdin/s);
+test('unused input is refused, and an idle pipe does not block', async () => {
+  const { code, stderr } = await runCli(argsOf('produce -n /piped'), { stdin: 'hello\n' });
+  assert.equal(code, 2);
+  assert.match(stderr, /piped input is not read; add --stdin/);
+  assert.equal((await runCli([...argsOf('produce -n /piped -d'), ''], { stdin: 'hello\n' })).code, 0);
   assert.deepEqual(await once(startCli(argsOf('produce -n /piped')), 'exit'), [0, null]);
   assert.deepEqual(await textsIn('/piped'), ['', '']);
   assert.match((await cli(`cluster ca --cluster-key ${cluster.newKey('unused').path}`)).stderr, /--host has no effect/);
