@@ -1,13 +1,12 @@
 import type { Command } from 'commander';
-import type { Access, AccountWebhook, Revocation, RevocationOptions } from '../../src/client/index.js';
-import { confirm } from '../io/confirm.js';
-import { type Settings, withClient } from '../io/options.js';
+import type { Access, Revocation, RevocationOptions } from '../../src/client/index.js';
+import { withClient } from '../io/options.js';
 import { note, printResult, tableOf, warn } from '../io/output.js';
 import { settingsFor } from './permission-options.js';
 
-export const REVOCATION_HELP = `The account's webhooks keep delivering unless you pause them. The command lists
-them and, on a terminal, offers to pause them. It also lists the account's
-recurring schedules, which stop until another account sets them.`;
+export const REVOCATION_HELP = `The webhooks that the account created or redirected are paused, and "flotilla
+webhook resume" continues one. Its recurring schedules stop until another account
+sets them. The command lists both.`;
 
 /** Adds the flags and the action that `key revoke` and `user delete` share. */
 export function addRevocation(
@@ -16,11 +15,11 @@ export function addRevocation(
   revoke: (access: Access, name: string, options: RevocationOptions) => Promise<Revocation>,
 ): Command {
   return command
-    .option('--pause-webhooks', 'also pause the webhooks that it created or redirected')
+    .option('--keep-webhooks', 'keep delivering to the webhooks that it created or redirected')
     .option('--json', 'print the result as JSON')
     .action(async (name: string) => {
       const settings = settingsFor(command, name);
-      const options = { webhooks: settings.flag('pause-webhooks') ? 'pause' : 'list' } as const;
+      const options = { webhooks: settings.flag('keep-webhooks') ? 'list' : 'pause' } as const;
       const { webhooks, schedules, uncheckedStreams } = await withClient(settings, ({ access }) =>
         revoke(access, name, options),
       );
@@ -40,20 +39,7 @@ export function addRevocation(
       if (webhooks.length === 0) return;
       const rows = webhooks.map((each) => [each.stream, each.name, each.paused ? 'paused' : 'running', each.url]);
       await printResult(`\n${tableOf([['STREAM', 'WEBHOOK', 'STATE', 'URL'], ...rows])}`);
-      await offerPause(
-        settings,
-        webhooks.filter(({ paused }) => !paused),
-      );
+      if (options.webhooks === 'pause')
+        note('its webhooks are paused; to continue one, run "flotilla webhook resume NAME --stream STREAM"');
     });
-}
-
-async function offerPause(settings: Settings, running: readonly AccountWebhook[]): Promise<void> {
-  if (running.length === 0) return;
-  const isInteractive = process.stdin.isTTY && process.stdout.isTTY;
-  if (!isInteractive || !(await confirm('Pause the running webhooks?')))
-    return note('its webhooks keep delivering; to stop one, run "flotilla webhook pause NAME --stream STREAM"');
-  for (const { stream, name } of running) {
-    await withClient(settings, (client) => client.webhook(name).pause(), { stream });
-    await printResult(`Paused webhook ${name} in stream ${stream}\n`);
-  }
 }

@@ -45,8 +45,8 @@ export function webhookCommand(): Command {
 /** Adds the options that `create` and `set` share. */
 function addSettings(command: Command): Command {
   addHeaderOptions(addFilterOptions(command))
-    .option('--unique-ids', 'make webhook-id unique across streams (recommended)')
-    .option('--no-unique-ids', 'send the event id as webhook-id (default)')
+    .option('--unique-ids', 'make webhook-id unique across streams (default)')
+    .option('--no-unique-ids', 'send the bare event id as webhook-id')
     .option('--order <order>', 'delivery order: all (stream order; default), namespace (per namespace) or none');
   addOrderKeyFlags(command)
     .option('--format <format>', 'body format: json (default) or cloudevents')
@@ -126,7 +126,7 @@ secret is printed only once. Nodes send only to public addresses unless they wer
 started with --webhook-allow. For --start, see "flotilla group create --help".
 
 Example:
-  $ flotilla webhook create shop https://shop.example/hook -n '/orders/**' --start end --unique-ids`;
+  $ flotilla webhook create shop https://shop.example/hook -n '/orders/**' --start end`;
 
 function createCommand(): Command {
   const command = addSettings(clientCommand('create', 'create a webhook', CREATE_HELP))
@@ -134,7 +134,7 @@ function createCommand(): Command {
     .usage('[options] <name> <url>')
     .argument('[url]', 'target URL')
     .addOption(new Option('--url <url>').hideHelp())
-    .option('--start <where>', 'starting position: beginning (default), end, an event id or a time')
+    .option('--start <where>', 'beginning, end, an event id or a time; required if any event matches')
     .option('--secret <secret>', 'whsec_ followed by 24 to 64 random bytes in Base64 (default: generated)');
   return command.action(async (name: string, argument?: string) => {
     const settings = new Settings(command);

@@ -94,7 +94,9 @@ async function startWebhooks(client: FlotillaClient): Promise<number[]> {
   await client.append(Array.from({ length: 40 }, (_, at) => ({ namespace: `/pending/${at}` })));
   await client.webhook('healthy').create({ url: `http://healthy.test:${receiver.port}/`, glob: '/ordered' });
   for (let at = 0; at < SILENT_WEBHOOKS; at++)
-    await client.webhook(`silent-${at}`).create({ url: `http://host-${at}.silent.test/`, order: 'namespace' });
+    await client
+      .webhook(`silent-${at}`)
+      .create({ url: `http://host-${at}.silent.test/`, order: 'namespace', start: 'beginning' });
   return deliveredMs;
 }
 

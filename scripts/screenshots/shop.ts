@@ -34,7 +34,7 @@ export async function createShop(connect: Connect, incident: Incident): Promise<
         ? response.writeHead(503).end('{"error":"try again later"}')
         : response.end('{"received":true}'),
   );
-  await client.webhook('warehouse').create({ url: receiver.url, glob: '/shipments/**' });
+  await client.webhook('warehouse').create({ url: receiver.url, glob: '/shipments/**', start: 'beginning' });
   for (let number = 1000; number < 1030; number++) await placeOrder(client, number);
   for (const kind of ['opened', 'item-added', 'checked-out'])
     await client.produce({ namespace: `${CART}/${kind}`, type: kind, data: { customer: 'ada', sku: 'ROPE-12' } });

@@ -183,7 +183,7 @@ export class AccessUseCases {
     await this.revokeKeyAtLeader(caller, { name });
   }
 
-  /** Revokes an API key or deletes a user, and then lists the account's webhooks. */
+  /** Revokes an API key or deletes a user, and then pauses or lists the account's webhooks. */
   async removeAccount(caller: Caller, request: RevocationRequest): Promise<Revocation> {
     const { kind, name } = request;
     const operation = kind === 'key' ? OPERATIONS.revokeApiKey : OPERATIONS.deleteUser;

@@ -1,4 +1,12 @@
-import { type Account, type Caller, FlotillaError, ignoreFailure, LIMITS, unrestricted } from '../base/index.js';
+import {
+  type Account,
+  type Caller,
+  FlotillaError,
+  ignoreFailure,
+  LIMITS,
+  requireCheckedStreams,
+  unrestricted,
+} from '../base/index.js';
 import { type AccountRef, accountOf, currentRef } from './auth/account-ref.js';
 import type { AccountWebhook, WebhookUseCases } from './consumers/webhooks.js';
 import { uncounted } from './context/authorize.js';
@@ -6,7 +14,7 @@ import { requireCluster, type VersionView } from './context/members.js';
 import type { RecurringUseCases } from './schedule/recurring.js';
 
 export interface RevocationRequest extends Pick<Account, 'kind' | 'name'> {
-  /** Also pause the account's webhooks. */
+  /** Whether to pause the account's webhooks. Default: true. */
   readonly pauseWebhooks?: boolean | undefined;
 }
 
@@ -16,7 +24,7 @@ export interface Revocation {
   readonly webhooks: readonly AccountWebhook[];
   /** The recurring schedules that have lost their owner. */
   readonly schedules?: readonly AccountSchedule[];
-  /** Streams that did not respond in time. They may have more webhooks that are still running. */
+  /** Streams that did not respond in time. They may have more webhooks and schedules. */
   readonly uncheckedStreams: readonly string[];
 }
 
@@ -44,7 +52,7 @@ export class Revocations {
   /** `remove` runs before any stream is queried, so that an unavailable stream cannot delay or prevent it. */
   async run(
     caller: Caller,
-    { pauseWebhooks = false, ...named }: RevocationRequest,
+    { pauseWebhooks = true, ...named }: RevocationRequest,
     remove: () => Promise<void>,
   ): Promise<Revocation> {
     const cluster = requireCluster(this.view());
@@ -53,7 +61,9 @@ export class Revocations {
     await remove();
     if (account === undefined) return { webhooks: [], uncheckedStreams: [] };
     const streams = cluster.state.streams.map(({ name }) => name).sort();
-    return await this.search(uncounted(caller), streams, account, pauseWebhooks);
+    const revocation = await this.search(uncounted(caller), streams, account, pauseWebhooks);
+    if (pauseWebhooks) requireCheckedStreams(named.name, revocation.uncheckedStreams);
+    return revocation;
   }
 
   private async search(caller: Caller, streams: string[], account: AccountRef, pause: boolean): Promise<Revocation> {
@@ -68,7 +78,7 @@ export class Revocations {
           found.set(stream, await this.webhooks.ofAccount(caller, { stream, account, pause }, late.signal));
           stopped.set(stream, await this.schedulesOf(caller, stream, account, late.signal));
         } catch (error) {
-          // The account is already removed, so the call must not fail.
+          // The other streams must still be searched.
           ignoreFailure(error);
           if (error instanceof FlotillaError && error.code === 'NOT_FOUND') stopped.set(stream, []);
         }

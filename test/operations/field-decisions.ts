@@ -184,7 +184,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   GetChannelRequest: { target: 'stream', unrestricted: 'name' },
   ListChannelsRequest: { target: 'stream', narrows: 'limit after' },
   DeleteChannelRequest: { target: 'stream', unrestricted: 'name' },
-  CreateWebhookRequest: { target: 'stream', unrestricted: 'name settings start secret' },
+  CreateWebhookRequest: { target: 'stream', unrestricted: 'name settings start secret refuse_backlog' },
   WebhookSettings: {
     unrestricted: `url filter order format timeout_ms max_deliveries backoff_ms backoff_max_ms on_undeliverable
       max_redirects max_per_minute headers ids order_by`,

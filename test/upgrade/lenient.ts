@@ -132,7 +132,7 @@ async function sentBy(client: FlotillaClient, name: string, receiver: Receiver):
   await webhook.set({ url: receiver.url });
   await webhook.resume();
   await until(`${name} has sent its events`, async () => (await webhook.info()).lag === 0);
-  return receiver.ids.slice(earlier);
+  return receiver.requests.slice(earlier).map(({ headers }) => String(headers['webhook-id']));
 }
 
 async function projectedBy(client: FlotillaClient, name: string): Promise<Ids> {

@@ -15,11 +15,11 @@ type AccountWebhook = NonNullable<Revocation['webhooks']>[number];
 export type OnRevoked = (account: string, revocation: Revocation) => void;
 
 export function PauseWebhooksField(): VNode {
-  return <Checkbox label="Also pause the webhooks that it created" name="pauseWebhooks" />;
+  return <Checkbox label="Pause the webhooks that it created or redirected" name="pauseWebhooks" defaultChecked />;
 }
 
-export function revocationQueryOf(values: Values): { pauseWebhooks?: boolean } {
-  return values.text('pauseWebhooks') === '' ? {} : { pauseWebhooks: true };
+export function revocationQueryOf(values: Values): { pauseWebhooks: boolean } {
+  return { pauseWebhooks: values.checked('pauseWebhooks') };
 }
 
 /** Lists a removed account's webhooks and schedules. The card owns the dialog, because the account's row is gone. */
@@ -55,7 +55,7 @@ export function useRevocationDialog(): [dialog: VNode | undefined, onRevoked: On
           {schedules.map(({ stream, name }) => `${stream} / ${name}`).join(', ')}
         </Banner>
       )}
-      {(webhooks || uncheckedStreams) && <p>Webhooks keep delivering until you pause them.</p>}
+      {webhooks && <p>You can resume a paused webhook on its page. The others keep delivering.</p>}
       {uncheckedStreams && (
         <Banner tone="warning">
           These streams did not answer, so check their webhooks: {uncheckedStreams.join(', ')}

@@ -26,7 +26,7 @@ export function StartFields({ prefersNow }: { prefersNow?: boolean }): VNode {
 
 export function startOf(values: Values): { fromNow?: boolean; since?: string; startAfter?: string } {
   return {
-    fromNow: values.text('start') === 'now' || undefined,
+    fromNow: values.text('start') === 'now',
     since: values.all('since')[0],
     startAfter: values.all('startAfter')[0],
   };

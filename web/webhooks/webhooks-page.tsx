@@ -59,7 +59,7 @@ function CreateWebhook({ stream }: { stream: string }): VNode {
       url: values.text('url').trim(),
       filter: filterOf(values),
       headers: values.pairs('headers'),
-      uniqueIds: values.checked('uniqueIds') || undefined,
+      uniqueIds: values.checked('uniqueIds'),
     };
     const body = { name: values.text('name'), settings, ...startOf(values) };
     const { secret } = await dataOf(api.POST(WEBHOOKS, { params: { path: { stream } }, body }));

@@ -7,6 +7,7 @@ import {
   knownPermission,
   LIMITS,
   namesGroups,
+  requireCheckedStreams,
 } from '../../base/index.js';
 import { proto } from '../../codecs/index.js';
 import { checkTokenLimits } from '../../event/index.js';
@@ -56,8 +57,8 @@ export interface NewApiKey extends AccountInfo {
 }
 
 export interface RevocationOptions extends CallOptions {
-  /** `list` returns the account's webhooks, which keep delivering. `pause` also pauses them. */
-  readonly webhooks: 'list' | 'pause';
+  /** `pause` (default) pauses the account's webhooks. `list` only returns them, and they keep delivering. */
+  readonly webhooks?: 'list' | 'pause' | undefined;
 }
 
 /** The webhooks and schedules that remain after an API key is revoked or a user is deleted. */
@@ -65,7 +66,7 @@ export interface Revocation {
   readonly webhooks: readonly AccountWebhook[];
   /** The account's recurring schedules, which are paused until another account sets them. Absent if it had none. */
   readonly schedules?: readonly { readonly stream: string; readonly name: string }[];
-  /** Streams that did not respond in time. They may have more webhooks, which may still be running. */
+  /** With `webhooks: 'list'`, the streams that did not respond in time. They may have more webhooks. */
   readonly uncheckedStreams: readonly string[];
 }
 
@@ -209,14 +210,13 @@ export class Access {
   }
 
   /**
-   * Revokes an API key, ends its open calls and releases its leases. Rejects with NOT_FOUND for an unknown key.
+   * Revokes an API key, ends its open calls, releases its leases and pauses its webhooks. Rejects with NOT_FOUND for an
+   * unknown key. OUTCOME_UNKNOWN names the streams whose webhooks could not be paused after the key was revoked.
    *
    * @example
-   * const { webhooks } = await client.access.revokeKey('shop', { webhooks: 'pause' });
+   * const { webhooks } = await client.access.revokeKey('shop');
    */
-  revokeKey(name: string, options: RevocationOptions): Promise<Revocation>;
-  revokeKey(name: string, options?: CallOptions): Promise<void>;
-  async revokeKey(name: string, options: Partial<RevocationOptions> = {}): Promise<unknown> {
+  async revokeKey(name: string, options: RevocationOptions = {}): Promise<Revocation> {
     return await removeAccount(this.context, 'revokeApiKey', name, options);
   }
 
@@ -276,9 +276,7 @@ export class Access {
   }
 
   /** Deletes a user, with the same effects as {@link revokeKey}. Rejects with NOT_FOUND for an unknown user. */
-  deleteUser(name: string, options: RevocationOptions): Promise<Revocation>;
-  deleteUser(name: string, options?: CallOptions): Promise<void>;
-  async deleteUser(name: string, options: Partial<RevocationOptions> = {}): Promise<unknown> {
+  async deleteUser(name: string, options: RevocationOptions = {}): Promise<Revocation> {
     return await removeAccount(this.context, 'deleteUser', name, options);
   }
 
@@ -332,12 +330,11 @@ async function removeAccount(
   context: ClientContext,
   method: 'revokeApiKey' | 'deleteUser',
   name: string,
-  options: Partial<RevocationOptions>,
-): Promise<Revocation | undefined> {
+  options: RevocationOptions,
+): Promise<Revocation> {
   checkText(name, 'name');
   const signal = signalOf(options, checkRevocation);
-  const mode = wordOf(options.webhooks, ['list', 'pause'], 'webhooks');
-  const pauseWebhooks = mode === 'pause';
+  const pauseWebhooks = wordOf(options.webhooks, ['list', 'pause'], 'webhooks') !== 'list';
   const { webhooks, schedules, uncheckedStreams } = await callWithRetry(
     context,
     ACCESS,
@@ -345,5 +342,7 @@ async function removeAccount(
     { name, pauseWebhooks },
     { signal },
   );
-  return mode === undefined ? undefined : { webhooks, uncheckedStreams, ...(schedules.length > 0 && { schedules }) };
+  // A node of release 0.7.0 only lists these streams.
+  if (pauseWebhooks) requireCheckedStreams(name, uncheckedStreams);
+  return { webhooks, uncheckedStreams, ...(schedules.length > 0 && { schedules }) };
 }

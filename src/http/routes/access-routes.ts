@@ -30,7 +30,7 @@ const PERMISSIONS = {
 } as const satisfies Schema;
 
 const REVOCATION_QUERY = {
-  pauseWebhooks: { type: 'boolean', description: 'also pause the webhooks that the account created or redirected' },
+  pauseWebhooks: { type: 'boolean', description: 'pause the webhooks that it created or redirected (default: true)' },
 } as const;
 
 const RATE_LIMITS = {
@@ -246,9 +246,9 @@ function removalRoute(access: Service['access'], kind: 'key' | 'user'): Route {
     `/v1/${kind}s/{name}`,
     entry,
     { summary, response: responses.REVOCATION, query: REVOCATION_QUERY },
-    async ({ caller, names, body }, query) => {
-      body.subject = query;
-      return revocationToJson(await access.removeAccount(caller, { kind, name: names.name, ...query }));
+    async ({ caller, names, body }, { pauseWebhooks = true }) => {
+      body.subject = { pauseWebhooks };
+      return revocationToJson(await access.removeAccount(caller, { kind, name: names.name, pauseWebhooks }));
     },
   );
 }

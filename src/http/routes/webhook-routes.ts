@@ -31,7 +31,7 @@ const SETTINGS = {
     additionalProperties: { type: 'string' },
     description: 'replaces all custom request headers; the values are never returned',
   },
-  uniqueIds: { type: 'boolean', description: 'make webhook-id unique across streams (default: false)' },
+  uniqueIds: { type: 'boolean', description: 'make webhook-id unique across streams (default: true)' },
 } as const;
 
 const SECRET = {
@@ -46,6 +46,7 @@ const NEW_WEBHOOK = {
     settings: { type: 'object', properties: SETTINGS, required: ['url'] },
     secret: SECRET,
     ...START,
+    fromNow: { type: 'boolean', description: 'skip existing events, or send them if false; required if any match' },
   },
   required: ['name', 'settings'],
 } as const satisfies Schema;
@@ -91,7 +92,14 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
       },
       async ({ caller, names, body }) => {
         const { name, settings, secret = '', ...start } = await body.json(NEW_WEBHOOK);
-        const request = { ...names, name, settings, start: startOf(start), secret };
+        const request = {
+          ...names,
+          name,
+          settings: { ...settings, uniqueIds: settings.uniqueIds ?? true },
+          start: startOf(start),
+          secret,
+          refuseBacklog: (start.startAfter ?? start.since ?? start.fromNow) === undefined,
+        };
         const result = await webhooks.create(caller, request);
         return created(
           { ...webhookToJson(result.webhook), secret: result.secret },

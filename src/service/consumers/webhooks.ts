@@ -56,6 +56,8 @@ export type WebhookSettings = Choices & { readonly [Name in keyof Target]?: Targ
 export interface NewWebhook extends GroupName {
   readonly settings: WebhookSettings;
   readonly start: GroupStart;
+  /** Refuse if a retained event matches, because the caller has not chosen a start. */
+  readonly refuseBacklog?: boolean;
   /** Generated if empty. */
   readonly secret?: string;
 }
@@ -157,9 +159,13 @@ const DEFAULTS: Target = {
  */
 const OWN = { ackTimeoutMs: 24 * 60 * 60 * 1000, maxInFlight: LIMITS.webhookEvents };
 
+const NO_START =
+  "start: is required, because the stream has events that this webhook matches. Pass start: 'end' to skip them, or " +
+  "'beginning' to send them (CLI: --start end or --start beginning; HTTP: fromNow true or false)";
+
 async function create(
   context: StreamContext,
-  { name, settings, start, secret }: NewWebhook,
+  { name, settings, start, secret, refuseBacklog }: NewWebhook,
   isSecured: boolean,
 ): Promise<WebhookWithSecret> {
   const { stream } = context;
@@ -192,6 +198,8 @@ async function create(
       `the stream has reached its limit of ${LIMITS.consumerGroups} consumer groups; delete one first`,
     );
   const position = await positionOf(stream, start);
+  if (refuseBacklog && (await stream.consumers.hasMatch(groupSettings.filter, position)))
+    throw invalidArgument(NO_START);
   await stream.consumers.change({ action: 'create', name, settings: groupSettings, position, webhook });
   return withSecret(context, name, own);
 }

@@ -35,9 +35,10 @@ import { limitExpiringJobs, recordExpiringParked, recordExpiringReplays } from '
 import { type NewKinds, PassedEvents } from './backlog/passed-events.js';
 import { UnfinishedEvents } from './backlog/unfinished-events.js';
 import type { ConsumerHandle, ConsumerPort, Delivery, WorkerJoin } from './base/consumer.js';
+import { groupFilter } from './base/group-filters.js';
 import type { Job } from './base/jobs.js';
 import type { AppendProgress } from './base/progress-committer.js';
-import type { CountedLog } from './base/tally.js';
+import { type CountedLog, findsMatch } from './base/tally.js';
 import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
 import { haveSameFilterAndOrder, LocalGroup, unknownGroup } from './running/local-group.js';
 import type { PullConsumer, PullLimits } from './running/pull-consumer.js';
@@ -134,6 +135,13 @@ export class Consumers {
     const heldKeys = state.settings.holdOnPark ? stats.parked : 0;
     const postponed = postponedCountOf(state, this.options.clock);
     return { ...stats, ...(heldKeys > 0 && { heldKeys }), ...(postponed > 0 && { postponed }) };
+  }
+
+  /** Whether a new consumer group with this filter would deliver a retained event after a counter. */
+  async hasMatch(filter: StoredFilter, afterCounter: number): Promise<boolean> {
+    const { lastCounter } = this.options.group.state.machine;
+    if (afterCounter >= lastCounter) return false;
+    return await findsMatch(this.log, groupFilter(filter), [afterCounter + 1, lastCounter]);
   }
 
   /** `stats` is the result of {@link count}. */

@@ -219,7 +219,7 @@ test(
     await call(named('Append'), { namespace: '/a', parentId: '1.1', type: 'caused' });
     await call(named('Append'), { namespace: '/a', delayMs: 3_600_000 });
     for (const name of ['CreateChannel', 'CreateGroup']) await call(named(name), { name: 'one' });
-    await call(named('CreateWebhook'), { name: 'hook', settings: { url: 'http://127.0.0.1:1/' } });
+    await call(named('CreateWebhook'), { name: 'hook', fromNow: true, settings: { url: 'http://127.0.0.1:1/' } });
     await call(named('CreateApiKey'), account);
     await call(named('CreateUser'), { ...account, password });
     await call(named('SetPassword'), { password });

@@ -155,7 +155,7 @@ const READERS: Readonly<Record<string, (place: Target, ids: readonly string[]) =
   },
   async *'a webhook'({ client }, ids) {
     const receiver = await Receiver.start();
-    const { secret } = await client.webhook('hook').create({ url: receiver.url });
+    const { secret } = await client.webhook('hook').create({ url: receiver.url, start: 'beginning' });
     await until('all events have arrived', () => receiver.requests.length >= ids.length);
     await receiver.stop();
     for (const request of receiver.requests) yield verified(request, secret);

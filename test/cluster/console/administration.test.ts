@@ -321,7 +321,6 @@ describe('the console on a secured cluster', () => {
     await using tab = await openAsAdmin('#/access');
     await tab.button('Revoke', tab.row('partner')).click();
     await tab.button('Revoke', tab.dialog).click();
-    await tab.button('Pause', tab.row('left-behind')).click();
     await tab.sees('Paused', tab.row('left-behind'));
     await tab.checkAccessibility();
     assert.equal((await clientOf().webhook('left-behind').info()).paused, true);

@@ -23,7 +23,9 @@ test(
     const client = cluster.client();
     const receiver = await Receiver.start();
     const ids = await append(client, 150);
-    const { secret } = await client.webhook('shop').create({ url: receiver.url, glob: '/orders/**' });
+    const { secret } = await client
+      .webhook('shop')
+      .create({ url: receiver.url, glob: '/orders/**', start: 'beginning' });
     const kills = [30, 80];
     for (const count of kills) {
       await until(`${count} requests have arrived`, () => receiver.requests.length >= count);
@@ -70,7 +72,7 @@ test(
     });
     const webhook = client.webhook('shop');
     const backoff = { backoffMs: 5, backoffMaxMs: 50, maxDeliveries: 1000 };
-    await webhook.create({ url: receiver.url, ...backoff, timeoutMs: 300, maxRedirects: 1 });
+    await webhook.create({ url: receiver.url, ...backoff, timeoutMs: 300, maxRedirects: 1, start: 'beginning' });
     await until('most events have arrived', () => receiver.ids.includes(last));
     const { port } = receiver;
     await receiver.stop();
@@ -124,7 +126,13 @@ test(
       seen.has(id) ? 204 : (TARGET_FAILURES[seen.add(id).size % TARGET_FAILURES.length] ?? 0),
     );
     const webhook = client.webhook('shop');
-    const { secret } = await webhook.create({ url: receiver.url, backoffMs: 5, timeoutMs: 1000, maxRedirects: 1 });
+    const { secret } = await webhook.create({
+      url: receiver.url,
+      backoffMs: 5,
+      timeoutMs: 1000,
+      maxRedirects: 1,
+      start: 'beginning',
+    });
     const goOnUntil = (holds: (lag: number) => boolean): Promise<boolean> =>
       until('the webhook makes progress', async () => {
         const { pausedFor, lag } = await webhook.info();
@@ -170,7 +178,7 @@ test(
         const { pausedFor } = await webhook.info();
         return pausedFor === '' ? undefined : pausedFor;
       });
-    await webhook.create({ url: receiver.url, backoffMs: 5, maxDeliveries: 3 });
+    await webhook.create({ url: receiver.url, backoffMs: 5, maxDeliveries: 3, start: 'beginning' });
     assert.equal(await paused(), `the target returned 410 Gone for event ${ids[6]}`);
     const came = [...ids.slice(0, 2), ids[2], ids[2], ...ids.slice(2, 7)];
     assert.deepEqual(receiver.ids, came);
@@ -206,7 +214,9 @@ test(
     const held: (() => void)[] = [];
     const receiver = await Receiver.start(() => new Promise((resolve) => held.push(() => resolve(200))));
     const webhook = client.webhook('shop');
-    const created = await Promise.allSettled([1, 2, 3].map(() => webhook.create({ url: receiver.url })));
+    const created = await Promise.allSettled(
+      [1, 2, 3].map(() => webhook.create({ url: receiver.url, start: 'beginning' })),
+    );
     const secrets = created.flatMap((each) => (each.status === 'fulfilled' ? each.value.secret : []));
     assert.equal(secrets.length, 1, 'only one concurrent create succeeds and returns a secret');
     const answer = async (count: number): Promise<void> => {

@@ -47,10 +47,10 @@ test(
     context.after(() => receiver.stop());
     await client.append(Array.from({ length: 40 }, (_, at) => ({ namespace: `/orders/${at}` })));
     const stuck = client.webhook('stuck');
-    await stuck.create({ url: 'http://a.stuck.test/', order: 'namespace', timeoutMs: 500 });
+    await stuck.create({ url: 'http://a.stuck.test/', order: 'namespace', timeoutMs: 500, start: 'beginning' });
     const attempt = await until('an attempt has failed', async () => (await stuck.attempts())[0]);
 
-    await client.webhook('healthy').create({ url: `http://healthy.test:${receiver.port}/` });
+    await client.webhook('healthy').create({ url: `http://healthy.test:${receiver.port}/`, start: 'beginning' });
     await until('the healthy webhook is delivered', () => receiver.requests.length === 40);
     assert.equal(attempt.error, 'the lookup of the host name did not finish within 500 ms');
 
@@ -133,7 +133,8 @@ test(
       await client.produce({ namespace: `/people/${turn}` });
       await untilBackedUp(client);
     }
-    for (const name of ['a', 'b', 'c']) await client.webhook(name).create({ url: `http://${name}.stuck.test/` });
+    for (const name of ['a', 'b', 'c'])
+      await client.webhook(name).create({ url: `http://${name}.stuck.test/`, start: 'beginning' });
     io.hold(node, 'delete');
     await client.erase({ glob: '/people/1' });
     await until('the mount is reported', async () => {

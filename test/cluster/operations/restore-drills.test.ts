@@ -273,7 +273,7 @@ function drill(title: string, { nodes, isAged }: Setup, body: (shop: Shop, t: Te
       else await cluster.start();
       const admin = shop.admin();
       await admin.createStream('orders');
-      await admin.webhook('shop').create({ url: receiver.url });
+      await admin.webhook('shop').create({ url: receiver.url, start: 'beginning' });
       await admin.recurring('nightly').set({ everyMs: 86_400_000, event: { namespace: '/reports/due' } });
       await admin.group('billing').create();
       await admin.projection('totals').create();

@@ -95,7 +95,7 @@ test('consumer groups and webhooks receive compressed events, including schedule
   const jobs = await newStream('jobs');
   const receiver = await Receiver.start();
   t.after(() => receiver.stop());
-  await jobs.webhook('hook').create({ url: receiver.url, glob: '/orders/7' });
+  await jobs.webhook('hook').create({ url: receiver.url, glob: '/orders/7', start: 'beginning' });
   await jobs.append(EVENTS.map((event, n) => (n < 100 ? event : { ...event, delayMs: 50 })));
   assert.deepEqual(await areCompressed('jobs'), [true]);
   // A new stream may move to its preferred leader, which redelivers the events in flight.

@@ -31,7 +31,7 @@ const OF_CLIENT = [
   ...['client', 'typed'].flatMap((store) => OF_BOTH_CLIENTS.map((call) => call.replaceAll('store', store))),
   'all(client.scheduled(terms))',
   'client.channel(name).create(terms)',
-  'client.webhook(name).create({ url, ...terms }).then(() => client.webhook(name).delete())',
+  'client.webhook(name).create({ url, start: "end", ...terms }).then(() => client.webhook(name).delete())',
   'client.append([{ namespace: "/b" }], { expectNone: [terms] })',
   'all(group.parked(terms))',
   'group.replayParked(terms)',
@@ -42,7 +42,8 @@ const OF_CLIENT = [
 const OF_HTTP = [
   "post('channels', { name, filter: terms })",
   "post('groups', { name, settings: { filter: terms } })",
-  "post('webhooks', { name, settings: { url, filter: terms } }).then(() => client.webhook(name).delete())",
+  "post('webhooks', { name, fromNow: true, settings: { url, filter: terms } })" +
+    '.then(() => client.webhook(name).delete())',
   "client.projection('p').create().then(() => post('projections/p/rebuild', { filter: terms }))",
   "post('events', { namespace: '/b' }, { 'append-condition': JSON.stringify(terms) })",
 ];

@@ -30,7 +30,7 @@ test(
     await context.test('a copy from a draft, a read or a webhook keeps its version, tags and metadata', async () => {
       const receiver = await Receiver.start();
       context.after(() => receiver.stop());
-      await client.webhook('cloud').create({ url: receiver.url, format: 'cloudevents' });
+      await client.webhook('cloud').create({ url: receiver.url, format: 'cloudevents', start: 'beginning' });
       const tags = [' a, b ', 'c'];
       const draft = events.event('/priced', {}, { price: 500 }, { tags, metadata: { userId: 'u7' } });
       await client.produce(draft);

@@ -171,7 +171,7 @@ test(
       const receiver = await Receiver.start();
       context.after(() => receiver.stop());
       const { url } = receiver;
-      await client.webhook('json').create({ url, anyOf: [{ tags: ['b'] }, { glob: '/3' }] });
+      await client.webhook('json').create({ url, anyOf: [{ tags: ['b'] }, { glob: '/3' }], start: 'beginning' });
       await client.webhook('cloud').create({ url, format: 'cloudevents', tags: ['none'] });
       assert.deepEqual((await client.webhook('cloud').set({ tags: ['a'], types: ['y'] })).tags, ['a']);
       await client.append(EVENTS);

@@ -42,7 +42,7 @@ test('only administrators and the creator see who created a webhook', async () =
   assert.equal((await admin.webhook('a').info()).paused, false);
 });
 
-test('deleting a user can pause the webhooks that the user created or redirected', async () => {
+test('deleting a user pauses the webhooks that the user created or redirected', async () => {
   const password = 'a long password';
   await admin.access.createUser('ann', password, MANAGER);
   const { token } = await admin.access.createToken({ user: 'ann', password });
@@ -53,21 +53,22 @@ test('deleting a user can pause the webhooks that the user created or redirected
     .set({ url: `${TARGET}/2` });
   await connect({ token }).webhook('tuned').set({ url: TARGET, timeoutMs: 1000 });
   await admin.access.setPassword('ann', password);
-  assert.deepEqual((await admin.access.deleteUser('ANN', { webhooks: 'pause' })).webhooks, [
+  assert.deepEqual((await admin.access.deleteUser('ANN')).webhooks, [
     { stream: 'default', name: 'redirected', url: `${TARGET}/2`, paused: true },
     { stream: 'other', name: 'created', url: TARGET, paused: true },
   ]);
   assert.equal((await admin.webhook('redirected').info()).paused, true);
 });
 
-test('the CLI and the HTTP API name the webhooks of a revoked key', async () => {
+test('the CLI and the HTTP API pause the webhooks of a revoked key, unless they are kept', async () => {
   const run = (line: string) =>
     cluster.command(cluster.node(1), [...line.split(' '), '--cluster-key', cluster.key.path]);
-  for (const name of ['listed', 'stopped', 'web']) await keyWithWebhook(name, name, 'other');
-  const { stdout, stderr } = await run('key revoke listed');
-  assert.match(stdout, /other +listed +running +http:/);
-  assert.match(stderr, /flotilla webhook pause/);
-  assert.match((await run('key revoke stopped --pause-webhooks')).stdout, /other +stopped +paused/);
+  for (const name of ['listed', 'stopped', 'web', 'kept']) await keyWithWebhook(name, name, 'other');
+  assert.match((await run('key revoke listed --keep-webhooks')).stdout, /other +listed +running +http:/);
+  const { stdout, stderr } = await run('key revoke stopped');
+  assert.match(stdout, /other +stopped +paused/);
+  assert.match(stderr, /flotilla webhook resume/);
+  assert.equal((await admin.forStream('other').webhook('stopped').resume()).paused, false);
   assert.match((await run('webhook show listed --stream other')).stdout, /created by +API key listed \(revoked\)/);
 
   const headers = {
@@ -78,7 +79,32 @@ test('the CLI and the HTTP API name the webhooks of a revoked key', async () => 
     return JSON.parse((await getOverTls(url, [ca], headers, NODE_NAME, { method })).text);
   };
   assert.equal((await http('GET', 'streams/other/webhooks/web')).createdBy, 'API key web');
-  assert.deepEqual(await http('DELETE', 'keys/web?pauseWebhooks=true'), {
+  assert.deepEqual(await http('DELETE', 'keys/web'), {
     webhooks: [{ stream: 'other', name: 'web', url: TARGET, paused: true }],
   });
+  assert.deepEqual(await http('DELETE', 'keys/kept?pauseWebhooks=false'), {
+    webhooks: [{ stream: 'other', name: 'kept', url: TARGET, paused: false }],
+  });
+});
+
+test('a stream that does not answer fails the call after the key is revoked', async (context) => {
+  const three = await Cluster.plan({ isEmbedded: true, nodes: 3, isSecure: true });
+  context.after(() => three.close());
+  await three.start();
+  const root = three.client({ ca: three.key.ca, identity: three.key.identity });
+  await root.createStream('lonely', { replicas: 1 });
+  const own = await root.access.createKey('own', [{ actions: ['admin'] }]);
+  await three.client({ ca: three.key.ca, apiKey: own.secret, stream: 'lonely' }).webhook('own').create({ url: TARGET });
+  const revoked = await three.client({ ca: three.key.ca, apiKey: own.secret }).access.revokeKey('own');
+  assert.deepEqual(revoked.webhooks, [{ stream: 'lonely', name: 'own', url: TARGET, paused: true }]);
+
+  const { secret } = await root.access.createKey('shop', MANAGER);
+  await three.client({ ca: three.key.ca, apiKey: secret }).webhook('shop').create({ url: TARGET });
+  const [replica] = (await root.forStream('lonely').stream()).replicas;
+  assert.ok(replica);
+  await three.node(replica.actorId).kill('SIGTERM');
+  await three.leader();
+  await assert.rejects(root.access.revokeKey('shop'), { code: 'OUTCOME_UNKNOWN', message: /did not answer: lonely\./ });
+  assert.deepEqual(await root.access.keys(), []);
+  assert.equal((await root.webhook('shop').info()).paused, true);
 });

@@ -165,21 +165,22 @@ test('a paused group lets running jobs finish and delivers nothing until it is r
   await assert.rejects(client.group('missing').pause(), { code: 'NOT_FOUND' });
 });
 
-test('webhooks send custom headers but never display them, and uniqueIds differ between streams', async () => {
+test('webhooks send custom headers but never display them, and their ids differ between streams', async () => {
   const receiver = await Receiver.start();
   const { url } = receiver;
   const [one, two] = [await newStream('one'), await newStream('two')];
   const authorization = 'Basic a,b:hidden';
-  const { secret, ...created } = await one.webhook('w').create({ url, headers: { authorization }, uniqueIds: true });
+  const { secret, ...created } = await one.webhook('w').create({ url, headers: { authorization } });
   const file = join(dirname(cluster.dataDir), 'headers');
   writeFileSync(file, `Authorization: ${authorization}\r\n\r\n`);
-  const flags = ['--secret', secret, '--unique-ids', '--header-file', file, '--header', 'X-Tenant:7'];
+  const flags = ['--secret', secret, '--header-file', file, '--header', 'X-Tenant:7'];
   const printed = await cli('two', 'webhook', 'create', 'w', url, ...flags);
   const changed = await http('PATCH', 'two/webhooks/w', { timeoutMs: 5000 });
   assert.deepEqual([changed.headerNames, changed.uniqueIds], [['Authorization', 'X-Tenant'], true]);
   const receipts = await Promise.all([one, two].map((client) => client.produce({ namespace: '/a' })));
   await until('both requests have arrived', () => receiver.ids.length === 2);
-  assert.deepEqual(receiver.ids.toSorted(), receipts.map(({ incarnation, id }) => `${incarnation}-${id}`).toSorted());
+  const sent = receiver.requests.map(({ headers }) => headers['webhook-id']);
+  assert.deepEqual(sent.toSorted(), receipts.map(({ incarnation, id }) => `${incarnation}-${id}`).toSorted());
   for (const request of receiver.requests) {
     assert.equal(request.headers.authorization, authorization);
     assert.equal((verified(request, secret) as EventJson).id, receipts[0]?.id);
@@ -191,6 +192,35 @@ test('webhooks send custom headers but never display them, and uniqueIds differ 
   await cli('one', 'webhook', 'set', 'w', '--clear-headers', '--no-unique-ids');
   const { id } = await one.produce({ namespace: '/a' });
   const last = await until('the request has arrived', () => receiver.requests.find((request) => request.id === id));
-  assert.equal(last.headers.authorization, undefined);
+  assert.deepEqual([last.headers.authorization, last.headers['webhook-id']], [undefined, id]);
+  assert.equal((await one.webhook('w').set({ timeoutMs: 5000 })).uniqueIds, false);
   await receiver.stop();
+});
+
+test('a webhook needs a start if a retained event matches it', async (context) => {
+  const receiver = await Receiver.start();
+  context.after(() => receiver.stop());
+  const { url } = receiver;
+  const client = await newStream('aged');
+  const old = await client.produce({ namespace: '/orders/1', tags: ['old'] });
+  const post = (name: string, start = {}) => http('POST', 'aged/webhooks', { name, settings: { url }, ...start });
+  const refusal = { code: 'INVALID_ARGUMENT', message: /^start: .*'end'.*'beginning'.*--start end.*fromNow/ };
+  for (const filter of [{}, { glob: '/orders/*' }, { tags: ['old'] }, { start: undefined }])
+    await assert.rejects(client.webhook('w').create({ url, ...filter }), refusal);
+  assert.match((await post('w')).detail, refusal.message);
+  assert.match(
+    (await cluster.command(node, ['webhook', 'create', 'w', url, '--stream', 'aged'])).stderr,
+    /--start end/,
+  );
+  assert.deepEqual([await client.webhooks(), receiver.ids], [[], []]);
+
+  const unmatched = [{ glob: '/mails/*' }, { tags: ['new'] }, { exclude: '/orders/*' }];
+  for (const [at, filter] of unmatched.entries()) await client.webhook(`unmatched-${at}`).create({ url, ...filter });
+  await client.webhook('end').create({ url, start: 'end' });
+  await assert.rejects(client.webhook('end').create({ url }), { code: 'ALREADY_EXISTS' });
+  assert.equal((await post('now', { fromNow: true })).uniqueIds, true);
+  await client.webhook('beginning').create({ url, start: 'beginning' });
+  await post('first', { fromNow: false });
+  await until('both webhooks have sent the old event', () => receiver.ids.length >= 2);
+  assert.deepEqual(receiver.ids, [old.id, old.id]);
 });

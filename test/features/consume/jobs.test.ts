@@ -151,7 +151,7 @@ test('a webhook with a failing delivery does not look healthy', async () => {
   await client.produce({ namespace: '/hooked' });
   const url = `http://127.0.0.1:${node.port + 1000}/missing`;
   const webhook = client.webhook('failing');
-  await webhook.create({ url, glob: '/hooked', ...SLOW });
+  await webhook.create({ url, glob: '/hooked', ...SLOW, start: 'beginning' });
   await until('the attempt has failed', async () => (await webhook.info()).failing === 1);
   assert.match(await cli('webhook', 'list'), /failing +1 failing/);
   assert.match(await cli('webhook', 'jobs', 'list', 'failing'), /retrying +2 .*status 4\d\d/);

@@ -34,7 +34,7 @@ const ARGUMENTS: Record<string, string> = {
   'group parked list': 'group',
   'group parked replay': 'group',
   'group parked drop': 'group --dry-run',
-  'webhook create': `NAME --url ${receiver.url}`,
+  'webhook create': `NAME --start end --url ${receiver.url}`,
   'webhook set': 'hook',
   'webhook parked list': 'hook',
   'webhook parked replay': 'hook',

@@ -149,7 +149,9 @@ for (const [name, paths] of OPTIONS) {
 }
 
 test('a typed webhook does not send the events that a template excludes', async () => {
-  await typed.webhook('partner').create({ url, glob: '/orders/**', exclude: '/orders/{id}/placed' });
+  await typed
+    .webhook('partner')
+    .create({ url, glob: '/orders/**', exclude: '/orders/{id}/placed', start: 'beginning' });
   const { body } = await until('an event arrives', () => receiver.requests[0]);
   assert.equal(JSON.parse(body).namespace, PAID.namespace);
   await assert.rejects(typed.webhook('partner').set({ exclude: '/orders/{order}/paid' }), /parameter \{order\}/);

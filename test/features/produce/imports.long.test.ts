@@ -64,7 +64,9 @@ test(
       return stdout;
     };
     const source = sourceOf(upTo(4), { waits: true });
-    await client.webhook('crm').create({ url: `http://127.0.0.1:${node.port + 1000}/`, glob: '/rows/4' });
+    await client
+      .webhook('crm')
+      .create({ url: `http://127.0.0.1:${node.port + 1000}/`, glob: '/rows/4', start: 'beginning' });
     const { receivers } = await client.import('old', source, { dryRun: true });
     assert.deepEqual(receivers, [{ kind: 'webhook', name: 'crm' }]);
     await client.webhook('crm').delete();

@@ -11,7 +11,7 @@ import { Webhook } from 'standardwebhooks';
 
 /** A recorded webhook request. */
 export interface Received {
-  /** The `webhook-id` header. */
+  /** The event id in the `webhook-id` header, without the incarnation that may precede it. */
   readonly id: string;
   readonly headers: IncomingHttpHeaders;
   readonly body: string;
@@ -77,7 +77,8 @@ export class Receiver {
     this.mostAtOnce = Math.max(this.mostAtOnce, ++this.concurrency);
     response.once('close', () => this.concurrency--);
     const { headers } = request;
-    const received = { id: String(headers['webhook-id']), headers, body: await text(request) };
+    const id = String(headers['webhook-id']).replace(/^[0-9a-f]+-/, '');
+    const received = { id, headers, body: await text(request) };
     this.requests.push(received);
     const answered = await answer(received, this.requests.length);
     if (typeof answered === 'number') response.writeHead(answered).end(`status ${answered}`);

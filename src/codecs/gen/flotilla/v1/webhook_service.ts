@@ -69,6 +69,7 @@ export interface CreateWebhookRequest {
   settings: WebhookSettings | undefined;
   start: GroupStart | undefined;
   secret: string;
+  refuseBacklog: boolean;
 }
 
 export interface CreateWebhookResponse {
@@ -585,7 +586,7 @@ export const Webhook: MessageFns<Webhook> = {
 };
 
 function createBaseCreateWebhookRequest(): CreateWebhookRequest {
-  return { stream: "", name: "", settings: undefined, start: undefined, secret: "" };
+  return { stream: "", name: "", settings: undefined, start: undefined, secret: "", refuseBacklog: false };
 }
 
 export const CreateWebhookRequest: MessageFns<CreateWebhookRequest> = {
@@ -604,6 +605,9 @@ export const CreateWebhookRequest: MessageFns<CreateWebhookRequest> = {
     }
     if (message.secret !== "") {
       writer.uint32(42).string(message.secret);
+    }
+    if (message.refuseBacklog !== false) {
+      writer.uint32(48).bool(message.refuseBacklog);
     }
     return writer;
   },
@@ -659,6 +663,14 @@ export const CreateWebhookRequest: MessageFns<CreateWebhookRequest> = {
             }
 
             message.secret = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.refuseBacklog = reader.bool();
             continue;
           }
         }
