@@ -63,6 +63,8 @@ export const CLIENT_LIMITS = {
   sessionReservedCalls: 8,
   /** Calls of one event stream that may wait in the client. */
   sessionBacklogCalls: 1_048_576,
+  /** The concurrent calls of one method and stream that a session does not carry. Further ones wait in the client. */
+  clientUnaryCalls: 128,
   /** A producer pauses while this many bytes are unacknowledged. A node queues up to twice as many for it. */
   sessionProduceWindowBytes: 1 * MiB,
   /** If this many producers of a session await responses, each sends one small batch at a time. */

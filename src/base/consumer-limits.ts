@@ -51,6 +51,8 @@ export const CONSUMER_LIMITS = {
   listedJobs: 1000,
   /** The ranges of cancelled jobs whose turn has not come yet, per consumer group. Adjacent events form one range. */
   cancelledRanges: 16_384,
+  /** The calls to find or cancel a job that a stream queues. */
+  singleJobCalls: 16_384,
   /** How long a cancellation waits for an outcome of its job that is being committed. */
   cancelWaitMs: 5000,
   /** A deferred acknowledgement joins the first append after the minimum, and is written alone after the maximum. */

@@ -69,14 +69,19 @@ export async function callWithRetry<Service extends RpcService, Name extends Met
     (!isRead && operation.effect !== 'write' && failure.uncertain) || options.shouldRetry?.(failure, waitedMs) === true;
   const needed = requirementOf(operation, request);
   if (needed !== undefined) await requireFeature(context, needed, options);
-  return await withRetry(context, { ...options, isRead, shouldRetry }, async (retry) => {
+  const attempt = async (retry: RetryState): Promise<ResponseOf<Service, Name>> => {
     if (!isRead) await probeNode(context, retry, options);
     const limitMs = Math.max(attemptMs, context.pool.firstContact.minTimeoutMs);
     const timeoutMs = isRead ? retry.attemptTimeoutMs() : Math.min(retry.writeTimeoutMs(), limitMs);
     // The probe has checked the node's version too.
     const send = isRead ? callNode : sendToNode;
     return await send(context, retry.address, service, name, request, { timeoutMs, signal });
-  });
+  };
+  const call = (startMs?: number): Promise<ResponseOf<Service, Name>> =>
+    withRetry(context, { ...(startMs !== undefined && { startMs }), ...options, isRead, shouldRetry }, attempt);
+  if (carriedMethodOf(service, name) !== undefined) return await call();
+  const key = `${operation.rpc} ${context.stream}`;
+  return await context.pool.queues.run({ key, timeoutMs: context.timeoutMs, signal }, call);
 }
 
 /** Rejects with UPGRADE_NEEDED unless a feature is active, because an older node would ignore its fields. */

@@ -2,6 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { LIMITS } from '../../base/index.js';
 import { proto } from '../../codecs/index.js';
 import { CARRIED, type CarriedMethod, type ClusterPin, RpcClient } from '../../grpc-transport/index.js';
+import { CallQueues } from './call-queues.js';
 import { type DuplexCall, type DuplexEvents, plainCall } from './duplex-call.js';
 import { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
@@ -44,6 +45,7 @@ export class ConnectionPool {
   readonly firstContact: FirstContact;
   readonly nodes = new NodeRecords();
   readonly versionCheck = new VersionCheck();
+  readonly queues = new CallQueues();
   private readonly context: PoolContext;
   private readonly links = new Map<string, NodeLinks>();
   /** Includes sessions that accept no new calls but still serve earlier ones. */

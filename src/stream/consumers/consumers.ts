@@ -369,7 +369,7 @@ export class Consumers {
   /** Starts a runner if necessary, because a consumer group without consumers can still have failed events. */
   private async runnerWithJobs(name: string): Promise<Runner | undefined> {
     const state = this.stateOf(name);
-    if (state.failed.length > 0 || (state.settings.holdOnPark && state.parked > 0)) {
+    if (this.options.group.state.machine.groups.hasFailed(name) || (state.settings.holdOnPark && state.parked > 0)) {
       const runner = await this.runnerOf(name);
       await runner.loadFailed();
     }
@@ -477,6 +477,7 @@ export class Consumers {
 
   stop(): void {
     this.running.stop(new FlotillaError('SHUTTING_DOWN', 'the node is stopping; continue on another node'));
+    this.single.events.clear();
     for (const { workers } of this.groups.values()) workers.stop();
   }
 

@@ -24,13 +24,14 @@ import { groupFilter } from './base/group-filters.js';
 import type { JobInfo } from './base/jobs.js';
 import { outcomesIn } from './base/ledger-filter.js';
 import { parkedNamespaces } from './base/parked.js';
-import { eventAt, isUnsettled } from './base/single-event.js';
+import { isUnsettled, type SingleEvents } from './base/single-event.js';
 import type { Status } from './running/job-list.js';
 import { unknownGroup } from './running/local-group.js';
 
 export interface JobSource {
   readonly log: ScannedLog;
   readonly events: EventLookup;
+  readonly singles: SingleEvents;
   readonly clock: Clock;
 }
 
@@ -65,9 +66,9 @@ export async function findJob(
   id: EventId,
   statusInMemory: () => Status | undefined,
 ): Promise<FoundJob | undefined> {
-  const { log, events, clock } = source;
+  const { log, events, singles, clock } = source;
   const { group } = log;
-  const stored = await eventAt(log, compileStoredFilter(settings.filter), id.counter);
+  const stored = await singles.at(compileStoredFilter(settings.filter), id.counter);
   const original = stored?.id.actor === id.actor && !isDueNamespace(stored.namespace) ? stored : undefined;
   const schedule = new PendingEvents({ ...log, events }, log.slices);
   const isPending = isScheduled(original) && (await schedule.has([original?.deliverAt ?? 0, id.counter]));
@@ -81,14 +82,15 @@ export async function findJob(
     const status = { ...AT_REST, state: 'scheduled', attempt: 1, nextTryMs: original.deliverAt ?? 0 } as const;
     return { info: infoOf(original, status), open: [], parked: [] };
   }
-  const places = await placesOf(log, state, id, original);
+  const places = await placesOf(source, state, id, original);
   const event = original ?? places.copies.at(-1)?.event ?? (places.own && { ...places.own, id });
   if (event === undefined) return undefined;
   const { status, ...counters } = classify(places, stateAt, known, clock);
   return { info: infoOf(event, status), ...counters };
 }
 
-async function placesOf(log: ScannedLog, state: ConsumerGroup, id: EventId, original?: Event): Promise<Places> {
+async function placesOf(source: JobSource, state: ConsumerGroup, id: EventId, original?: Event): Promise<Places> {
+  const { log, singles } = source;
   const [parked, markers] = [parkedNamespaces(state.name), cancelledNamespace(state.name)];
   const isPlace = (name: string): boolean => isDueNamespace(name) || parked.matches(name) || name === markers;
   const copies: ParkedEvent[] = [];
@@ -97,7 +99,7 @@ async function placesOf(log: ScannedLog, state: ConsumerGroup, id: EventId, orig
   for (const child of await childrenOf(log, id, isPlace)) {
     if (isDueNamespace(child.namespace)) due = child.id.counter;
     else {
-      const event = await eventAt(log, { namespaces: ANY_NAMESPACE }, child.id.counter);
+      const event = await singles.at({ namespaces: ANY_NAMESPACE }, child.id.counter);
       if (event?.namespace === markers) isCancelled ||= generationOf(event) === state.generation;
       else if (event !== undefined) copies.push(parkedEventOf(event));
     }
@@ -105,7 +107,7 @@ async function placesOf(log: ScannedLog, state: ConsumerGroup, id: EventId, orig
   if (original !== undefined && !isScheduled(original)) return { own: original, copies, isCancelled };
   if (original !== undefined || id.counter < firstOf(log.group).firstCounter)
     due ??= (await findUnlinkedCopy(log, id, original))?.id.counter;
-  const own = due === undefined ? undefined : await eventAt(log, groupFilter(state.settings.filter), due);
+  const own = due === undefined ? undefined : await singles.at(groupFilter(state.settings.filter), due);
   isCancelled ||= original !== undefined && due === undefined;
   return { own: own?.original?.id.actor === id.actor ? own : undefined, copies, isCancelled };
 }

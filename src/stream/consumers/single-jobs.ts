@@ -1,3 +1,4 @@
+import { Semaphore } from '../../async/index.js';
 import { FlotillaError, type JobState, LIMITS, type Term } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
 import type { Proposed } from '../../state-machines/index.js';
@@ -18,12 +19,13 @@ import { cancelMarkers } from './base/cancel-marker.js';
 import { openFilter } from './base/group-filters.js';
 import type { JobInfo } from './base/jobs.js';
 import { parkedCopies } from './base/parked.js';
+import { SingleEvents } from './base/single-event.js';
 import { type CountedLog, EventSet, overlap, rangeOf, scanToCount } from './base/tally.js';
 import { type FoundJob, findJob, infoOf, type JobSource } from './job-search.js';
 import type { Status } from './running/job-list.js';
 import { type LocalGroup, unknownGroup } from './running/local-group.js';
 
-interface SingleJobsOptions extends JobSource {
+interface SingleJobsOptions extends Omit<JobSource, 'singles'> {
   readonly log: CountedLog;
   readonly localOf: (name: string) => LocalGroup;
   readonly catchUp: (name: string) => Promise<unknown> | undefined;
@@ -47,29 +49,58 @@ interface Cancellations {
 
 /** Limits the time for which the outcomes of running jobs wait. */
 const CANCELLATIONS_PER_COMMIT = 64;
+/** Each lookup may hold a record in memory. */
+const LOOKUPS_AT_ONCE = 4;
 
 /** Finds and cancels any job of a consumer group, on the leader. No call starts a runner. */
 export class SingleJobs {
-  private readonly options: SingleJobsOptions;
+  readonly events: SingleEvents;
+  private readonly options: SingleJobsOptions & JobSource;
+  private readonly lookups = new Semaphore(LOOKUPS_AT_ONCE);
+  /** The calls that have not ended. */
+  private calls = 0;
   /** By consumer group, the cancellations that await their turn and can take more. */
   private readonly queued = new Map<string, Cancellations>();
 
   constructor(options: SingleJobsOptions) {
-    this.options = options;
+    this.events = new SingleEvents(options.log, options.events, options.clock);
+    this.options = { ...options, singles: this.events };
   }
 
   /** Undefined if the consumer group has no such job. */
-  async get(name: string, id: EventId, isVisible: IsVisible): Promise<JobInfo | undefined> {
-    await this.options.log.index.admit(RETRIED);
-    await this.options.catchUp(name);
-    const found = await this.find(name, id);
-    return found !== undefined && isVisible(found.info) ? found.info : undefined;
+  get(name: string, id: EventId, isVisible: IsVisible): Promise<JobInfo | undefined> {
+    return this.admit(() => this.lookUp(name, id, isVisible));
   }
 
   /** Returns the resulting state, or undefined like {@link get}. */
-  async cancel(name: string, id: EventId, isVisible: IsVisible): Promise<JobState | undefined> {
+  cancel(name: string, id: EventId, isVisible: IsVisible): Promise<JobState | undefined> {
+    return this.admit(() => this.cancelNow(name, id, isVisible));
+  }
+
+  private async admit<Result>(call: () => Promise<Result>): Promise<Result> {
+    if (this.calls >= LIMITS.singleJobCalls)
+      throw new FlotillaError(
+        'TOO_MANY_REQUESTS',
+        `${this.calls} calls about single jobs are waiting; nothing was done: try again, with fewer at a time`,
+      );
+    this.calls++;
+    try {
+      return await call();
+    } finally {
+      this.calls--;
+    }
+  }
+
+  private async lookUp(name: string, id: EventId, isVisible: IsVisible): Promise<JobInfo | undefined> {
+    await this.options.log.index.admit(RETRIED);
+    await this.options.catchUp(name);
+    const found = await this.lookups.run(() => this.find(name, id));
+    return found !== undefined && isVisible(found.info) ? found.info : undefined;
+  }
+
+  private async cancelNow(name: string, id: EventId, isVisible: IsVisible): Promise<JobState | undefined> {
     // A caller that may not see the job must not delay its outcome either.
-    const { state } = (await this.get(name, id, isVisible)) ?? {};
+    const { state } = (await this.lookUp(name, id, isVisible)) ?? {};
     if (state === undefined || state === 'scheduled' || state === 'cancelled' || state === 'finished') return state;
     const { ids, results } = this.queued.get(name) ?? this.enqueue(name);
     ids.set(id.counter, id);
@@ -173,7 +204,8 @@ export class SingleJobs {
     });
     await log.group.state.reachedByProposal(index);
     const { generation } = log.group.state.machine.groups.get(group.name) ?? {};
-    if (generation === group.generation) localOf(group.name).runner?.cancel(cancelled);
+    const jobCounters = [...jobs.keys()].map(({ counter }) => counter);
+    if (generation === group.generation) localOf(group.name).runner?.cancel(jobCounters, cancelled);
   }
 
   /** Extends the range of each copy to the next unparked ones if no other copy is in between, so that they merge. */

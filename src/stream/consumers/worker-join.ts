@@ -18,7 +18,12 @@ export interface JoinedGroup {
 }
 
 /** Records a worker, and joins it with the jobs that it claims. */
-export async function joinWorker(group: JoinedGroup, port: ConsumerPort, worker: WorkerJoin): Promise<ConsumerHandle> {
+export function joinWorker(group: JoinedGroup, port: ConsumerPort, worker: WorkerJoin): Promise<ConsumerHandle> {
+  const join = (): Promise<ConsumerHandle> => joinNow(group, port, worker);
+  return worker.claims.length === 0 ? join() : group.local.claiming.run(join);
+}
+
+async function joinNow(group: JoinedGroup, port: ConsumerPort, worker: WorkerJoin): Promise<ConsumerHandle> {
   const { state, local, log } = group;
   const { id, claims } = worker;
   const leave = (): Promise<void> => local.workers.leave(id);
@@ -27,9 +32,10 @@ export async function joinWorker(group: JoinedGroup, port: ConsumerPort, worker:
     const signer = { secret: record.secret, generation: state.generation };
     // An answer of the last session may still fail, which leaves its job with the worker.
     if (claims.length > 0) await local.runner?.drain();
-    const jobs: (ClaimedJob | undefined)[] = [];
-    for (const claim of claims.map((text) => parseClaim(signer, text)))
-      jobs.push(claim && (await readClaimed(log, state, claim)));
+    const stateAt = log.group.state.machine.groups.byCounter(state.name);
+    if (stateAt === undefined) throw changedGroup(state.name);
+    const parsed = claims.map((text) => parseClaim(signer, text));
+    const jobs = await readClaimed(group.single.events, stateAt, parsed);
     const cancelled = await findCancelled(group, jobs);
     let runner = await group.runner();
     while (runner.isSuspended) runner = await group.runner();
@@ -58,12 +64,13 @@ async function findCancelled(
   { state: { name }, log, single }: JoinedGroup,
   jobs: readonly (ClaimedJob | undefined)[],
 ): Promise<number[]> {
-  const cancelled: number[] = [];
-  for (const [position, job] of jobs.entries()) {
+  const isCancelled = new Map<number, boolean>();
+  for (const job of jobs) {
     const state = job && log.group.state.machine.groups.byCounter(name)?.(job.key);
-    if (job?.open === undefined || state === undefined || isUnfinished(state, job.open)) continue;
+    if (job === undefined || state === undefined || isCancelled.has(job.key)) continue;
+    if (job.open !== undefined && isUnfinished(state, job.open)) continue;
     const found = await single.get(name, job.id, () => true).catch(ignoreFailure);
-    if (found?.state === 'cancelled') cancelled.push(position);
+    isCancelled.set(job.key, found?.state === 'cancelled');
   }
-  return cancelled;
+  return jobs.flatMap((job, position) => (job && isCancelled.get(job.key) ? position : []));
 }

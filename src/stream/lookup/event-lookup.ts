@@ -57,10 +57,16 @@ export class EventLookup {
 
   /** Also returns undefined if the event was erased, unlike {@link locate}. */
   async get(sought: Counter, slices: TimeSlices, last: LastBatch = {}): Promise<Event | undefined> {
-    const event = await this.stored(sought, slices, last);
-    if (event === undefined || event.namespace === ERASED_NAMESPACE) return undefined;
+    const event = await this.asAppended(sought, slices, last);
+    if (event === undefined) return undefined;
     const { links } = this.index;
     return links.lastIndex === 0 ? event : withAdded(event, (await links.between(sought, sought, slices)).get(sought));
+  }
+
+  /** Like {@link get}, without added tags. */
+  async asAppended(sought: Counter, slices: TimeSlices, last: LastBatch): Promise<Event | undefined> {
+    const event = await this.stored(sought, slices, last);
+    return event?.namespace === ERASED_NAMESPACE ? undefined : event;
   }
 
   private async stored(sought: Counter, slices: TimeSlices, last: LastBatch): Promise<Event | undefined> {
@@ -119,8 +125,13 @@ function locateIn(record: LogRecord | undefined, sought: Counter): LocatedEvent 
   return record && batch && { id: { counter: sought, actor: batch.header.actor }, index: record.index };
 }
 
-function eventOf({ opened }: LastBatch, sought: Counter): Event | undefined {
-  if (opened === undefined) return undefined;
-  const position = sought - opened.batch.header.baseCounter;
-  return position >= 0 && position < opened.body.count ? eventIn(opened.batch, opened.body, position) : undefined;
+export function holds({ opened }: LastBatch, sought: number): boolean {
+  const { baseCounter = 0, count = 0 } = opened?.batch.header ?? {};
+  return sought >= baseCounter && sought < baseCounter + count;
+}
+
+function eventOf(last: LastBatch, sought: Counter): Event | undefined {
+  const { opened } = last;
+  if (opened === undefined || !holds(last, sought)) return undefined;
+  return eventIn(opened.batch, opened.body, sought - opened.batch.header.baseCounter);
 }

@@ -20,12 +20,15 @@ for (const delayMs of [undefined, 60_000])
       const log = group.stream.group;
       const read = log.read.bind(log);
       let events = 0;
+      // Only a short backlog fits into the caches, which would hide its reads.
+      mock.method(log, 'cachedRecordOf', () => undefined);
       mock.method(log, 'read', async (...range: Parameters<typeof read>) => {
         const records = await read(...range);
         for (const { eventCount } of records) events += eventCount;
         return records;
       });
       for (const at of [1, backlog / 2, backlog]) {
+        group.stream.consumers.single.events.clear();
         const request = ['a', { counter: at, actor: 1 }, () => true] as const;
         assert.equal((await group.finish(group.stream.consumers.single.get(...request)))?.state, 'waiting');
         assert.equal(await group.finish(group.stream.consumers.single.cancel(...request)), 'cancelled');

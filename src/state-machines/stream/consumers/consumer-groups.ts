@@ -106,6 +106,11 @@ export class ConsumerGroups {
     });
   }
 
+  /** Whether `failed` has entries, without building that list. */
+  hasFailed(name: string): boolean {
+    return this.groups.get(groupKey(name))?.failed !== undefined;
+  }
+
   get size(): number {
     return this.groups.size;
   }

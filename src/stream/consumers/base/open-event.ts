@@ -30,6 +30,9 @@ interface Shared
   readonly scheduled?: Pick<Event, 'id' | 'timestampMs' | 'deliverAt'>;
 }
 
+/** Events by their `jobCounter`. */
+export type JobMap = Map<number, readonly OpenEvent[]>;
+
 /** A queue of events that are delivered one at a time, each after its predecessor is settled. */
 export interface Lane {
   readonly name: string;
@@ -86,6 +89,7 @@ export class OpenEvent {
   /** A cancelled event keeps its place in its lane, and is discarded when its turn comes. */
   isCancelled = false;
   private currentState: DeliveryState = 'waiting';
+  private listedIn: JobMap | undefined = undefined;
   private shared: Shared;
   private offset: number;
   private length: number;
@@ -117,6 +121,20 @@ export class OpenEvent {
       throw new AssertionFailure(`the delivery of event ${this.counter} cannot go from ${this.state} to ${state}`);
     if (state !== 'closed' && this.isUnloaded) throw new AssertionFailure(`event ${this.counter} has no content`);
     this.currentState = state;
+    if (state === 'closed' && this.listedIn !== undefined) this.unlist(this.listedIn);
+  }
+
+  /** Adds the event to a map until it is closed. */
+  listIn(jobs: JobMap): void {
+    if (this.listedIn === jobs || this.state === 'closed') return;
+    this.listedIn = jobs;
+    jobs.set(this.jobCounter, jobs.get(this.jobCounter)?.concat(this) ?? [this]);
+  }
+
+  private unlist(jobs: JobMap): void {
+    const others = jobs.get(this.jobCounter)?.filter((each) => each !== this) ?? [];
+    if (others.length === 0) jobs.delete(this.jobCounter);
+    else jobs.set(this.jobCounter, others);
   }
 
   /** If set, {@link event} lacks its data and metadata. */

@@ -1,19 +1,65 @@
-/** Looks at one event as a consumer group's feed would, without reading the events before it. */
+/** Looks at one event as a consumer group's feed would, without reading the events around it. */
+import { runSliced } from '../../../async/index.js';
+import { counter } from '../../../base/index.js';
+import type { Clock, Timer } from '../../../raft-group/index.js';
 import { type ConsumerGroup, isIn } from '../../../state-machines/stream/index.js';
+import { retryIfOvertaken } from '../../base/stream-group.js';
 import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
-import { type ScannedLog, scanLog } from '../../lookup/log-scan.js';
+import { type EventLookup, holds, type LastBatch } from '../../lookup/event-lookup.js';
+import type { ScannedLog } from '../../lookup/log-scan.js';
+import { viewed } from '../../lookup/selected.js';
 import { outcomesIn } from './ledger-filter.js';
 import { EventSet } from './tally.js';
 
-/** Unlike `EventLookup.get`, this applies a filter as the feed does, which ignores added tags. */
-export async function eventAt(log: ScannedLog, filter: GroupFilter, counter: number): Promise<QueuedEvent | undefined> {
-  for await (const { events } of scanLog(log, filter, [counter, counter])) if (events.length > 0) return events[0];
-  return undefined;
+/** A job has up to four places: its event, its due copy, a parked copy and a marker. */
+const OPEN_BATCHES = 4;
+const OPEN_MS = 1000;
+
+/** Reads single events. Those that the index has no copy of share the work of opening their batch. */
+export class SingleEvents {
+  private readonly log: ScannedLog;
+  private readonly events: EventLookup;
+  private readonly clock: Clock;
+  /** Most recently used first. */
+  private batches: LastBatch[] = [];
+  private timer: Timer | undefined;
+
+  constructor(log: ScannedLog, events: EventLookup, clock: Clock) {
+    this.log = log;
+    this.events = events;
+    this.clock = clock;
+  }
+
+  /** Unlike `EventLookup.get`, this applies a filter as the feed does, which ignores added tags. */
+  async at(filter: GroupFilter, sought: number): Promise<QueuedEvent | undefined> {
+    const { group, slices } = this.log;
+    if (sought >= group.state.machine.nextCounter) return undefined;
+    if (slices.isDue) await slices.next();
+    const batch = this.batches.find((each) => holds(each, sought)) ?? {};
+    const event = await retryIfOvertaken(group, () => this.events.asAppended(counter(sought), slices, batch));
+    if (batch.opened !== undefined) this.keep(batch);
+    if (event === undefined || !filter.namespaces.matches(event.namespace)) return undefined;
+    const matches = filter.condition === undefined || (await runSliced(slices, filter.condition(event)));
+    return matches ? viewed(event, filter) : undefined;
+  }
+
+  clear(): void {
+    this.timer?.cancel();
+    this.timer = undefined;
+    this.batches = [];
+  }
+
+  private keep(batch: LastBatch): void {
+    const first = batch.opened?.batch.header.baseCounter ?? 0;
+    this.batches = [batch, ...this.batches.filter((each) => !holds(each, first))].slice(0, OPEN_BATCHES);
+    this.timer ??= this.clock.after(OPEN_MS, () => this.clear());
+  }
 }
 
 /** Whether a selected event awaits its delivery. `state` must have the entries for its counter. */
 export function isUnsettled(state: ConsumerGroup, event: QueuedEvent): boolean {
-  const { counter } = event.id;
-  if (isIn(state.cancelled ?? [], counter) || outcomesIn(state.ledger)(event) !== 'open') return false;
-  return EventSet.unsettled(state, counter, counter).has(event);
+  const at = event.id.counter;
+  if (isIn(state.cancelled ?? [], at) || outcomesIn(state.ledger)(event) !== 'open') return false;
+  if (at > state.position && !isIn(state.settled, at)) return true;
+  return state.deferred !== undefined && EventSet.unsettled(state, at, at).has(event);
 }

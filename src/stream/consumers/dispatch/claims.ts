@@ -1,12 +1,11 @@
 /** A claim proves that a worker received a job, so that it can keep the job after a reconnect or a change of leader. */
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { actorId, counter } from '../../../base/index.js';
+import { actorId, counter, LIMITS } from '../../../base/index.js';
 import { ANY_NAMESPACE, type EventId, parkedEventOf } from '../../../event/index.js';
 import { type ConsumerGroup, isIn, type RecordedWorker } from '../../../state-machines/stream/index.js';
-import type { ScannedLog } from '../../lookup/log-scan.js';
 import { groupFilter } from '../base/group-filters.js';
 import { EventCopier, type OpenEvent } from '../base/open-event.js';
-import { eventAt, isUnsettled } from '../base/single-event.js';
+import { isUnsettled, type SingleEvents } from '../base/single-event.js';
 
 export interface Claim {
   /** See `OpenEvent.key`. */
@@ -21,7 +20,7 @@ export interface Claim {
   readonly id: EventId;
 }
 
-/** A valid claim, with its job if that is retained and selected. */
+/** A valid claim, with its job if that is retained, selected and unfinished. */
 export interface ClaimedJob extends Claim {
   readonly open: OpenEvent | undefined;
 }
@@ -30,6 +29,8 @@ export interface ClaimedJob extends Claim {
 export type Signer = Pick<RecordedWorker, 'secret'> & Pick<ConsumerGroup, 'generation'>;
 
 const SIGNATURE_LENGTH = 22;
+/** More than a consumer group keeps in memory, so a worker exceeds it only with deliveries that have ended. */
+const CLAIMED_BYTES = 5 * LIMITS.groupBytes;
 
 export function claimFor(signer: Signer, open: OpenEvent, term: number, delivery: number): string {
   const { id } = open.event;
@@ -51,16 +52,30 @@ export function isLater(claim: Claim, other: Claim): boolean {
   return claim.term === other.term ? claim.delivery > other.delivery : claim.term > other.term;
 }
 
-/** Reads a job by its counter, however far it is from the consumer group's position. */
-export async function readClaimed(log: ScannedLog, { settings }: ConsumerGroup, claim: Claim): Promise<ClaimedJob> {
-  const { key, firstCopy } = claim;
-  const stored = await eventAt(log, firstCopy > 0 ? { namespaces: ANY_NAMESPACE } : groupFilter(settings.filter), key);
-  if (stored === undefined) return { ...claim, open: undefined };
-  if (firstCopy === 0) return { ...claim, open: new EventCopier().copy(stored) };
-  const open = new EventCopier().copy(parkedEventOf(stored).event);
-  open.copies = [firstCopy, key];
-  open.parkedMs = stored.timestampMs;
-  return { ...claim, open };
+/** Reads each claimed job once, in log order, however far it is from the consumer group's position. */
+export async function readClaimed(
+  singles: SingleEvents,
+  stateAt: (counter: number) => ConsumerGroup,
+  claims: readonly (Claim | undefined)[],
+): Promise<(ClaimedJob | undefined)[]> {
+  const filter = groupFilter(stateAt(0).settings.filter);
+  const placeOf = ({ key, firstCopy }: Claim): string => `${key} ${firstCopy}`;
+  const places = new Map(claims.flatMap((claim) => (claim ? [[placeOf(claim), claim] as const] : [])));
+  const jobs = new Map<string, OpenEvent>();
+  const copier = new EventCopier();
+  let bytes = 0;
+  for (const claim of [...places.values()].sort((one, other) => one.key - other.key)) {
+    const { key, firstCopy } = claim;
+    const stored = await singles.at(firstCopy > 0 ? { namespaces: ANY_NAMESPACE } : filter, key);
+    if (stored === undefined) continue;
+    const open = copier.copy(firstCopy > 0 ? parkedEventOf(stored).event : stored);
+    if (firstCopy > 0) Object.assign(open, { copies: [firstCopy, key], parkedMs: stored.timestampMs });
+    if (!isUnfinished(stateAt(key), open)) continue;
+    bytes += open.size;
+    if (bytes > CLAIMED_BYTES) break;
+    jobs.set(placeOf(claim), open);
+  }
+  return claims.map((claim) => claim && { ...claim, open: jobs.get(placeOf(claim)) });
 }
 
 /** Whether a job still needs a delivery. `state` must have the entries for its key. */

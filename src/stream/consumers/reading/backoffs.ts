@@ -34,8 +34,8 @@ export class Backoffs {
     return this.unloaded.size;
   }
 
-  all(): OpenEvent[] {
-    return [...this.timers.keys()];
+  all(among?: readonly OpenEvent[]): OpenEvent[] {
+    return among?.filter((open) => this.timers.has(open)) ?? [...this.timers.keys()];
   }
 
   add(open: OpenEvent, delayMs: number): void {
@@ -84,8 +84,8 @@ export class Backoffs {
   }
 
   /** Removes the matching events. The caller must move them to another state, and can only close unloaded ones. */
-  take(matches: (open: OpenEvent) => boolean): OpenEvent[] {
-    const taken = this.all().filter(matches);
+  take(matches: (open: OpenEvent) => boolean, among?: readonly OpenEvent[]): OpenEvent[] {
+    const taken = this.all(among).filter(matches);
     for (const open of taken) this.remove(open);
     return taken;
   }

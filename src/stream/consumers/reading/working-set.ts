@@ -11,6 +11,7 @@ import {
 } from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
 import { DeliveryHistory } from '../base/delivery-history.js';
+import { JobIndex } from '../base/job-index.js';
 import type { OpenEvent } from '../base/open-event.js';
 import type { ProgressCommitter } from '../base/progress-committer.js';
 import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
@@ -50,6 +51,7 @@ interface ReadPass {
 /** Admits a consumer group's events to memory, queues them for each delivery, and closes them. */
 export class WorkingSet {
   readonly backoffs: Backoffs;
+  readonly jobs = new JobIndex(() => this.inMemory());
   /** Returns the events whose outcome is pending. Set it before {@link start}. */
   held: () => readonly OpenEvent[] = () => [];
   private readonly options: WorkingSetOptions;
@@ -161,6 +163,7 @@ export class WorkingSet {
 
   /** Reads the unsettled events again. The key of a carried event stays blocked until that event's delivery ends. */
   resume(group: ConsumerGroup): void {
+    this.jobs.clear();
     this.dispatcher.lanes = new Lanes(group.settings);
     for (const open of this.carried.all()) this.lanes.hold(open);
     this.progress.rewind(group.position);
@@ -180,6 +183,7 @@ export class WorkingSet {
     this.histories.set(open.key, history);
     open.history = history;
     this.carried.add(open);
+    this.jobs.add([open]);
     this.lanes.hold(open);
     open.moveTo('queued');
     return true;
@@ -212,13 +216,13 @@ export class WorkingSet {
   }
 
   /** Marks cancelled events, and discards those whose turn has come. The caller must end the leases of others. */
-  cancel(keys: readonly CounterRange[]): void {
+  cancel(keys: readonly CounterRange[], events: readonly OpenEvent[]): void {
     this.cancelled = mergeRanges([...this.cancelled, ...keys]);
     if (this.isSuspended) return;
-    const matches = ({ key }: OpenEvent): boolean => isIn(keys, key);
-    for (const { first } of this.lanes.all())
-      for (let open = first; open !== undefined; open = open.behind) open.isCancelled ||= matches(open);
-    for (const open of this.backoffs.take(matches).concat(this.dispatcher.takeReady(matches))) this.discard(open);
+    for (const open of events) open.isCancelled = true;
+    const queued = new Set(events.filter(({ state }) => state === 'queued'));
+    const ready = queued.size === 0 ? [] : this.dispatcher.takeReady((open) => queued.has(open));
+    for (const open of this.backoffs.take(() => true, events).concat(ready)) this.discard(open);
   }
 
   /** Queues an event after a delay, or closes it if this object must not be delivered again. */
@@ -248,11 +252,11 @@ export class WorkingSet {
   }
 
   /** Ends the backoff of the matching events, and returns their number. */
-  retryNow(matches: (open: OpenEvent) => boolean): number {
+  retryNow(matches: (open: OpenEvent) => boolean, among?: readonly OpenEvent[]): number {
     const { backoffs } = this;
-    const loaded = backoffs.take((open) => !open.isUnloaded && matches(open));
+    const loaded = backoffs.take((open) => !open.isUnloaded && matches(open), among);
     for (const open of loaded) this.redeliverAfter(0, open);
-    const unloaded = backoffs.all().filter((open) => !backoffs.due.has(open) && matches(open));
+    const unloaded = backoffs.all(among).filter((open) => !backoffs.due.has(open) && matches(open));
     for (const open of unloaded) {
       open.requireHistory().retryAtMs = this.source.clock.nowMs();
       backoffs.end(open);
@@ -333,7 +337,13 @@ export class WorkingSet {
     this.readAhead.wake();
   }
 
+  private *inMemory(): Iterable<OpenEvent> {
+    yield* this.held().concat(this.backoffs.all(), this.dispatcher.ready());
+    for (const { first } of this.lanes.all()) for (let open = first; open !== undefined; open = open.behind) yield open;
+  }
+
   private add(events: readonly OpenEvent[]): void {
+    this.jobs.add(events);
     const { histories, carried, lanes, cancelled } = this;
     if (cancelled.length > 0) this.cancelled = this.state.cancelled ?? [];
     for (const open of events) {

@@ -1,3 +1,4 @@
+import { Semaphore } from '../../../async/index.js';
 import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term } from '../../../base/index.js';
 import { areSameRules } from '../../../event/index.js';
 import {
@@ -54,6 +55,8 @@ const OUTCOME_POLL_MS = 2;
 /** Everything that this node keeps in memory for one consumer group. It outlives the consumer group's runners. */
 export class LocalGroup {
   readonly workers: WorkerRecords;
+  /** Limits the joins that hold claimed jobs in memory. */
+  readonly claiming = new Semaphore(2);
   private readonly name: string;
   private readonly options: LocalGroupOptions;
   private running: Running | undefined;

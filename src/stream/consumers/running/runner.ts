@@ -247,37 +247,39 @@ export class Runner {
   /** The status of a job that has been delivered before, if it is in memory. */
   statusOf(group: ConsumerGroup, jobCounter: number): Status | undefined {
     const { dispatcher, options } = this;
-    const matches = (open: OpenEvent): boolean => open.jobCounter === jobCounter;
+    const events = this.workingSet.jobs.find([jobCounter]);
     const open =
-      this.leases.all().find(matches) ??
-      this.workingSet.backoffs.all().find(matches) ??
-      dispatcher.queued().find(matches);
+      events.find(({ lease }) => lease !== undefined) ??
+      events.find(({ state }) => state === 'backoff') ??
+      events.find(({ state, history }) => state === 'queued' && history !== undefined);
     return open && statusOf({ dispatcher, clock: options.clock, group }, open, dispatcher.throttledCount > 0);
   }
 
   /** A job that has kept its lease through a change of the filter, which may no longer select it. */
   carriedJob(jobCounter: number): OpenEvent | undefined {
-    return this.leases.all().find((open) => open.isCarried && !open.isErased && open.jobCounter === jobCounter);
+    return this.workingSet.jobs.find([jobCounter]).find((open) => open.isCarried && !open.isErased && open.lease);
   }
 
   /** Whether an acknowledgement or a parked copy of one of these jobs is being committed. */
   isSettling(jobCounters: ReadonlySet<number>): boolean {
-    return this.settlements.held().some((open) => jobCounters.has(open.jobCounter) && open.state !== 'leased');
+    return this.workingSet.jobs.find(jobCounters).some(({ state }) => state === 'settling' || state === 'parking');
   }
 
   /** Call when the cancellation of the events with these keys is applied. None of them may be settling. */
-  cancel(keys: readonly CounterRange[]): void {
-    this.workingSet.cancel(keys);
-    for (const open of this.leases.all()) if (isIn(keys, open.key)) this.settlements.cancel(open);
+  cancel(jobCounters: readonly number[], keys: readonly CounterRange[]): void {
+    const events = this.workingSet.jobs.find(jobCounters).filter(({ key }) => isIn(keys, key));
+    this.workingSet.cancel(keys, events);
+    for (const open of events) if (open.lease !== undefined) this.settlements.cancel(open);
   }
 
   /** Ends the backoff of the selected events, or offers them again if they were declined. Returns their number. */
   retryNow(ids: readonly EventId[] | undefined, isVisible: (open: OpenEvent) => boolean): number {
     const isSelected = selecting(ids);
     const matches = (open: OpenEvent): boolean => isVisible(open) && isSelected(open);
-    const declined = this.dispatcher.offerAgain(matches);
+    const among = ids && this.workingSet.jobs.find(ids.map(({ counter }) => counter));
+    const declined = among?.some(isQueued) === false ? 0 : this.dispatcher.offerAgain(matches);
     if (declined > 0) this.plan();
-    return this.workingSet.retryNow(matches) + declined;
+    return this.workingSet.retryNow(matches, among) + declined;
   }
 
   /** Parks the selected events unless they are running, and returns their number. */
@@ -288,8 +290,11 @@ export class Runner {
     const matches = (open: OpenEvent): boolean =>
       isVisible(open) && isSelected(open) && !settlements.isBeingCancelled(open);
     // Only a rate limit makes a job of an event that was never delivered.
-    const queued = dispatcher.limiter === undefined ? dispatcher.takeReturned(matches) : dispatcher.takeReady(matches);
-    const { backoffs } = this.workingSet;
+    const isParkable = (open: OpenEvent): boolean => open.history !== undefined || dispatcher.limiter !== undefined;
+    const { backoffs, jobs } = this.workingSet;
+    const among = jobs.find(ids.map(({ counter }) => counter));
+    const taken = new Set(among.filter((open) => isQueued(open) && isParkable(open) && matches(open)));
+    const queued = taken.size === 0 ? [] : dispatcher.takeReady((open) => taken.has(open));
     const parking: Promise<void>[] = [];
     const park = (open: OpenEvent): void => {
       const error = open.history?.lastError;
@@ -298,8 +303,8 @@ export class Runner {
       parked.catch(ignoreFailure);
       parking.push(parked);
     };
-    for (const open of [...backoffs.take((each) => !each.isUnloaded && matches(each)), ...queued]) park(open);
-    const unloaded = backoffs.all().filter(matches);
+    for (const open of [...backoffs.take((each) => !each.isUnloaded && matches(each), among), ...queued]) park(open);
+    const unloaded = backoffs.all(among).filter(matches);
     await Promise.all(parking);
     while (unloaded.length > 0) {
       await loadEvents(this.options.log, backoffs, unloaded.splice(0, nextToLoad(unloaded).length), park);
@@ -472,6 +477,10 @@ export class Runner {
       else this.stop(new FlotillaError('NOT_READY', 'the consumer group has no consumers; join it again'));
     });
   }
+}
+
+function isQueued({ state }: OpenEvent): boolean {
+  return state === 'queued';
 }
 
 export function changedGroup(name: string): FlotillaError {
