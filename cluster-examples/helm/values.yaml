@@ -77,7 +77,7 @@ serviceMonitor:
   secretName: flotilla-monitor
 
 backup:
-  # Continuous backup to a bucket, such as s3://backups/shop.
+  # Continuous backup to a bucket, such as s3://backups/shop. To turn it off again, set it to "none".
   url: ""
   # An existing Secret with AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY, AWS_REGION and, if needed, AWS_ENDPOINT_URL.
   credentialsSecret: ""

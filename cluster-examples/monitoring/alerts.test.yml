@@ -532,7 +532,17 @@ tests:
     input_series:
       - series: flotilla_backup_problems{job="flotilla",instance="a"}
         values: 0x40 1x40
+      - series: flotilla_directory_copied{job="flotilla",instance="a"}
+        values: 0x40 1x40
     alert_rule_test:
+      - { alertname: FlotillaDirectoryCopied, eval_time: 40m, exp_alerts: [] }
+      - alertname: FlotillaDirectoryCopied
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: critical, job: flotilla, instance: a }
+            exp_annotations:
+              summary: Node a runs on a copied directory, and holds back webhooks or uploads.
+              runbook_url: docs/operations/runbook.md#directory-copied
       - { alertname: FlotillaBackupFailing, eval_time: 40m, exp_alerts: [] }
       - alertname: FlotillaBackupFailing
         eval_time: 80m

@@ -263,6 +263,14 @@ groups:
           summary: Node {{ $labels.instance }} lacks events that were never erased.
           runbook_url: docs/operations/runbook.md#events-lost-in-a-purge
 
+      - alert: FlotillaDirectoryCopied
+        expr: flotilla_directory_copied > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: Node {{ $labels.instance }} runs on a copied directory, and holds back webhooks or uploads.
+          runbook_url: docs/operations/runbook.md#directory-copied
+
       - alert: FlotillaBackupFailing
         expr: flotilla_backup_problems > 0
         for: 5m

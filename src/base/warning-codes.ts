@@ -8,15 +8,11 @@ export const WARNINGS = {
     remedy: 'Use the [explicit form](../guides/recurring-jobs.md#expressions-from-other-schedulers).',
   },
   FLOTILLA_BACKUP_AT_RISK: {
-    cause:
-      'The continuous backup of an embedded store is in a state that may be unintended. For example, a store that ' +
-      'had a backup was opened without one.',
+    cause: 'The continuous backup of an embedded store is in a state that may be unintended.',
     remedy: 'Follow the message, and [check the backup](../operations/backup.md#check-the-backup).',
   },
   FLOTILLA_BACKUP_PROBLEM: {
-    cause:
-      'An embedded store cannot keep its continuous backup complete, or it is a copy that uploads to the backup of ' +
-      'its original.',
+    cause: 'An embedded store cannot keep its continuous backup complete.',
     remedy: 'Fix the cause in the message, and [check the backup](../operations/backup.md#check-the-backup).',
   },
   FLOTILLA_BUCKET_PROBLEM: {
@@ -107,12 +103,6 @@ export const WARNINGS = {
     remedy:
       '[Mark the events](../guides/importing.md#keep-history-from-being-delivered) so that handlers skip them, or ' +
       "create new receivers after the import with `start: 'end'`. To accept the receivers, pass `onReceivers`.",
-  },
-  FLOTILLA_INHERITED_WEBHOOKS: {
-    cause: 'An embedded store runs on a copied data directory, and calls the webhooks of the original.',
-    remedy:
-      'For a copy, follow [Staging](../operations/staging.md). If it replaces the original, confirm that as the ' +
-      'message describes.',
   },
   FLOTILLA_INTERRUPTED_IMPORT: {
     cause: 'A resumed import could not read its last row again, so it skips any further rows with that cursor.',
@@ -262,10 +252,6 @@ export const WARNINGS = {
     cause: 'A command appends an event that its aggregate by tags does not select.',
     remedy: 'Pass the aggregate the values that the definition derives.',
   },
-  FLOTILLA_UNDEFINED_BACKUP_URL: {
-    cause: '`open()` was passed `backupUrl: undefined`, so the store uploads no backup.',
-    remedy: 'Pass a URL. To run without a backup, leave out `backupUrl`.',
-  },
   FLOTILLA_UNERASED_BACKUP: {
     cause:
       'The continuous backup may hold events that retention has removed from the stream, which an erasure cannot ' +
@@ -285,10 +271,6 @@ export const WARNINGS = {
   FLOTILLA_UNKNOWN_TAG: {
     cause: 'A typed call selects by a tag that no definition derives.',
     remedy: 'Check the name of the tag.',
-  },
-  FLOTILLA_UNSECURED_STORE: {
-    cause: 'An embedded store has accounts or was secured before, but now serves a port without authentication.',
-    remedy: 'Pass `cluster-key` in `flags`. If this is intended, confirm it as the message describes.',
   },
   FLOTILLA_UNSELECTED_EVENTS: {
     cause: 'An untyped projection gets an event that only another release selects.',

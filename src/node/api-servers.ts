@@ -35,6 +35,7 @@ import type { Stream } from '../stream/index.js';
 import { AuditLog } from './audit-log.js';
 import { clientEndpointOf } from './client-endpoint.js';
 import type { ClusterMember } from './cluster-member.js';
+import type { CopyGuard } from './copy-guard.js';
 import { NodeReporter } from './diagnostics/node-reporter.js';
 import type { KnownAccounts } from './known-accounts.js';
 import type { NodeParts } from './node-parts.js';
@@ -60,6 +61,7 @@ export interface NodeBackend {
   view(): ClusterView;
   versionView(): Pick<ClusterView, 'cluster'>;
   readonly accounts: KnownAccounts;
+  readonly copyGuard?: Pick<CopyGuard, 'findings'> | undefined;
   readiness(probe?: { readonly joined: boolean }): Readiness;
   /** Throws NOT_READY while the node is starting. */
   requireFormation(): Formation;
@@ -211,6 +213,7 @@ function serviceOf(
   const reporter = new NodeReporter(parts, {
     member: () => (node.view().cluster === undefined ? undefined : node.requireMember()),
     backup: () => node.view().backup,
+    copyFindings: () => node.copyGuard?.findings ?? [],
     reasonsNotReady: () => node.readiness().reasons,
     budgets,
   });

@@ -18,10 +18,11 @@ import type { HostedGroup } from '../raft-group/index.js';
 import { accountExists, NoLocalReplicaError } from '../service/index.js';
 import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../state-machines/cluster/index.js';
 import { listQuarantineDirectories, processBudget } from '../storage/index.js';
-import { DEFAULT_GROUP, type Erasure, type HostedStream, type Stream } from '../stream/index.js';
+import { DEFAULT_GROUP, type Erasure, type HostedStream, type Stream, type WebhookTransport } from '../stream/index.js';
 import { ClusterBootstrap } from '../upgrade/index.js';
 import { AddressGuard, WebhookSender } from '../webhook/index.js';
 import { retentionHold } from './backup/retention-hold.js';
+import type { DirectoryOrigin } from './directory-origin.js';
 import { diskHanging } from './disk-failover.js';
 import { type DivergedReplica, describeDivergence, divergedReplicas } from './diverged-replicas.js';
 import { indexBuilds } from './index-builds.js';
@@ -58,6 +59,7 @@ export interface ClusterMemberOptions
   /** The number of nodes that a restored cluster should reach, or 0. */
   readonly restoredNodes?: number;
   readonly versions: SupportedVersions;
+  readonly origin: DirectoryOrigin;
   /** Keeps reporting the cluster's members to starting nodes. */
   readonly formation: Formation;
   readonly onFatal: (error: unknown) => void;
@@ -426,6 +428,13 @@ interface MemberHooks {
   readonly missingMembers: () => readonly Member[];
 }
 
+function webhookTransport({ config, origin }: ClusterMemberOptions): WebhookTransport {
+  const guard = new AddressGuard(config.webhookNetworks);
+  const connections = processBudget().webhookConnections;
+  const sender = new WebhookSender({ guard, userAgent: `flotilla/${VERSION}`, connections });
+  return { post: (request, signal) => sender.post(request, signal), isHeld: () => origin.isCopy };
+}
+
 /** Creates this node's replication layer, which stays idle until it is started. */
 function createReplication(
   links: PeerLinks,
@@ -435,9 +444,7 @@ function createReplication(
 ): Replication {
   const { config, logging, metrics, self, versions, onFatal, storage, space } = options;
   const raftLogger = logging.logger('raft');
-  const guard = new AddressGuard(config.webhookNetworks);
-  const connections = processBudget().webhookConnections;
-  const webhooks = new WebhookSender({ guard, userAgent: `flotilla/${VERSION}`, connections });
+  const webhooks = webhookTransport(options);
   const { backup } = config;
   const hosted = (group: GroupId): HostedStream => ({
     group,

@@ -1,60 +1,152 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ignoreFailure } from '../base/index.js';
-import type { NodeParts } from './node-parts.js';
+import { ignoreFailure, shellCommand } from '../base/index.js';
+import {
+  type Disk,
+  isDataLoss,
+  isStoredAs,
+  readCheckedFile,
+  replaceCheckedFile,
+  unlessCorrupt,
+} from '../storage/disk/index.js';
+import { NO_BACKUP, type ServerConfig } from './config/index.js';
 
-type Directory = NodeParts['directory'];
+/** The content of the file `origin`. */
+interface Origin {
+  readonly clusterId: string;
+  /** The inode of the directory that the node belongs in, or {@link UNCONFIRMED}. */
+  readonly inode: string;
+  /** The last `--backup-url`, which may be `none`. Empty if the node has never had one. */
+  readonly backupUrl: string;
+}
+
+interface Folder {
+  readonly path: string;
+  readonly disk: Disk;
+}
+
+/** A new member may have joined a copied cluster, and a corrupt file proves nothing. */
+const UNCONFIRMED = '';
+
+/** Release 0.7.0 wrote these. They only caused warnings, so they may be stale. */
+const OUTDATED_FILES = ['runs-from', 'uploads-from'];
+
+/** An operator of release 0.7.0 turned the backup off with this file. */
+const BACKUP_OFF_FILE = 'ignore-missing-backup-url';
 
 /**
- * A file that reveals a copied directory. It holds the cluster id, a backup's URL if there is one, and the inode of the
- * node's directory, each on a line. A copy has another inode. So has a directory that was moved to another disk, which
- * must keep working, so a difference only causes warnings. The operator confirms a move by deleting the file.
+ * Remembers where a node's directory belongs, and where it uploads. A copy has another inode. So has a directory that
+ * was moved to another disk, so both count as copies until {@link claim} confirms the move.
  */
 export class DirectoryOrigin {
   readonly path: string;
-  private readonly directory: Directory;
-  private readonly scope: string;
+  private readonly folder: Folder;
+  private readonly config: ServerConfig;
+  private readonly inode: string;
+  private recorded: Origin;
 
-  /** With a URL, it is the directory that first uploaded there. Otherwise it is the one on which the node first ran. */
-  constructor(directory: Directory, url?: string) {
-    this.path = join(directory.path, url === undefined ? 'runs-from' : 'uploads-from');
-    this.directory = directory;
-    this.scope = `${directory.identity.clusterId}\n${url === undefined ? '' : `${url}\n`}`;
+  private constructor(folder: Folder, config: ServerConfig, inode: string, recorded: Origin) {
+    this.path = originPath(folder);
+    this.folder = folder;
+    this.config = config;
+    this.inode = inode;
+    this.recorded = recorded;
   }
 
-  async isElsewhere(): Promise<boolean> {
-    const recorded = await this.recorded();
-    return recorded !== undefined && recorded !== (await this.own());
+  /** Writes nothing. A file of another cluster predates a recovery, and is ignored. */
+  static async read(
+    folder: Folder,
+    config: ServerConfig,
+    { clusterId, isJoining = false }: { readonly clusterId: string | undefined; readonly isJoining?: boolean },
+  ): Promise<DirectoryOrigin> {
+    const unconfirmed = { clusterId: clusterId ?? '', inode: UNCONFIRMED, backupUrl: '' };
+    if (folder.disk.isOfHost !== true) return new DirectoryOrigin(folder, config, UNCONFIRMED, unconfirmed);
+    const inode = String((await stat(folder.path, { bigint: true })).ino);
+    const found = await readCheckedFile<Origin>(folder.disk, originPath(folder)).catch((error: unknown) => {
+      if (isDataLoss(error)) return unconfirmed;
+      throw error;
+    });
+    const isCurrent = found !== undefined && (clusterId === undefined || found.clusterId === clusterId);
+    const recorded = isCurrent ? found : { ...unconfirmed, ...(!isJoining && { inode }) };
+    const isOff = (await folder.disk.readFile(join(folder.path, BACKUP_OFF_FILE))) !== undefined;
+    const backupUrl = isOff && config.backup === undefined ? NO_BACKUP : recorded.backupUrl;
+    return new DirectoryOrigin(folder, config, inode, { ...recorded, backupUrl });
   }
 
-  /** Records this directory, unless one is recorded. It ignores a full or failing disk, which other checks report. */
+  get isCopy(): boolean {
+    return this.recorded.inode !== this.inode && this.config.isOriginal !== true;
+  }
+
+  /** The URL that this directory, or its original, was last started with. */
+  get lastBackupUrl(): string | undefined {
+    const { backupUrl } = this.recorded;
+    return backupUrl === '' || backupUrl === NO_BACKUP ? undefined : backupUrl;
+  }
+
+  /** A copy may upload to any URL but that of its original. */
+  get holdsUploads(): boolean {
+    const url = this.config.backup?.url;
+    return this.isCopy && url !== undefined && (url === this.lastBackupUrl || this.recorded.inode === UNCONFIRMED);
+  }
+
+  /** Whether the operator has turned the backup off, or has declared a copy to be for staging. */
+  get needsNoBackup(): boolean {
+    const { declinesBackup, webhooks } = this.config;
+    return declinesBackup === true || this.recorded.backupUrl === NO_BACKUP || (this.isCopy && !webhooks);
+  }
+
+  /** Explains why a copy does not do something, such as `calls no webhooks`. */
+  describeHold(omission: string): string {
+    const cause =
+      this.recorded.inode === UNCONFIRMED
+        ? 'may belong to a copied cluster, because no unmoved member has confirmed it'
+        : 'is a copy, or was moved to another disk';
+    return (
+      `${this.folder.path} ${cause}, so this node ${omission}. If it is a copy for staging, restart it with ` +
+      '--no-webhooks --backup-url none. If its volume has no stable inodes, always start it with --original. ' +
+      `If it replaces the original, run: ${this.confirmation}`
+    );
+  }
+
+  /** The command that confirms a move. */
+  get confirmation(): string {
+    return shellCommand`rm ${this.path}`;
+  }
+
+  /** Rejects if the disk cannot tell. */
+  async isDeleted(): Promise<boolean> {
+    return (await this.folder.disk.readFile(this.path)) === undefined;
+  }
+
+  /** Records this start. A copy keeps the record of its original. */
+  async save(): Promise<void> {
+    if (!this.isCopy) await this.claim();
+    else if (this.recorded.inode === UNCONFIRMED) await this.write();
+  }
+
+  /** Makes this directory the original. */
   async claim(): Promise<void> {
-    const { disk } = this.directory;
+    const { backup, declinesBackup } = this.config;
+    const backupUrl = backup?.url ?? (declinesBackup === true ? NO_BACKUP : this.recorded.backupUrl);
+    this.recorded = { clusterId: this.recorded.clusterId, inode: this.inode, backupUrl };
+    await this.write();
+  }
+
+  /** Ignores a full or failing disk, which other checks report. The next start tries again. */
+  private async write(): Promise<void> {
+    const { disk, path } = this.folder;
+    if (disk.isOfHost !== true) return;
     try {
-      if (disk.isOfHost === true && (await this.recorded()) === undefined)
-        await disk.writeFile(this.path, Buffer.from(await this.own()));
+      if (this.config.backup !== undefined) await disk.remove(join(path, BACKUP_OFF_FILE));
+      if (isStoredAs(await unlessCorrupt(readCheckedFile<Origin>(disk, this.path)), this.recorded)) return;
+      for (const name of OUTDATED_FILES) await disk.remove(join(path, name));
+      await replaceCheckedFile(disk, this.path, this.recorded);
     } catch (error) {
-      // The next call tries again.
       ignoreFailure(error);
     }
   }
-
-  private async recorded(): Promise<string | undefined> {
-    const content = await this.directory.disk.readFile(this.path).catch(ignoreFailure);
-    const text = Buffer.from(content ?? []).toString();
-    return text.startsWith(this.scope) ? text : undefined;
-  }
-
-  private async own(): Promise<string> {
-    const { disk, path } = this.directory;
-    return `${this.scope}${disk.isOfHost === true ? (await stat(path, { bigint: true })).ino : 0}\n`;
-  }
 }
 
-/** Lists the files that show this directory to be a copy. Release 0.4.0 wrote only the one for its backup. */
-export async function signsOfCopy(directory: Directory, backupUrl: string): Promise<string[]> {
-  const paths: string[] = [];
-  for (const origin of [new DirectoryOrigin(directory), new DirectoryOrigin(directory, backupUrl)])
-    if (await origin.isElsewhere()) paths.push(origin.path);
-  return paths;
+function originPath({ path }: Folder): string {
+  return join(path, 'origin');
 }

@@ -15,6 +15,8 @@ export interface NodeEnvironment {
   readonly storeRun?: string;
   /** Reports a warning that the user must see even if the log is off. */
   readonly warn?: (code: WarningCode, message: string) => void;
+  /** Set if the log is off only by default. It gets the errors that stop deliveries or uploads until a person acts. */
+  readonly logUnconfigured?: (message: string) => void;
   /** Replaces the network for calls to other nodes. */
   readonly channel?: ChannelSecurity;
   /** The pause between attempts to form the cluster. */

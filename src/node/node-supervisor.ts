@@ -103,7 +103,12 @@ export class NodeSupervisor {
   ): Promise<NodeSupervisor> {
     const { config, logging, environment } = parts;
     const diskMonitor = new DiskMonitor(environment.clock, logging.logger('storage'));
-    const opened = await environment.openVolume(config, logging, (disk) => diskMonitor.watch(disk));
+    const opened = await environment.openVolume(
+      config,
+      logging,
+      (disk) => diskMonitor.watch(disk),
+      environment.bindsPort,
+    );
     const volume = { ...opened, disk: diskMonitor.watch(opened.disk) };
     const { directory } = volume;
     diskMonitor.directory = { disk: volume.disk, path: directory.path };

@@ -1,12 +1,5 @@
 import { withTimeout } from '../async/index.js';
-import {
-  DESCRIPTOR_LIMIT_MIN,
-  FlotillaError,
-  ignoreFailure,
-  LIMITS,
-  type Member,
-  unrestricted,
-} from '../base/index.js';
+import { DESCRIPTOR_LIMIT_MIN, FlotillaError, LIMITS, type Member, unrestricted } from '../base/index.js';
 import { CLUSTER_GROUP, ClusterReplicaLost } from '../cluster/index.js';
 import { NodeKey, SUPPORTED_VERSIONS, vouch } from '../codecs/index.js';
 import type { Readiness } from '../http/index.js';
@@ -19,7 +12,7 @@ import { ApiServers, type NodeBackend } from './api-servers.js';
 import { NodeBackup } from './backup/node-backup.js';
 import { ClusterMember, REMOVED } from './cluster-member.js';
 import { formatAddress } from './config/index.js';
-import { checkCopyAtStart } from './diagnostics/copy-checks.js';
+import { CopyGuard } from './copy-guard.js';
 import { watchLookups } from './diagnostics/lookup-checks.js';
 import { DirectoryOrigin } from './directory-origin.js';
 import { DiskFailover } from './disk-failover.js';
@@ -31,9 +24,9 @@ import { CATCHING_UP, MemberReadiness } from './member-readiness.js';
 import type { NodeParts } from './node-parts.js';
 import { mirrorBudgets, mirrorCertificate } from './observers.js';
 import { requireNoRunningOriginal } from './running-original.js';
+import { SecuredMarker } from './secured-marker.js';
 import { StatusLog } from './status-log.js';
 import { SupportedVersions } from './supported-versions.js';
-import { UnsecuredStartGuard } from './unsecured-start.js';
 import { VERSION } from './version.js';
 
 /** A node's lifecycle. It is a cluster member while `serving`. Once `removed`, it only reports its removal. */
@@ -48,13 +41,14 @@ export class FlotillaNode implements NodeBackend {
   readonly accounts = new KnownAccounts();
   /** Undefined until the node has joined its cluster. */
   member: ClusterMember | undefined;
+  copyGuard: CopyGuard | undefined;
   private readonly parts: NodeParts;
   private backup: NodeBackup | undefined;
   private joining: Promise<void> | undefined;
   private readonly versions: SupportedVersions;
   private readonly status: StatusLog | undefined;
   private readonly servers: ApiServers;
-  private readonly unsecured: UnsecuredStartGuard;
+  private readonly secured: SecuredMarker;
   private readonly firstCopy: FirstCopy;
   private readonly forming = new AbortController();
   private readonly stopWatchingLookups: () => void;
@@ -65,6 +59,7 @@ export class FlotillaNode implements NodeBackend {
   private pausedOriginal: string | undefined;
   private memberReadiness: MemberReadiness | undefined;
   private hasBeenReady = false;
+  private awaitsCopyCheck = false;
   /** Set until the cluster is known to have an administrator. */
   private initialAdminPassword: (() => string) | undefined;
   private leaderWatch: NodeJS.Timeout | undefined;
@@ -88,7 +83,7 @@ export class FlotillaNode implements NodeBackend {
     const { statusLog: stream } = config;
     this.status =
       stream === undefined ? undefined : new StatusLog({ stream, actor: config.actor, logger: logging.logger('node') });
-    this.unsecured = new UnsecuredStartGuard(parts);
+    this.secured = new SecuredMarker(parts);
     this.firstCopy = new FirstCopy(directory);
     this.servers = new ApiServers(parts, this, this.status);
     mirrorBudgets(parts.metrics, this.servers.budgets());
@@ -125,7 +120,6 @@ export class FlotillaNode implements NodeBackend {
   /** Binds the ports and starts forming or joining the cluster. */
   async listen(): Promise<void> {
     const { config, logging, directory, environment } = this.parts;
-    await this.unsecured.check();
     const port = environment.bindsPort ? await this.servers.listen() : config.advertise.port;
     if (config.advertise.port === 0)
       this.self = { ...this.self, address: formatAddress({ ...config.advertise, port }) };
@@ -158,6 +152,7 @@ export class FlotillaNode implements NodeBackend {
     logger.info({ reason }, 'stopping');
     const uploadEndMs = performance.now() + LIMITS.shutdownMs - 2 * LIMITS.closeMs;
     this.phase = 'leaving';
+    void this.copyGuard?.stop();
     this.backup?.uploader?.noteLeaving();
     this.status?.stop();
     this.forming.abort();
@@ -216,6 +211,7 @@ export class FlotillaNode implements NodeBackend {
   private leaveCluster({ message }: FlotillaError): void {
     if (this.phase !== 'serving') return;
     this.phase = 'removed';
+    void this.copyGuard?.stop();
     this.backup?.uploader?.stop();
     this.status?.stop();
     this.servers.setServing(false);
@@ -229,6 +225,7 @@ export class FlotillaNode implements NodeBackend {
   async abandon(): Promise<void> {
     this.forming.abort();
     this.phase = 'ended';
+    void this.copyGuard?.stop();
     this.backup?.uploader?.stop();
     this.status?.stop();
     this.accounts.stop();
@@ -256,11 +253,13 @@ export class FlotillaNode implements NodeBackend {
    */
   private async finishJoining(): Promise<void> {
     if (this.joining !== undefined) await withTimeout(LIMITS.closeMs, this.joining);
-    await this.unsecured.settled;
+    await this.secured.settled;
+    await this.copyGuard?.stop();
   }
 
   private end(outcome: { readonly error?: unknown }): void {
     this.phase = 'ended';
+    void this.copyGuard?.stop();
     this.backup?.uploader?.stop();
     this.status?.stop();
     this.accounts.stop();
@@ -284,30 +283,42 @@ export class FlotillaNode implements NodeBackend {
       this.pausedOriginal = undefined;
       const founded = known ?? (await formation.form(signal));
       if (this.phase !== 'forming') return;
+      const isJoining = known === undefined && !founded.membership.voters.includes(self.actor);
+      const { clusterId } = founded;
+      const origin = await DirectoryOrigin.read(parts.directory, parts.config, { clusterId, isJoining });
+      await origin.save();
       await joinCluster(parts, self, founded);
-      await new DirectoryOrigin(parts.directory).claim();
       const restoredNodes = Number((await readRestoreNotes(parts.directory)).nodes ?? 0);
       if (this.phase !== 'forming') return;
       const onFatal = (error: unknown): void => this.fail(error);
-      const member = new ClusterMember({ ...parts, self, founded, restoredNodes, versions, formation, onFatal });
+      const options = { ...parts, self, founded, restoredNodes, versions, formation, origin, onFatal };
+      const member = new ClusterMember(options);
       this.member = member;
       this.phase = 'serving';
       this.leaderWatch = this.watchLeader();
       const { cluster } = member.replication;
-      this.unsecured.checkAccounts(cluster);
-      this.unsecured.mark(cluster);
-      cluster.onChange(() => this.unsecured.mark(cluster));
+      this.secured.mark(cluster);
+      cluster.onChange(() => this.secured.mark(cluster));
       this.accounts.follow(cluster, () => this.servers.reauthenticate());
       this.status?.start(this.service, member);
       const caller = unrestricted(`actor ${self.actor}`);
       member.start((actor, seat, group) => this.service.cluster.hasLetGo(caller, { stream: '', actor, seat, group }));
       this.followDisk(member);
-      this.backup = new NodeBackup(parts, member, this.service);
-      this.backup.uploader?.start();
+      this.startBackup(member, origin);
       this.announceReady(member).catch((error: unknown) => this.phase === 'serving' && this.fail(error));
     } catch (error) {
       if (this.phase === 'forming' || this.phase === 'serving') this.fail(error);
     }
+  }
+
+  private startBackup(member: ClusterMember, origin: DirectoryOrigin): void {
+    const { parts, service } = this;
+    const backup = new NodeBackup({ ...parts, origin }, member, service);
+    this.backup = backup;
+    backup.start();
+    this.copyGuard = new CopyGuard({ ...parts, origin, member, service, onReleased: () => backup.start() });
+    this.awaitsCopyCheck = origin.isCopy;
+    void this.copyGuard.run();
   }
 
   private followDisk({ links, replication }: ClusterMember): void {
@@ -341,28 +352,17 @@ export class FlotillaNode implements NodeBackend {
     if (this.initialAdminPassword !== undefined)
       await createInitialAdmin(this.service, this.initialAdminPassword(), this.parts.logging.logger('node'), isServing);
     this.initialAdminPassword = undefined;
+    // A webhook that is created before this check would look inherited.
+    await this.copyGuard?.check();
+    this.awaitsCopyCheck = false;
     if (this.phase !== 'serving') return;
-    // The node has now applied the accounts at the end of its log too.
-    this.unsecured.checkAccounts(member.replication.cluster);
     this.hasBeenReady = true;
     this.reportHealth();
     this.parts.logging
       .logger('node')
       .info({ address: this.address, httpPort: this.httpPort, console: this.consoleUrl() }, 'ready');
-    await Promise.all([
-      this.firstCopy.follow(member.replication, this.self, isServing),
-      // A failing disk is reported elsewhere, and `doctor` repeats both checks.
-      this.backup?.checkAtStart().catch(ignoreFailure),
-      this.warnIfCopied(member, isServing).catch(ignoreFailure),
-    ]);
-  }
-
-  private async warnIfCopied(member: ClusterMember, isServing: () => boolean): Promise<void> {
-    const { logging, environment } = this.parts;
-    for (const { evidence } of await checkCopyAtStart(this.parts, member, isServing)) {
-      logging.logger('node').warn({}, evidence);
-      environment.warn?.('FLOTILLA_INHERITED_WEBHOOKS', evidence);
-    }
+    this.backup?.logMissingUrl();
+    await this.firstCopy.follow(member.replication, this.self, isServing);
   }
 
   private consoleUrl(): string | undefined {
@@ -379,6 +379,7 @@ export class FlotillaNode implements NodeBackend {
     const warnings = [...this.parts.space.warnings, ...(this.member?.warnings ?? [])];
     const { problem } = this.parts.diskMonitor;
     if (problem !== undefined) warnings.unshift(problem);
+    if (this.copyGuard?.report !== undefined) warnings.push('the data directory is a copy; run "flotilla doctor"');
     if (this.backup?.state().problems.length) warnings.push('the backup has a problem; run "flotilla doctor"');
     if (!this.parts.config.webhooks) warnings.push(NO_WEBHOOKS);
     return { ready: reasons.length === 0, reasons, warnings };
@@ -394,6 +395,7 @@ export class FlotillaNode implements NodeBackend {
         if (this.member?.isWithdrawn) return ['the disk of the data directory hangs; the other nodes have taken over'];
         if (this.initialAdminPassword !== undefined && this.memberReadiness?.reasons.length === 0)
           return ['the node is creating the first administrator'];
+        if (this.awaitsCopyCheck && this.memberReadiness?.reasons.length === 0) return ['the node is starting'];
         return this.memberReadiness?.reasons ?? ['the node is starting'];
       case 'removed':
         return [REMOVED];

@@ -21,6 +21,7 @@ import {
 } from '../upgrade/index.js';
 import type { ServerConfig } from './config/index.js';
 import { nodeSecurityOf } from './node-security.js';
+import { checkStart } from './start-checks.js';
 
 /** A node's locked directory and the disk that holds it. */
 export interface Volume {
@@ -38,8 +39,11 @@ export async function openHostVolume(
   config: ServerConfig,
   logging: Logging,
   watched = (disk: Disk): Disk => disk,
+  bindsPort = true,
 ): Promise<Volume> {
   const { dataDirectory: dataDir, actor, peerAddresses } = config;
+  const warning = await checkStart(config, bindsPort);
+  if (warning !== undefined) logging.logger('node').warn({ unsecured: true }, warning);
   const logger = logging.logger('storage');
   const onUsed = (): void =>
     logger.warn({}, 'disk full; shrinking the ballast file to open data files. Free up disk space');

@@ -209,6 +209,10 @@ function storageMetrics({ counter, gauge, gaugeByStream, histogram, state }: Ins
     ),
     persistRecords: histogram('flotilla_persist_records', 'Log records that one fsync made durable.', PERSIST_RECORDS),
     cacheBytes: gauge('flotilla_cache_bytes', 'Size of the recent log records cached in memory.'),
+    directoryCopied: gauge(
+      'flotilla_directory_copied',
+      '1 while the node holds back webhooks or uploads, because its data directory was copied or moved.',
+    ),
     diskHangSeconds: gauge('flotilla_disk_hang_seconds', 'How long the disk has been hanging, or 0 if it responds.'),
     diskFreeBytes: gauge('flotilla_disk_free_bytes', 'Free space for the data directory, minus pending writes.'),
     diskMinFreeBytes: gauge('flotilla_disk_min_free_bytes', 'Free space below which new events are rejected.'),

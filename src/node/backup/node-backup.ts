@@ -5,15 +5,18 @@ import type { BackupAgent, ReplicaHead, Service, StreamLag, UploaderState } from
 import { hasBackup } from '../../state-machines/cluster/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { ClusterMember } from '../cluster-member.js';
+import type { DirectoryOrigin } from '../directory-origin.js';
 import type { NodeParts } from '../node-parts.js';
-import { dismissalPath, missingUrlWarnings, NO_URL } from './backup-warnings.js';
 import { Uploader, type UploaderObserver } from './uploader.js';
 
-type Parts = Pick<NodeParts, 'config' | 'directory' | 'environment' | 'logging' | 'metrics'>;
+type Parts = Pick<NodeParts, 'config' | 'directory' | 'environment' | 'logging' | 'metrics'> & {
+  readonly origin: DirectoryOrigin;
+};
 
 /** Every member has one, because a node without `--backup-url` still serves its replicas and reports their lag. */
 export class NodeBackup implements BackupAgent {
-  readonly uploader: Uploader | undefined;
+  /** Undefined if the node has no URL, or while it holds back its uploads. */
+  uploader: Uploader | undefined;
   private readonly parts: Parts;
   private readonly member: ClusterMember;
   private readonly cluster: Cluster;
@@ -26,7 +29,6 @@ export class NodeBackup implements BackupAgent {
 
   constructor(parts: Parts, member: ClusterMember, service: Service) {
     const { backup: config, actor } = parts.config;
-    const { clock } = parts.environment;
     const { cluster } = member.replication;
     const caller = unrestricted(`actor ${actor}`);
     this.parts = parts;
@@ -36,35 +38,53 @@ export class NodeBackup implements BackupAgent {
     this.caller = caller;
     this.observer = observerOf(parts);
     this.url = config?.url ?? '';
-    this.uploader =
-      config &&
-      new Uploader({ config, directory: parts.directory, member, cluster, service, caller, clock }, this.observer);
     parts.metrics.onCollect(() => this.mirror());
   }
 
+  /** Starts uploading, unless the directory is a copy. Call it again when that has changed. */
+  start(): void {
+    const { member, cluster, service, caller } = this;
+    const { directory, environment, origin } = this.parts;
+    const { backup: config } = this.parts.config;
+    if (config === undefined || origin.holdsUploads || this.uploader !== undefined) return;
+    const parts = { config, directory, member, cluster, service, caller, clock: environment.clock };
+    this.uploader = new Uploader(parts, this.observer);
+    this.uploader.start();
+  }
+
   state(): UploaderState {
-    return this.uploader?.state ?? { url: '', canUpload: false, problems: [] };
+    const { origin } = this.parts;
+    const { url } = this;
+    const problems = origin.holdsUploads ? [origin.describeHold(`uploads nothing to ${url}`)] : [];
+    return { ...(this.uploader?.state ?? { url, canUpload: false, problems }), ...(origin.isCopy && { isCopy: true }) };
   }
 
   /** Call it once the node has caught up with the cluster's metadata. */
-  async checkAtStart(): Promise<void> {
-    const { directory } = this.parts;
-    if (this.uploader === undefined) for (const warning of await this.warnings()) this.observer.warning(warning);
-    else await directory.disk.remove(dismissalPath(directory, NO_URL));
+  logMissingUrl(): void {
+    for (const warning of this.missingUrlWarnings()) this.parts.logging.logger('node').warn({}, warning);
   }
 
   async recheck(): Promise<'checked' | 'pending'> {
     return (await this.uploader?.recheck()) ?? 'checked';
   }
 
-  warnings(): Promise<string[]> {
-    return this.uploader?.warnings() ?? missingUrlWarnings(this.parts, this.cluster.backups.url);
+  async warnings(): Promise<string[]> {
+    return (await this.uploader?.warnings()) ?? this.missingUrlWarnings();
   }
 
-  async isTurnedOff(): Promise<boolean> {
+  /** These concern a member that has never had the cluster's URL. One that has had it refuses to start. */
+  private missingUrlWarnings(): string[] {
+    const { url } = this.cluster.backups;
+    if (this.url !== '' || url === '' || this.parts.origin.needsNoBackup) return [];
+    return [
+      `the cluster has been backed up to ${url}, but this node has no --backup-url, so it cannot take over the ` +
+        'uploads. Restart it with the backup options, or with --backup-url none if you have turned the backup off',
+    ];
+  }
+
+  isTurnedOff(): boolean {
     const { url, copied } = this.cluster.backups;
-    if (this.url !== '' || url === '' || Object.keys(copied).length > 0) return false;
-    return (await this.warnings()).length === 0;
+    return this.url === '' && url !== '' && Object.keys(copied).length === 0 && this.parts.origin.needsNoBackup;
   }
 
   async prepareDeletion(name: string): Promise<void> {
@@ -145,7 +165,7 @@ export class NodeBackup implements BackupAgent {
     const { config, metrics } = this.parts;
     const { backup: gauges } = metrics;
     const { cluster, url } = this;
-    const lags = (await this.isTurnedOff()) ? [] : await this.lags();
+    const lags = this.isTurnedOff() ? [] : await this.lags();
     gauges.lag.set(Math.max(0, ...lags.map(({ lagMs }) => lagMs)) / 1000);
     gauges.interval.set((config.backup?.intervalMs ?? 0) / 1000);
     gauges.problems.set(this.state().problems.length);

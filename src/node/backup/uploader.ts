@@ -5,9 +5,8 @@ import { BASELINE } from '../../operations/index.js';
 import type { Timer } from '../../raft-group/index.js';
 import type { UploaderState } from '../../service/index.js';
 import { readRestoreNotes } from '../../storage/directory/index.js';
-import { DirectoryOrigin } from '../directory-origin.js';
 import type { BackupParts } from './backup-parts.js';
-import { copiedOriginWarning, openWarnings } from './backup-warnings.js';
+import { openWarnings } from './backup-warnings.js';
 import { UploadSession } from './upload-session.js';
 
 export interface UploaderObserver {
@@ -63,7 +62,6 @@ export class Uploader {
   private access: 'untried' | 'working' | { readonly failure: string } = 'untried';
   private reported: readonly string[] = [];
   private warned: readonly string[] = [];
-  private hasCheckedOrigin = false;
   private isLeaving = false;
   private stopWatchingMount: (() => void) | undefined;
 
@@ -254,23 +252,11 @@ export class Uploader {
   }
 
   private async upload(session: UploadSession): ReturnType<UploadSession['upload']> {
-    // Ignore a failed check, because a full or failing disk must not stop the backup.
-    await this.checkOrigin().catch(ignoreFailure);
     const outcome = await session.upload(() => this.isLeaving || this.isEnding);
     this.access = 'working';
     this.isProven = true;
     if (outcome === 'diverged') this.observer.problem(DIVERGED);
     return outcome;
-  }
-
-  private async checkOrigin(): Promise<void> {
-    const { directory, config } = this.parts;
-    // Recreate the origin file, which the operator deletes to confirm a move, so that a later copy is noticed too.
-    await new DirectoryOrigin(directory, config.url).claim();
-    if (this.hasCheckedOrigin) return;
-    const warning = await copiedOriginWarning(directory, config.url);
-    this.hasCheckedOrigin = true;
-    if (warning !== undefined) this.observer.problem(warning);
   }
 
   /** Returns why the backup is incomplete, or an empty string. */

@@ -29,3 +29,4 @@ export async function resolveConfig(input: ConfigInput): Promise<Resolution> {
   const { resolveSettings } = await import('./resolve.js');
   return resolveSettings(input);
 }
+export { NO_BACKUP } from './values.js';

@@ -163,6 +163,10 @@ export const SERVER_OPTIONS = {
     summary: 'data directory, created if missing; nodes on one machine can share it',
     default: '.flotilla',
   },
+  original: {
+    group: 'Storage',
+    summary: 'never treat the data directory as a copy; for volumes whose inodes change between mounts',
+  },
   'max-cache-memory': {
     short: 'M',
     argument: 'SIZE',
@@ -213,7 +217,7 @@ export const SERVER_OPTIONS = {
     argument: 'URL',
     group: 'Backup',
     summary:
-      'back up continuously to s3://BUCKET/PREFIX or file:///DIRECTORY; use the same backup options on every node',
+      'back up continuously to s3://BUCKET/PREFIX or file:///DIRECTORY, or "none"; use the same options on every node',
   },
   'backup-key': {
     argument: 'FILE',

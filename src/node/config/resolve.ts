@@ -37,6 +37,7 @@ import {
   host,
   limit,
   logLevels,
+  NO_BACKUP,
   networks,
   optional,
   origins,
@@ -86,6 +87,7 @@ const READERS = {
   'watchdog-timeout': durationOrZero(LIMITS.watchdogTimeoutMsMin, LIMITS.watchdogTimeoutMsMax),
   'replace-after': durationOrZero(LIMITS.replaceAfterMsMin, LIMITS.replaceAfterMsMax),
   'data-dir': text,
+  original: optional(flag),
   'max-cache-memory': size(LIMITS.cacheBytesMin, LIMITS.cacheBytesMax),
   'segment-bytes': optional(size(LIMITS.segmentBytesMin, LIMITS.segmentBytesMax)),
   'min-free-space': optional(size(LIMITS.minFreeBytesMin, LIMITS.minFreeBytesMax)),
@@ -211,7 +213,7 @@ function backupOf(
   problems: string[],
 ): BackupConfig | undefined {
   const { 'backup-url': url, 'backup-key': keyOption } = values;
-  if (url === undefined) return undefined;
+  if (url === undefined || url === NO_BACKUP) return undefined;
   try {
     const key = keyOption === undefined ? undefined : readBackupKey(keyOption, readFile);
     return {
@@ -446,6 +448,8 @@ function configOf(values: Values, env: ConfigInput['env']): Omit<ServerConfig, '
     watchdogTimeoutMs: values['watchdog-timeout'] === 0 ? undefined : values['watchdog-timeout'],
     replaceAfterMs: values['replace-after'] === 0 ? undefined : values['replace-after'],
     dataDirectory: resolve(values['data-dir']),
+    ...(values.original === true && { isOriginal: true }),
+    ...(values['backup-url'] === NO_BACKUP && { declinesBackup: true }),
     cacheBytes: values['max-cache-memory'],
     segmentBytes: values['segment-bytes'] ?? defaultSegmentBytes(values['max-cache-memory']),
     minFreeBytes: values['min-free-space'],

@@ -72,6 +72,8 @@ export interface ServerConfig {
   readonly replaceAfterMs: number | undefined;
   /** The absolute path of the parent of the `node-<actor id>` directories. */
   readonly dataDirectory: string;
+  /** The directory is no copy, even if its inode has changed. */
+  readonly isOriginal?: boolean;
   readonly cacheBytes: number;
   readonly segmentBytes: number;
   /** Reject appends if less disk space is free. Default: the size of two segments. */
@@ -84,6 +86,8 @@ export interface ServerConfig {
   readonly eventDataBytes: number;
   /** Absent if the node has no continuous backup. */
   readonly backup?: BackupConfig;
+  /** Set by `--backup-url none`. */
+  readonly declinesBackup?: boolean;
   readonly logLevels: LogLevels;
   readonly logDestination: LogDestination;
   /** The stream that receives the status log. Undefined disables it. */

@@ -78,10 +78,14 @@ export const systemStreamName = scalar((value) => {
   return value;
 });
 
+/** The value of `--backup-url` that turns the backup off. */
+export const NO_BACKUP = 'none';
+
 /** Normalized, because the nodes compare their URLs. */
 export const backupUrl = scalar((value) => {
+  if (value === NO_BACKUP) return value;
   if (isObjectUrl(value)) return openObjectStore(value).url;
-  throw new Error(`${JSON.stringify(value)} is not a URL; use s3://BUCKET/PREFIX or file:///DIRECTORY`);
+  throw new Error(`${JSON.stringify(value)} is not a URL; use s3://BUCKET/PREFIX, file:///DIRECTORY or none`);
 });
 
 export const host = scalar(parseHost);

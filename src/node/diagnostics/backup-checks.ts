@@ -1,10 +1,7 @@
 import { type Finding, shellCommand } from '../../base/index.js';
 import type { BackupAgent } from '../../service/index.js';
-import { copiedOriginWarning } from '../backup/backup-warnings.js';
 import type { ClusterMember } from '../cluster-member.js';
 import type { BackupConfig } from '../config/index.js';
-import { DirectoryOrigin } from '../directory-origin.js';
-import type { NodeParts } from '../node-parts.js';
 
 /** Added to the two intervals within which an event is normally uploaded. */
 const LAG_SLACK_MS = 60_000;
@@ -33,7 +30,7 @@ export async function checkBackup(
   if (config !== undefined && backups.url !== '' && backups.url !== config.url)
     add('warning', `its --backup-url is ${config.url}, but the last upload went to ${backups.url}; use one URL`);
   const lagMaxMs = config === undefined ? COPY_LAG_MAX_MS : 2 * config.intervalMs + LAG_SLACK_MS;
-  for (const { stream, lagMs } of (await agent.isTurnedOff()) ? [] : await agent.lags()) {
+  for (const { stream, lagMs } of agent.isTurnedOff() ? [] : await agent.lags()) {
     if (lagMs <= lagMaxMs || replication.streamNamed(stream)?.group.role !== 'leader') continue;
     add('warning', `a total loss would cost the events of the last ${Math.round(lagMs / 1000)} s`, stream);
   }
@@ -48,11 +45,4 @@ export async function checkBackup(
     add('warning', evidence, entry.name);
   }
   return findings;
-}
-
-export async function checkUploadOrigin(directory: NodeParts['directory'], config?: BackupConfig): Promise<Finding[]> {
-  const evidence = config && (await copiedOriginWarning(directory, config.url));
-  if (evidence === undefined) return [];
-  const { path } = new DirectoryOrigin(directory, config?.url);
-  return [{ check: 'backup', severity: 'warning', evidence, command: shellCommand`rm ${path}` }];
 }

@@ -14,9 +14,8 @@ import type { ClusterMember } from '../cluster-member.js';
 import { indexBuilds } from '../index-builds.js';
 import type { NodeParts } from '../node-parts.js';
 import { VERSION } from '../version.js';
-import { checkBackup, checkUploadOrigin } from './backup-checks.js';
+import { checkBackup } from './backup-checks.js';
 import { checkConsumers } from './consumer-checks.js';
-import { checkCopiedWebhooks } from './copy-checks.js';
 import { checkLookups } from './lookup-checks.js';
 import { checkPeers } from './peer-checks.js';
 import { checkProjections } from './projection-checks.js';
@@ -35,6 +34,7 @@ export interface ReportedNode {
   /** Undefined until the node has joined its cluster. */
   readonly member: () => ClusterMember | undefined;
   readonly backup: () => BackupAgent | undefined;
+  readonly copyFindings: () => readonly Finding[];
   readonly reasonsNotReady: () => readonly string[];
   readonly budgets: () => Readonly<Record<BudgetName, BudgetUse>>;
 }
@@ -93,16 +93,14 @@ export class NodeReporter {
     // These can wait for a disk or the network, and the report has a deadline.
     const slow = await Promise.all([
       directory.disk.isOfHost === true ? checkSpace(space, directory.path) : [],
-      ...(member
-        ? [checkRestore(directory, member), checkPeers(this.parts, member), checkCopiedWebhooks(this.parts, member)]
-        : []),
+      ...(member ? [checkRestore(directory, member), checkPeers(this.parts, member)] : []),
       member && backup ? checkBackup(backup, member, this.parts.config.backup) : [],
     ]);
     return [
       ...(member === undefined ? [notJoined(this.node.reasonsNotReady())] : checkMember(member, directory.path)),
       ...(member === undefined ? [] : checkIndexes(member)),
       ...slow.flat(),
-      ...(await checkUploadOrigin(directory, this.parts.config.backup)),
+      ...this.node.copyFindings(),
       ...checkDescriptors(connections),
       ...checkLookups(),
       ...checkCertificate(security?.certificates.expiresMs),

@@ -4,6 +4,7 @@ import { permissionsOf } from '../../platform/index.js';
 import {
   type Flags,
   guestVariables,
+  NO_BACKUP,
   OPTION_NAMES,
   type OptionName,
   resolveConfig,
@@ -25,8 +26,8 @@ export interface OpenOptions {
   readonly peers?: readonly string[] | undefined;
   /**
    * Backs up continuously to `s3://BUCKET/PREFIX` or `file:///DIRECTORY`. Credentials come from the `AWS_` variables,
-   * and the other backup options from `flags`, such as `{ 'backup-key': 'backup.key' }`. To run without a backup,
-   * omit the key: `undefined` causes a warning.
+   * and the other backup options from `flags`, such as `{ 'backup-key': 'backup.key' }`. `'none'` turns an existing
+   * backup off. `undefined` is refused, so omit the key for a store that has never had a backup.
    */
   readonly backupUrl?: string | undefined;
   /** Other options of `flotilla serve` by their long names, such as `{ log: 'warn', 'max-age': '30d' }`. */
@@ -58,9 +59,11 @@ export async function configOf(options: OpenOptions): Promise<ServerConfig> {
   if (typeof dataDir !== 'string') throw invalidArgument('dataDir: must be the path of a directory');
   if (port === undefined && flags?.['advertise'] !== undefined)
     throw invalidArgument("flags['advertise']: a node without a port has no address; set port");
-  // An unset environment variable must not turn off encryption.
+  // An unset environment variable must not turn off the backup or its encryption.
+  if ('backupUrl' in options && options.backupUrl === undefined)
+    throw invalidArgument("backupUrl: is undefined; pass a URL, or backupUrl: 'none' to run without a backup");
   const hasUnsetKey = Object.hasOwn(flags ?? {}, 'backup-key') && flags?.['backup-key'] === undefined;
-  if (options.backupUrl !== undefined && hasUnsetKey)
+  if ((options.backupUrl ?? NO_BACKUP) !== NO_BACKUP && hasUnsetKey)
     throw invalidArgument("flags['backup-key']: is undefined; pass the key, or omit it for an unencrypted backup");
   const config = await guestConfig(flags, {
     'data-dir': dataDir,
@@ -98,7 +101,10 @@ export async function guestConfig(
 
 /** Replaces the command-line flags in a message with the corresponding options of `open`. */
 export function withOptionNames(message: string): string {
-  return message.replace(/(?<=^|\s)--([a-z-]+)/g, (flag, name: OptionName) => {
+  const withValues = message
+    .replaceAll('--no-webhooks --backup-url none', "flags: { 'no-webhooks': true } and --backup-url none")
+    .replaceAll('--backup-url none', "backupUrl: 'none'");
+  return withValues.replace(/(?<=^|\s)--([a-z-]+)/g, (flag, name: OptionName) => {
     const [option] = Object.entries(FLAG_OF).find(([, each]) => each === name) ?? [];
     return option ?? (OPTION_NAMES.includes(name) ? `flags['${name}']` : flag);
   });

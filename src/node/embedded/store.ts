@@ -40,10 +40,6 @@ export interface Store extends AsyncDisposable {
 /** A node with a full disk or a quarantined stream may never become ready, but can still serve some calls. */
 const READY_WAIT_MS = 2000;
 
-const UNSET_BACKUP_URL =
-  'backupUrl is undefined, perhaps because an environment variable is not set, so this store uploads no backup. ' +
-  'Pass a URL, or leave out backupUrl to run without a backup';
-
 const BAD_PATH_CODES = ['EACCES', 'EISDIR', 'ELOOP', 'ENAMETOOLONG', 'ENOENT', 'ENOTDIR', 'EPERM', 'EROFS'];
 
 /**
@@ -71,7 +67,17 @@ export async function openIn(environment: NodeEnvironment, options: OpenOptions)
   };
   const warn = (code: WarningCode, message: string): void =>
     process.emitWarning(...processWarning(code, withOptionNames(message)));
-  const embedded = { ...environment, warn, bindsPort, openVolume, storeRun: randomUUID() };
+  const hasLog = (options.flags?.log ?? options.flags?.['log-dest']) !== undefined;
+  const logUnconfigured = (message: string): void =>
+    void process.stderr.write(`flotilla: ${withOptionNames(message)}\n`);
+  const embedded = {
+    ...environment,
+    warn,
+    ...(!hasLog && { logUnconfigured }),
+    bindsPort,
+    openVolume,
+    storeRun: randomUUID(),
+  };
   const node = await GuestNode.start(config, embedded).catch((cause: unknown) => {
     const { code, message } = toFlotillaError(cause);
     const isBadPath = BAD_PATH_CODES.includes(Reflect.get(new Object(cause), 'code'));
@@ -88,8 +94,6 @@ export async function openIn(environment: NodeEnvironment, options: OpenOptions)
     await node.released;
     throw node.failure;
   }
-  if (Object.hasOwn(options, 'backupUrl') && options.backupUrl === undefined)
-    warn('FLOTILLA_UNDEFINED_BACKUP_URL', UNSET_BACKUP_URL);
   return storeOf(node, bindsPort, config.emptySelections);
 }
 

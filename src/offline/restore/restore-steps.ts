@@ -31,8 +31,11 @@ export function* clusterSteps(plan: RestorePlan, node: NewCluster): Generator<st
   const url = plan.selection.backupDirectory;
   const key = plan.selection.backupKey === undefined ? '' : ' --backup-key FILE';
   const uploads = node.isSuccessor ? shellCommand` --backup-url ${url}` + key : '';
-  yield `Start the node: ${shellCommand`flotilla -d ${node.dataDir} -A ${node.actor}`}${uploads} …\n` +
-    'If the cluster was secured, pass its --cluster-key. Without it, anyone has full access.';
+  const security =
+    accounts === undefined
+      ? 'If the cluster was secured, pass its --cluster-key. Without it, anyone has full access.'
+      : 'The backup has accounts, so pass a --cluster-key, or --insecure to give anyone full access.';
+  yield `Start the node: ${shellCommand`flotilla -d ${node.dataDir} -A ${node.actor}`}${uploads} …\n${security}`;
   if (nodes !== undefined || plan.cluster === undefined)
     yield 'Start the other nodes on empty directories, with this one as --peer-addr. Do not restore on them.';
   if (accounts !== undefined)

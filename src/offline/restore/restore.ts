@@ -25,6 +25,7 @@ import {
   newIdentity,
   nodePathOf,
   restoringPathOf,
+  securedMarkerPath,
   withExpectedFiles,
   writeIdentity,
   writeRestoreNotes,
@@ -176,7 +177,9 @@ async function fill(folder: NewNode, plan: RestorePlan, options: RestoreOptions)
     await storage.close();
   }
   await beginNewCluster(folder, { clusterId: identity.clusterId, incarnations: new Map() });
-  await writeRestoreNotes(folder, notesOf(plan));
+  const notes = notesOf(plan);
+  await writeRestoreNotes(folder, notes);
+  if (notes.accounts !== undefined) await disk.writeFile(securedMarkerPath(path), new Uint8Array(0));
   await writeIdentity(path, withExpectedFiles(identity, groupEntriesAmong(await disk.list(groupsPathOf(path)))), disk);
   await disk.syncDirectory(path);
   return streams;

@@ -21,6 +21,8 @@ export interface UploaderState {
   /** False if the node has no URL, or could not use it the last time. */
   readonly canUpload: boolean;
   readonly problems: readonly string[];
+  /** Set if the node's directory may be a copy, so that it cannot confirm the move of another member. */
+  readonly isCopy?: true;
 }
 
 /** The part that one node plays in the cluster's backups. It also responds while the node is stopping. */
@@ -39,7 +41,7 @@ export interface BackupAgent {
   /** Unlike problems, these describe states that may be intended. */
   warnings(): Promise<string[]>;
   /** Whether the operator has confirmed that the cluster no longer needs a backup. */
-  isTurnedOff(): Promise<boolean>;
+  isTurnedOff(): boolean;
   /** On the leader of group 0, tries briefly to upload a stream's last records, and records its end. */
   prepareDeletion(name: string): Promise<void>;
 }

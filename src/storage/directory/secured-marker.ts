@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 
-/** An empty file that exists if the node has run with a cluster key. */
+/** An empty file that exists if the node has run with a cluster key, or was restored with accounts. */
 export function securedMarkerPath(nodePath: string): string {
   return join(nodePath, 'secured');
 }

@@ -143,4 +143,6 @@ export interface WebhookRequest {
 export interface WebhookTransport {
   /** Never rejects. Aborting `signal` cancels the request. */
   post(request: WebhookRequest, signal: AbortSignal): Promise<WebhookResponse>;
+  /** Whether the node runs on a copied directory. Webhooks then wait, and use up no attempts. */
+  isHeld?(): boolean;
 }

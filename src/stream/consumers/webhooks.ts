@@ -57,6 +57,11 @@ export class Webhooks {
         'INVALID_ARGUMENT',
         "nothing was sent, because the stream's leader runs with --no-webhooks; restart it without that option",
       );
+    if (transport.isHeld?.())
+      throw new FlotillaError(
+        'INVALID_ARGUMENT',
+        'nothing was sent, because the stream\'s leader runs on a copied data directory; run "flotilla doctor"',
+      );
     const request = { webhook, event, source: this.source };
     return (await attemptDelivery({ transport, clock }, request, 1, new AbortController().signal)).attempt;
   }
@@ -74,10 +79,11 @@ export class Webhooks {
       return now?.webhook === webhook && now.settings === settings;
     };
     try {
-      await new WebhookConsumer({ ...this.options, group, transport, source: this.source }).run(
-        this.consumers,
-        isCurrent,
-      );
+      if (!transport.isHeld?.())
+        await new WebhookConsumer({ ...this.options, group, transport, source: this.source }).run(
+          this.consumers,
+          isCurrent,
+        );
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
     }

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import { cpSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, rmSync } from 'node:fs';
 import { test } from 'node:test';
 import { decodeObject } from '../../../src/backup/bucket/object-format.js';
 import { listHistories } from '../../../src/backup/index.js';
@@ -79,6 +79,7 @@ test('a copy of a store continues in its own history', async (context) => {
   };
   await run('data', 1);
   cpSync(fixture.path('data'), fixture.path('copy'), { recursive: true });
+  rmSync(fixture.path(`copy/node-${FIRST_ACTOR}/origin`));
   for (const [name, events] of [
     ['data', 5],
     ['copy', 1],
@@ -90,26 +91,6 @@ test('a copy of a store continues in its own history', async (context) => {
   const counts = await Promise.all(histories.map(({ summary }) => fixture.eventCounts(summary.id)));
   assert.deepEqual(counts, [{ default: 7 }, { default: 3 }]);
   assert.equal(warnings.filter((warning) => warning.includes('continues in a separate history')).length, 1);
-});
-
-test('a copy of a stopped store warns until it is confirmed, and a renamed store does not', async (context) => {
-  const warnings = captureWarnings(context);
-  const { open, path } = backupFixture(context);
-  const run = async (name: string): Promise<string> => {
-    const store = await open({}, { dataDir: path(name) });
-    await fill(store.client, 1);
-    const findings = await backupFindings(store.client);
-    await store.close();
-    return findings;
-  };
-  await run('data');
-  renameSync(path('data'), path('renamed'));
-  assert.deepEqual([await run('renamed'), warnings.length], ['', 0]);
-  cpSync(path('renamed'), path('copy'), { recursive: true });
-  assert.match(await run('copy'), /^warning: .* was copied from/);
-  assert.match(warnings.join(), /was copied from/);
-  rmSync(path(`copy/node-${FIRST_ACTOR}/uploads-from`));
-  assert.deepEqual([await run('copy'), warnings.length], ['', 1]);
 });
 
 test('uploads cover remote streams, and survive restarts and moved replicas', async (context) => {

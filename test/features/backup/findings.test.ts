@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { cpSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { ScopedClock } from '../../../src/node/embedded/scoped-clock.js';
@@ -185,23 +185,14 @@ test('a new URL with a new key, and a return to the old ones, cause no warning',
   assert.deepEqual(warnings, []);
 });
 
-test('a start without the backup warns, unless it is a staging copy or was confirmed', async (context) => {
-  const { open, run, path, warned, warnings } = setUp(context);
+test('a backup that was turned off causes no finding', async (context) => {
+  const { open, run, warnings } = setUp(context);
   await run();
-  cpSync(path('data'), path('copy'), { recursive: true });
-  const staging = await open({}, { ...NO_BACKUP, dataDir: path('copy'), flags: { 'no-webhooks': true } });
-  assert.deepEqual([await backupFindings(staging.client), warnings], ['', []]);
-  const store = await open({}, NO_BACKUP);
-  await warned(/has no backupUrl/);
-  await store.client.produce(EVENT);
-  dismiss(await reported(store.client, /^warning: .*has no --backup-url/));
+  const { client } = await open({}, { backupUrl: 'none' });
+  await client.produce(EVENT);
   const { now } = Date;
-  const later = context.mock.method(Date, 'now', () => now() + 27 * 3_600_000);
-  assert.equal(await backupFindings(store.client), '');
-  later.mock.restore();
-  await store.close();
-  await run();
-  await reported((await open({}, NO_BACKUP)).client, /has no --backup-url/);
+  context.mock.method(Date, 'now', () => now() + 27 * 3_600_000);
+  assert.deepEqual([await backupFindings(client), warnings], ['', []]);
 });
 
 test('an empty store names the backup beside it, and a successor ignores the empty one', async (context) => {
@@ -318,27 +309,4 @@ test('doctor fails if the peer of a restored node is another cluster, but not if
   assert.match(`${severity} ${evidence}`, new RegExp(`^failure .*${peers[1]} belongs to another cluster`));
   await other.close();
   assert.deepEqual(await findings(), []);
-});
-
-test('a copy warns if it calls the webhooks of its original', async (context) => {
-  const { open, run, path, warned, warnings } = setUp(context);
-  const start = (name: string, flags = {}) =>
-    open({}, { ...NO_BACKUP, dataDir: path(name), flags: { 'webhook-allow': '127.0.0.1/32', ...flags } });
-  const findings = async ({ client }) => (await client.diagnose()).filter(({ evidence }) => /copied/.test(evidence));
-  await run({}, NO_BACKUP);
-  cpSync(path('data'), path('moved'), { recursive: true });
-  const moved = await start('moved');
-  await moved.client.createStream('orders');
-  const url = `http://127.0.0.1:${(await freePorts(1))[0]}/`;
-  await moved.connect({ stream: 'orders' }).webhook('shop').create({ url });
-  assert.deepEqual(await findings(moved), []);
-  await moved.close();
-  cpSync(path('moved'), path('copy'), { recursive: true });
-  const staging = await start('copy', { 'no-webhooks': true });
-  assert.deepEqual([await findings(staging), warnings], [[], []]);
-  await staging.close();
-  const copy = await start('copy');
-  await warned(/was copied.*no-webhooks/);
-  rmSync(/delete (\S+)/.exec((await findings(copy))[0].evidence)[1]);
-  assert.deepEqual(await findings(copy), []);
 });

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { open } from '../../../src/node/index.js';
 import { generateBackupKey } from '../../../src/object-store/index.js';
@@ -51,14 +51,17 @@ test('backup options that would protect nothing are refused', async (context) =>
   await assert.rejects(fixture.open(unset), /flags\['backup-key'\]: is undefined/);
 });
 
-test('an undefined URL causes one warning, and an omitted one causes none', async (context) => {
-  const warnings = captureWarnings(context);
+test('a store needs a URL or "none" if the option is undefined, or if it has had a backup', async (context) => {
   const fixture = backupFixture(context);
-  await (await fixture.open({}, { backupUrl: undefined, flags: {} })).close();
-  assert.equal(warnings.length, 0);
-  await (await open({ dataDir: fixture.path('data'), actorId: FIRST_ACTOR, backupUrl: undefined })).close();
-  assert.equal(warnings.length, 1);
-  assert.match(warnings[0], /^backupUrl is undefined.*environment variable.*leave out backupUrl/);
+  const store = { dataDir: fixture.path('data'), actorId: FIRST_ACTOR };
+  const refusal = { code: 'INVALID_ARGUMENT', message: /backupUrl: 'none'/ };
+  await assert.rejects(open({ ...store, backupUrl: undefined }), refusal);
+  assert.equal(existsSync(store.dataDir), false);
+  await (await open(store)).close();
+  await (await fixture.open()).close();
+  await assert.rejects(open(store), refusal);
+  await (await open({ ...store, backupUrl: 'none' })).close();
+  await (await open(store)).close();
 });
 
 test('the status and the metrics follow a backup to a directory', async (context) => {
