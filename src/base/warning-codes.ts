@@ -25,33 +25,6 @@ export const WARNINGS = {
     cause: 'A callback that is not awaited, such as `onFailure` or `onCaughtUp`, returned a promise that was rejected.',
     remedy: 'Handle the error in the callback. The worker, read or other call has continued.',
   },
-  FLOTILLA_COPIED_DATA: {
-    cause:
-      'A changed copy of a typed event was appended, and its schema transforms data. Readers transform the copied ' +
-      'values a second time.',
-    remedy: 'Call `event()` with the input of the schema.',
-  },
-  FLOTILLA_COPIED_METADATA: {
-    cause:
-      'A copy of a typed event has `{}` as its metadata, although the original had entries. Spreading a `Map` or ' +
-      'writing it as JSON loses them.',
-    remedy: 'Convert the `Map` with `Object.fromEntries()`. To drop the metadata, set it to `undefined`.',
-  },
-  FLOTILLA_COPIED_TAGS: {
-    cause:
-      'An appended event has a tag that its data does not give. You may have added it, or it may remain from [a copy ' +
-      'whose data was changed](../guides/typed-events.md#change-a-copy). The message states whether it was stored.',
-    remedy: 'Create the event with `event()`, and pass the tags to keep in its options.',
-  },
-  FLOTILLA_COPIED_VERSION: {
-    cause:
-      'An event was stored as the current version, but its metadata or data comes from another version, which would ' +
-      'be read differently. Or it has the default `type` and no version, like the spread of a draft of version 1.',
-    remedy:
-      'Create new events with `event()`. Append a stored draft as [its whole ' +
-      'JSON](../guides/typed-events.md#copy-events), with its `template` and `dataVersion` added, or with the ' +
-      'untyped client.',
-  },
   FLOTILLA_DECLINED_EVENTS: {
     cause:
       'Every connected worker has declined an event, which blocks its ordering key, and no other took it within five ' +
@@ -89,14 +62,6 @@ export const WARNINGS = {
     cause:
       'An option has no effect, because the call does not know it, another option overrides it, or its value is 0.',
     remedy: 'Correct or remove the option.',
-  },
-  FLOTILLA_IGNORED_PARAMS: {
-    cause: 'An aggregate by tags was passed a parameter that does not narrow it.',
-    remedy: 'List the parameters that narrow it in `params`, which may be empty.',
-  },
-  FLOTILLA_IMPLICIT_PARAMS: {
-    cause: 'An aggregate by tags is narrowed by a parameter that its scope does not list.',
-    remedy: 'Add `params: []` for a rule across all values, or list the parameter for a rule within one.',
   },
   FLOTILLA_IMPORT_RECEIVERS: {
     cause: 'Consumer groups or webhooks will receive the events of an import.',
@@ -148,15 +113,11 @@ export const WARNINGS = {
       'Set `orderBy` in the definition. The first parameter keeps the order. A longer key lets events that share ' +
       'only the first parameter overtake each other.',
   },
-  FLOTILLA_ORDER_BY_NAMESPACE: {
-    cause: 'A typed consumer group is ordered by namespace, so the events of one entity can overtake each other.',
-    remedy: "Call `set({ order: 'entity' })`. To keep the order by namespace, pass `order: 'namespace'`.",
-  },
   FLOTILLA_ORDER_DIFFERS: {
-    cause: 'Another release or a longer template overrides the `orderBy` of a definition.',
+    cause: 'Another release has stored an order that differs from the `orderBy` of a definition.',
     remedy:
       "During a deployment, do nothing. After a rollback, call `set({ order: 'entity' })` or pass `applySettings: " +
-      'true`. For a longer template, give both the same `orderBy`.',
+      'true`.',
   },
   FLOTILLA_ORDER_KEY: {
     cause:
@@ -166,9 +127,9 @@ export const WARNINGS = {
   },
   FLOTILLA_ORDER_TAG: {
     cause:
-      'An event lacks the tag of its `orderBy`, has several, or has the order tag of another definition but no ' +
-      '`orderBy`.',
-    remedy: 'Derive exactly one tag, or return `undefined` for an optional one. In the last case, set `orderBy`.',
+      'Another program stored an event that lacks the tag of its `orderBy`, has several, or has the order tag of ' +
+      'another definition but no `orderBy`.',
+    remedy: 'Append such events with the typed client. In the last case, set `orderBy`.',
   },
   FLOTILLA_OUTDATED_FILTER: {
     cause:
@@ -248,10 +209,6 @@ export const WARNINGS = {
     cause: 'An aggregate was read without a majority, so its newest events may be missing.',
     remedy: "Restore the majority. If a stale state is acceptable, pass `consistency: 'local'`.",
   },
-  FLOTILLA_UNCOVERED_EVENT: {
-    cause: 'A command appends an event that its aggregate by tags does not select.',
-    remedy: 'Pass the aggregate the values that the definition derives.',
-  },
   FLOTILLA_UNERASED_BACKUP: {
     cause:
       'The continuous backup may hold events that retention has removed from the stream, which an erasure cannot ' +
@@ -261,24 +218,6 @@ export const WARNINGS = {
   FLOTILLA_UNERASED_EVENTS: {
     cause: "An erasure's glob skipped events in its parent namespace, or below a component that starts with a dot.",
     remedy: 'If they must be erased too, select by `subtree`. Otherwise, list their namespaces in `exclude`.',
-  },
-  FLOTILLA_UNKNOWN_NAMESPACE: {
-    cause:
-      'A condition of a typed append names a namespace that no definition matches, so no defined event can violate ' +
-      'it.',
-    remedy: 'Correct the namespace. For a condition on undefined events, use the untyped client.',
-  },
-  FLOTILLA_UNKNOWN_TAG: {
-    cause: 'A typed call selects by a tag that no definition derives.',
-    remedy: 'Check the name of the tag.',
-  },
-  FLOTILLA_UNSELECTED_EVENTS: {
-    cause: 'An untyped projection gets an event that only another release selects.',
-    remedy: 'Rebuild the projection if its handler mishandles such events. After a rollback, call `setFilter()`.',
-  },
-  FLOTILLA_UNSTABLE_SCHEMA: {
-    cause: 'A schema returned different values for the same stored data, so each read gives another result.',
-    remedy: 'Generate ids and times before the append, and pass them in `data`.',
   },
 } as const satisfies Record<`FLOTILLA_${string}`, { readonly cause: string; readonly remedy: string }>;
 

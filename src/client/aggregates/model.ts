@@ -65,7 +65,7 @@ export interface Model<State, Out> {
 export type IsSelected = (event: NewEvent) => boolean;
 
 export interface NewEventsCheck {
-  /** Throws or warns if a command appends events that later loads with these filters should see, but would not. */
+  /** Throws if a command appends events that later loads with these filters should see, but would not. */
   check(events: readonly NewEvent[], filters: readonly proto.Filter[], isSelected: IsSelected): void;
 }
 

@@ -1,5 +1,5 @@
 import type { proto } from '../../codecs/index.js';
-import type { NamespacePatterns, OrderRule } from '../../event/index.js';
+import type { OrderRule } from '../../event/index.js';
 import type { Event } from '../read/event.js';
 
 /** What a consumer group or a projection needs from the definitions of a typed client. */
@@ -7,8 +7,12 @@ export interface FollowedDefinitions {
   readonly orderKeys: readonly (string | OrderRule)[];
   /** Undefined if there are more definitions than a request may list. */
   readonly definitions: proto.WorkerDefinitions | undefined;
+  /** Throws INVALID_ARGUMENT if the definitions that a filter selects ask for orders that cannot all hold. */
+  requireConsistentOrder(filter: proto.Filter | undefined): void;
+  /** Whether one of the defined ordering keys can cover several of the namespaces that the filters select. */
+  spansNamespaces(filters: readonly (proto.Filter | undefined)[]): boolean;
   /** Warns if the stored rules of a consumer group whose order is derived differ from the definitions. */
-  checkOrder(group: string, stored: readonly OrderRule[], filter: NamespacePatterns): void;
+  checkOrder(group: string, stored: readonly OrderRule[], filter: proto.Filter | undefined): void;
   /** Warns if an event's tags do not order it as its definition specifies. */
   checkTags(group: string, event: Event): void;
 }

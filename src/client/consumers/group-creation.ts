@@ -29,6 +29,10 @@ export async function createGroup(
   const settings = settingsOf(options, context.emptySelections, entityKeys);
   const start = startOf(options.start, context.incarnation.first);
   const derivedOrderBy = settings.order === 0 || settings.derivedOrder ? orderRulesOf(entityKeys ?? []) : [];
+  if (derivedOrderBy.length > 0) kinds?.requireConsistentOrder(settings.filter);
+  // Check first, because the request may grow the stored filter or replace settings.
+  if (settings.order === 0 && derivedOrderBy.length > 0 && (growFilter || applySettings))
+    requireEntityOrder(target, await findGroup(target, signal), settings.filter);
   const request = { ...named, settings, start, growFilter, derivedOrderBy, definitions: kinds?.definitions };
   const create = (): Promise<proto.CreateGroupResponse> =>
     callWithRetry(context, GROUP, 'createGroup', request, { signal });
@@ -50,14 +54,30 @@ export async function createGroup(
   warnOfUnusedKeys(group, options);
   if (derivedOrderBy.length === 0) return info;
   if (group?.settings?.derivedOrder === true)
-    kinds?.checkOrder(name, orderRulesFromProto(group.settings.orderBy), patternsOf(group.settings.filter ?? {}));
-  else if (info.order === 'namespace' && info.orderBy === undefined)
-    warnOnce(
-      'FLOTILLA_ORDER_BY_NAMESPACE',
-      `consumer group ${name} keeps order per namespace, so the events of one entity can overtake each other; ` +
-        "call set({ order: 'entity' }) on it, or pass order: 'namespace'",
-    );
+    kinds?.checkOrder(name, orderRulesFromProto(group.settings.orderBy), group.settings.filter);
+  else requireEntityOrder(target, group, settings.filter);
   return info;
+}
+
+/** Undefined if the consumer group does not exist, or the caller may not look it up. */
+async function findGroup({ context, name }: Target, signal: AbortSignal | undefined): Promise<proto.Group | undefined> {
+  try {
+    return (await callWithRetry(context, GROUP, 'getGroup', { stream: context.stream, name }, { signal })).group;
+  } catch (error) {
+    if (error instanceof FlotillaError && ['NOT_FOUND', 'PERMISSION_DENIED'].includes(error.code)) return undefined;
+    throw error;
+  }
+}
+
+function requireEntityOrder({ kinds }: Target, group: proto.Group | undefined, own: proto.Filter | undefined): void {
+  if (group?.settings === undefined || group.settings.derivedOrder) return;
+  const { name, order, orderBy } = infoOf({ group });
+  if (order !== 'namespace' || orderBy !== undefined || !kinds?.spansNamespaces([group.settings.filter, own])) return;
+  throw new FlotillaError(
+    'ALREADY_EXISTS',
+    `consumer group ${name} keeps order per namespace, so the events of one entity can overtake each other; ` +
+      "call set({ order: 'entity' }) on it, or pass order: 'namespace'",
+  );
 }
 
 /** The settings that give the caller's kinds their defined order, if another release has replaced it. */

@@ -69,6 +69,7 @@ const KINDS: KindsOf<EventInput> = {
 
 /** The keys that an event has when it is read, in its plain, typed and JSON forms. */
 const READ_KEYS = ['id', 'timestampMs', 'counter', 'actor', 'durable', 'params', ...ORIGIN_KEYS];
+const DRAFT_KEYS = new Set(['template', 'dataVersion', 'derivedTags']);
 const INTERNAL_KEYS = ['source', 'position'];
 export const EVENT_KEYS = [...Object.keys(KINDS), ...READ_KEYS, ...INTERNAL_KEYS];
 
@@ -80,8 +81,7 @@ export function checkEventKeys(input: unknown, field: string): asserts input is 
   if (typeof input !== 'object' || input === null) throw invalidArgument(`${field}: must be an object`);
   // This runs for every event, and comparing the usual keys is several times faster than the general check.
   let isUsual = 'namespace' in input;
-  for (const key in input)
-    isUsual &&= key === 'namespace' || key === 'data' || key in KINDS || key === 'template' || key === 'dataVersion';
+  for (const key in input) isUsual &&= key === 'namespace' || key === 'data' || key in KINDS || DRAFT_KEYS.has(key);
   if (isUsual) return;
   const isRead = 'counter' in input && 'position' in input;
   if (isRead && !('data' in input))

@@ -1,4 +1,5 @@
 import { FlotillaError } from '../../base/index.js';
+import type { NamespaceFilter } from '../../event/index.js';
 import { erasureAdvice } from '../options/wrong-event.js';
 import type { EventForm } from '../produce/event-form.js';
 import type { Event } from '../read/event.js';
@@ -13,10 +14,12 @@ interface Decoded<Out> {
 /** Converts the batches of a projection to the application's representation. */
 export class BatchDecoder<Out> {
   private readonly form: Pick<EventForm<Out, never>, 'decode' | 'knows'>;
+  private readonly own: NamespaceFilter | undefined;
   private readonly stream: string;
   private prepared: Decoded<Out> | undefined;
 
-  constructor(form: BatchDecoder<Out>['form'], stream: string) {
+  constructor(form: BatchDecoder<Out>['form'], own: NamespaceFilter | undefined, stream: string) {
+    this.own = own;
     this.form = form;
     this.stream = stream;
   }
@@ -34,6 +37,7 @@ export class BatchDecoder<Out> {
       try {
         const isPrepared = prepared?.sources[events.length] === event;
         if (!isPrepared && form.knows?.(event) === false) throw unknownEvent(event, this.stream);
+        if (!isPrepared && this.own?.matches(event.namespace) === false) throw unselectedEvent(event);
         events.push(isPrepared ? (prepared.events[events.length] as Out) : form.decode(event));
       } catch (error) {
         return { sources: sources.slice(0, events.length), events, rejected: { event, error } };
@@ -47,5 +51,12 @@ function unknownEvent({ id, namespace }: Event, stream: string): FlotillaError {
   const message =
     `this program does not define event ${id} in ${namespace}, so it waits for an instance that does; ` +
     erasureAdvice(id, stream);
+  return new FlotillaError('UNEXPECTED_EVENT', message, { reason: 'UNKNOWN_DEFINITION' });
+}
+
+function unselectedEvent({ id, namespace }: Event): FlotillaError {
+  const message =
+    `this program does not select event ${id} in ${namespace}, so it waits for an instance that does; ` +
+    'after a rollback, call setFilter() on the projection to skip such events';
   return new FlotillaError('UNEXPECTED_EVENT', message, { reason: 'UNKNOWN_DEFINITION' });
 }

@@ -1,11 +1,10 @@
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { proto } from '../../codecs/index.js';
-import { compileNamespaces, type NamespaceFilter, patternsOf } from '../../event/index.js';
+import { compileNamespaces, patternsOf } from '../../event/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
 import { onAbort } from '../connection/signals.js';
 import type { FollowedDefinitions } from '../consumers/followed-definitions.js';
-import { warnOnce } from '../options/warnings.js';
 import { streamFlag } from '../options/wrong-event.js';
 import type { EventForm } from '../produce/event-form.js';
 import type { Event } from '../read/event.js';
@@ -60,8 +59,6 @@ export class Epoch<Out, Transaction> {
   private readonly supervisor: BatchSupervisor;
   private readonly decoder: BatchDecoder<Out>;
   private readonly toHandle: ReturnType<typeof eventsToHandle>;
-  /** The namespaces of an untyped instance, if the stored filter can grow beyond them. */
-  private readonly ownNamespaces: NamespaceFilter | undefined;
   private feed: ProjectionFeed | undefined;
   private position = '';
   private isVerifyDue = false;
@@ -74,8 +71,9 @@ export class Epoch<Out, Transaction> {
     this.lease = lease;
     this.toHandle = eventsToHandle(lease.status);
     const { filter, growFilter, form } = run.definition;
-    this.ownNamespaces = growFilter && filter && !form.knows ? compileNamespaces(patternsOf(filter)) : undefined;
-    this.decoder = new BatchDecoder(form, run.definition.context.stream);
+    // The stored filter can grow beyond this instance's namespaces.
+    const own = growFilter && filter ? compileNamespaces(patternsOf(filter)) : undefined;
+    this.decoder = new BatchDecoder(form, own, run.definition.context.stream);
     this.calls = new ApplicationCalls(lease.signal, run.abandon);
     const { context, name } = run.definition;
     const onEnded = (sources: readonly Event[]): void => {
@@ -217,7 +215,6 @@ export class Epoch<Out, Transaction> {
     const { handler, options, retries } = this.run;
     const { sources, events, rejected } = this.decoder.decode(this.toHandle(batch.events));
     const position = rejected === undefined ? batch.position : sources.at(-1)?.id;
-    this.warnOfUnselected(sources);
     if (position !== undefined) {
       const work = (transaction: Transaction): unknown => {
         this.uncommitted = sources;
@@ -245,17 +242,6 @@ export class Epoch<Out, Transaction> {
       `${messageOf(cause)}. To keep the event, run "flotilla projection skip ${name} ${id} ` +
       `${streamFlag(context.stream)}". Then restart the projection. With invalidEvents: 'retry', run() keeps running`;
     return new FlotillaError('UNEXPECTED_EVENT', message, { cause: cause instanceof Error ? cause.cause : cause });
-  }
-
-  private warnOfUnselected(events: readonly Event[]): void {
-    const { ownNamespaces } = this;
-    const other = ownNamespaces && events.find(({ namespace }) => !ownNamespaces.matches(namespace));
-    if (other === undefined) return;
-    const { name } = this.run.definition;
-    const message =
-      `the handler of projection "${name}" gets event ${other.id}, which only another release selects; ` +
-      'rebuild the projection if it mishandles such events, and call setFilter() after a rollback';
-    warnOnce('FLOTILLA_UNSELECTED_EVENTS', message, name);
   }
 
   /** Uses the wait for a commit. It never overlaps a batch, because an upcast may depend on the handler's effects. */

@@ -1,14 +1,13 @@
-/** Warns of conditions that no defined event can violate, and that therefore always hold. */
+/** Refuses conditions that no defined event can violate, and that therefore always hold. */
+import { invalidArgument } from '../../base/index.js';
 import { compileGlob, excerpt } from '../../event/index.js';
 import { nameOf } from '../options/tag-terms.js';
-import { warnOnce } from '../options/warnings.js';
 import type { AppendConditions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { QueryItem } from '../read/filter-options.js';
-import { warnOfTag } from './derived-tags.js';
+import { unknownTag } from './derived-tags.js';
 import type { EventCatalog } from './event-catalog.js';
-
-const ALWAYS_HOLDS = 'so the condition cannot fail; correct it, or use the untyped client for undefined events';
+import { textsOf } from './migration/tag-selection.js';
 
 /** The conditions must have plain terms. Invalid values are left for the append to reject. */
 export function checkConditions(
@@ -18,35 +17,29 @@ export function checkConditions(
 ): void {
   for (const entry of [expectNone ?? []].flat()) {
     const { glob, subtree, tags }: QueryItem = typeof entry === 'string' ? { glob: entry } : (entry ?? {});
-    for (const pattern of textsIn(glob))
+    for (const pattern of textsOf(glob))
       if (!catalog.kinds.some(({ template }) => overlaps(pattern.split('/'), template.glob.split('/'))))
-        warnOfNamespace('expectNone', pattern);
-    for (const root of textsIn(subtree))
-      if (!catalog.kinds.some(({ template }) => startsWith(template.glob.split('/'), root.split('/'))))
-        warnOfNamespace('expectNone', root);
-    for (const name of textsIn(tags).flatMap((tag) => nameOf(tag) ?? []))
-      if (catalog.lacksTag(name) && !events.some((event) => textsIn(event.tags).some((tag) => nameOf(tag) === name)))
-        warnOfTag(name);
+        throw alwaysHolds('expectNone', pattern);
+    for (const root of textsOf(subtree))
+      if (
+        !catalog.kinds.some(({ template }) => startsWith(template.glob.split('/'), root.replace(/\/$/, '').split('/')))
+      )
+        throw alwaysHolds('expectNone', root);
+    for (const name of textsOf(tags).flatMap((tag) => nameOf(tag) ?? []))
+      if (catalog.lacksTag(name) && !events.some((event) => textsOf(event.tags).some((tag) => nameOf(tag) === name)))
+        throw unknownTag(name, 'expectNone');
   }
   for (const last of [expectLast ?? []].flat())
     if (typeof last?.namespace === 'string' && catalog.kindAt(last.namespace) === undefined)
-      warnOfNamespace('expectLast', last.namespace);
+      throw alwaysHolds('expectLast', last.namespace);
 }
 
-function warnOfNamespace(option: string, pattern: string): void {
+function alwaysHolds(option: string, pattern: string): Error {
   const hint = /^[^/]+:/.test(pattern) ? ' (a string is a glob; for a tag, pass { tags })' : '';
-  // The key leaves out the components that are probably ids.
-  const [root] = /^\/?[^/:]*/.exec(pattern) ?? [];
-  const key = `${option} ${root} ${pattern.split('/').length}`;
-  warnOnce(
-    'FLOTILLA_UNKNOWN_NAMESPACE',
-    `${option}: no defined event matches ${excerpt(pattern)}${hint}, ${ALWAYS_HOLDS}`,
-    key,
+  return invalidArgument(
+    `${option}: no defined event matches ${excerpt(pattern)}${hint}, so the condition cannot fail; ` +
+      'correct it, or use the untyped client for undefined events',
   );
-}
-
-function textsIn(value: unknown): string[] {
-  return [value].flat().filter((each) => typeof each === 'string');
 }
 
 function startsWith(template: readonly string[], root: readonly string[]): boolean {

@@ -1,5 +1,5 @@
+import { invalidArgument } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
-import { warnOnce } from '../options/warnings.js';
 import { traceTags } from './tag-trace.js';
 
 /**
@@ -27,9 +27,26 @@ export function returnsLiteral(derive: (event: never) => object): boolean {
   return /\breturn\s*\{.*\}$/s.test(source) && !/\breturn\b(?!\s*\{)|\}\s*[[.]/.test(source);
 }
 
-export function warnOfTag(name: string): void {
-  warnOnce(
-    'FLOTILLA_UNKNOWN_TAG',
-    `tags: no definition derives the tag ${excerpt(name)}, so it may match nothing; is it misspelled?`,
+/** Whether the source has `name: undefined`, which declares a tag that is added by hand. */
+export function onlyDeclares(derive: unknown, name: string): boolean {
+  return /^(undefined|void0)[,}]/.test(sourceAfterKey(derive, name) ?? '');
+}
+
+/** Whether a function gives a name a value for some event. Returns false when in doubt. */
+export function givesValue(derive: (event: never) => object, name: string): boolean {
+  const isNamed = traceTags(derive)?.has(name) ?? sourceAfterKey(derive, name) !== undefined;
+  return isNamed && !onlyDeclares(derive, name);
+}
+
+/** Skips the parameter list, in which a key with a colon is destructured. */
+function sourceAfterKey(derive: unknown, name: string): string | undefined {
+  const body = String(derive).replace(/^.*?(=>|\)\s*(?=\{))|[\s"']/gs, '');
+  return body.split(`{${name}:`)[1] ?? body.split(`,${name}:`)[1];
+}
+
+export function unknownTag(name: string, field: string): Error {
+  return invalidArgument(
+    `${field}: no definition derives the tag ${excerpt(name)}; correct the name, or if the tag is added by hand, ` +
+      `declare it with tags: () => ({ ${name}: undefined })`,
   );
 }

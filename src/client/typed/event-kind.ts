@@ -5,6 +5,7 @@ import {
   COMPATIBLE_KEY,
   escapeParameter,
   excerpt,
+  fitsTemplate,
   type NewEvent,
   textsFrom,
   unescapeParameter,
@@ -17,16 +18,14 @@ import { isMetadata, type Metadata, mapOf } from '../options/metadata.js';
 import { optionsCheck } from '../options/option-check.js';
 import { isJsonValue } from '../options/plain-values.js';
 import type { TagValues } from '../options/tag-types.js';
-import { warnOnce } from '../options/warnings.js';
 import type { EventInput } from '../produce/event-input.js';
-import { checksumOf, contentTypeOf, ORIGIN_KEYS, type Origin } from '../produce/typed-copy.js';
+import { contentTypeOf, ORIGIN_KEYS, type Origin } from '../produce/typed-copy.js';
 import type { Event } from '../read/event.js';
 import { mayReturnName, returnsLiteral } from './derived-tags.js';
 import type { TypedEvent } from './event-types.js';
 import { differsOnlyInGenerated } from './generated-values.js';
 import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.js';
-import { DRAFTS, READ_EVENTS, RECENT_DRAFTS } from './originals.js';
-import { staleTagsOf } from './stale-tags.js';
+import { ReadOriginal, staleTagsOf } from './stale-tags.js';
 import {
   isSchema,
   type SchemaInput,
@@ -35,7 +34,7 @@ import {
   validate,
   withDateAdvice,
 } from './standard-schema.js';
-import { changesAgain, type StoredData, storedData } from './stored-data.js';
+import { changesAgain, checksumOf, type StoredData, storedData } from './stored-data.js';
 import { tagOf, tagsOf } from './tag-values.js';
 import { type VersionOptions, Versions, versionOf } from './versions.js';
 
@@ -45,17 +44,7 @@ const JSON_TYPE = 'application/json';
 type Input = EventInput & Origin;
 
 /** `metadata` is set if the data has another version than the definition. */
-type VersionedData = Omit<StoredData, 'isStable'> & { readonly metadata?: Metadata };
-
-/**
- * Marks the JSON of a draft of version 1, which would otherwise look like new data to a later version. Such drafts can
- * be sent to nodes and clients of 0.3.0, which accept and ignore `timestamp`, but do not know `dataVersion`.
- */
-const FIRST_VERSION_JSON: PropertyDescriptor = {
-  value(this: EventInput): Input {
-    return { ...this, timestamp: null };
-  },
-};
+type VersionedData = StoredData & { readonly metadata?: Metadata };
 
 /** The schema of a definition. A definition without `data` accepts only undefined. */
 export type SchemaOrNone<Schema> = Schema extends StandardSchema ? Schema : StandardSchema<undefined>;
@@ -172,33 +161,25 @@ export class EventKind {
   /** Adds the type, tags and version to `input` itself, so that it is complete even if an untyped client appends it. */
   describe(input: EventInput, field: string): EventInput {
     const metadata = this.versions.stampDraft(input.metadata);
-    const derivedTags = this.tags && this.derive(input, this.stored(input, field).output, field).tags;
-    const passedTags = derivedTags ? [...(input.tags ?? [])] : [];
-    const draft = this.complete(input, input, metadata, derivedTags && [...passedTags, ...derivedTags]);
-    this.remember(draft, passedTags, derivedTags ?? []);
+    const derived = this.tags && this.derive(input, this.stored(input, field).output, field).tags;
+    const derivedTags = derived && [...new Set(derived)].filter((tag) => !input.tags?.includes(tag));
+    const draft = this.complete(input, input, metadata, derivedTags && [...(input.tags ?? []), ...derivedTags]);
+    if (derivedTags !== undefined) Object.assign(draft, { derivedTags });
     if (typeof input.data === 'string' && input.contentType === undefined)
       Object.assign(draft, { contentType: STRING_TYPE });
-    if (this.versions.current === 1) return Object.defineProperty(draft, 'toJSON', FIRST_VERSION_JSON);
     return Object.assign(draft, { template: this.template.text, dataVersion: this.versions.current });
   }
 
   /** Like {@link describe} on a copy. Encodes the data after validating it in the form in which readers will see it. */
   encode(input: Input, field: string): EventInput {
-    const { text, parameters } = this.template;
-    // The result of event() has a type, and its parameters can have any value.
-    if (input.namespace === text && parameters.length > 0 && input.type === undefined && !this.isBare)
-      warnOnce(
-        'FLOTILLA_LITERAL_PATTERN',
-        `the namespace ${text} is a template, and is stored with its braces; call event() to fill in its parameters`,
-      );
+    this.requireFilled(input, field);
     const { data, output, metadata } = this.versioned(input, field);
-    let tags: string[] | undefined;
-    if (this.tags !== undefined) {
-      const derived = this.derive(input, output, field);
-      const stale = staleTagsOf(input, this, derived);
-      tags = [...(input.tags ?? []).filter((tag) => !stale.includes(tag)), ...derived.tags];
-    }
+    const derived = this.derive(input, output, field);
+    const stale = staleTagsOf(input, this, derived, field);
+    const kept = input.tags?.filter((tag) => !stale.includes(tag));
+    const tags = this.tags === undefined ? kept : [...(kept ?? []), ...derived.tags];
     const event = this.complete(Object.assign({}, input), input, metadata ?? this.versions.stamp(input.metadata), tags);
+    this.requireOrderTag(event.tags, derived.values, field);
     return Object.assign(event, { data, contentType: data && storedTypeOf(input) });
   }
 
@@ -229,13 +210,13 @@ export class EventKind {
       timestamp,
       metadata: this.versions.upgradeMetadata(metadata),
     };
-    if (this.tags !== undefined) READ_EVENTS.add(params, { namespace, data, tags });
+    if (this.tags !== undefined) ReadOriginal.add(params, { namespace, data, tags });
     const contentType = contentTypeOfCopy(data, event.contentType);
     if (contentType !== undefined) Object.assign(typed, { contentType });
     if (metadata.size > 0 && metadata.size > Number(metadata.has(VERSION_KEY)) + Number(metadata.has(COMPATIBLE_KEY)))
       Object.assign(typed, { hasMetadata: true });
     if (changesAgain(this.schema, input, data, storedTypeOf({ contentType })))
-      Object.assign(typed, { outputChecksum: checksumOf(data) });
+      Object.assign(typed, { isTransformed: true });
     const whole = deliverAt === undefined ? typed : { deliverAt, ...typed };
     const occurredMs = event.givenOccurrenceMs(metadata);
     if (occurredMs === undefined) return withDefaultOccurrence(whole);
@@ -325,6 +306,32 @@ export class EventKind {
     return values !== undefined && name in values && [values[name] ?? []].flat().length === 0;
   }
 
+  /** A draft or an event that was read is exempt, because its parameters can have any value. */
+  private requireFilled({ namespace, template, timestamp }: Input, field: string): void {
+    if (template !== undefined || timestamp !== undefined || !namespace.includes('{')) return;
+    const params = this.template.match(namespace);
+    const unfilled = this.template.parameters.find((name) => params?.[name] === `{${name}}`);
+    if (unfilled !== undefined)
+      throw invalidArgument(
+        `${field}.namespace: {${unfilled}} is not filled in; call event('${this.template.text}', params, data)`,
+      );
+  }
+
+  /** A name that the definition returns without a value is optional. */
+  private requireOrderTag(tags: readonly string[] | undefined, values: TagValues, field: string): void {
+    if (typeof this.orderKey !== 'object') return;
+    const { tag: prefix, namespace: template } = this.orderKey;
+    const name = prefix.slice(0, -1);
+    const count = tags?.filter((tag) => tag.startsWith(prefix)).length ?? 0;
+    if (count === 1 || (count === 0 && name in values)) return;
+    throw invalidArgument(
+      `${field}.tags: ${template} is ordered by the tag "${name}", but the event has ${count || 'none'}; ` +
+        (count === 0
+          ? `derive exactly one, or { ${name}: undefined } if the event belongs to no such entity`
+          : 'give it exactly one, and another name to the others'),
+    );
+  }
+
   private dataOf(stored: unknown, metadata: Metadata): { input: unknown; output: unknown } {
     return this.versions.upgrade(stored, metadata, (input) => ({ input, output: validate(this.schema, input) }));
   }
@@ -340,43 +347,27 @@ export class EventKind {
       this.storedAsGiven(input, withDataVersion(mapOf(metadata), version, field) ?? new Map(), field);
     if (declared !== undefined) return asGiven();
     const [current, other] = [unlessInvalid(() => this.stored(input, field)), unlessInvalid(asGiven)];
-    if (current === undefined) return other ?? this.stored(input, field);
+    if (current === undefined) return (VERSION_KEY in metadata ? other : undefined) ?? this.stored(input, field);
     const isNewer = Number(version) > this.versions.current;
     if (isNewer ? input.data !== undefined : other && !isDeepStrictEqual(other.output, current.output))
-      warnOnce(
-        'FLOTILLA_COPIED_VERSION',
-        `a ${this.template.text} event is stored as version ${this.versions.current}, but may be a draft of version ` +
-          `${version}; create new events with event(), and append stored drafts as whole JSON ` +
-          'or with the untyped client',
+      throw invalidArgument(
+        `${field}: may be new data of version ${this.versions.current}, or a draft of version ${version}; create new ` +
+          `events with event(), and add { template: "${this.template.text}", dataVersion: ${version} } to such a draft`,
       );
     return current;
   }
 
-  private declaredVersionOf({ template, timestamp, dataVersion }: Input): unknown {
+  private declaredVersionOf({ namespace, template, timestamp, dataVersion }: Input): unknown {
     const { current } = this.versions;
     if (timestamp instanceof Date) return current;
-    if (template !== undefined) return template === this.template.text ? (dataVersion ?? current) : current;
+    if (template !== undefined) return fitsTemplate(namespace, template) ? (dataVersion ?? current) : current;
+    // Up to 0.7.0, this marked the JSON of a draft of version 1, and outboxes may still hold such rows.
     return timestamp === null ? 1 : undefined;
   }
 
-  /** A version in the metadata usually comes from another event, but a draft may have been stored field by field. */
-  private suggestedVersionOf({ type, data }: Input, metadata: NonNullable<Input['metadata']>): number | undefined {
-    if (type === undefined || type !== this.type || metadata instanceof Map) return undefined;
-    const draft = DRAFTS.of(data);
-    if (draft?.template === this.template.text) return draft.version;
-    if (VERSION_KEY in metadata) return versionOf(mapOf(metadata));
-    // A spread or a clone drops FIRST_VERSION_JSON, and leaves only the default type.
-    if (this.versions.current > 1) this.warnOfMissingVersion();
-    return undefined;
-  }
-
-  private warnOfMissingVersion(): void {
-    const { text } = this.template;
-    warnOnce(
-      'FLOTILLA_COPIED_VERSION',
-      `a ${text} event looks like a draft without a version, and is stored as version ${this.versions.current}; ` +
-        `add { template: "${text}", dataVersion: 1 } to a draft of version 1, and create new events with event()`,
-    );
+  /** An input with the default type may be a draft that was stored field by field. Drafts never have a Map. */
+  private suggestedVersionOf({ type }: Input, metadata: NonNullable<Input['metadata']>): number | undefined {
+    return type === undefined || type !== this.type || metadata instanceof Map ? undefined : versionOf(mapOf(metadata));
   }
 
   /** Encodes the data of another version unchanged, after checking that this definition can read it. */
@@ -398,13 +389,7 @@ export class EventKind {
 
   private stored(input: EventInput, field: string): StoredData {
     try {
-      const stored = storedData(this.schema, input.data, storedTypeOf(input));
-      if (!stored.isStable)
-        warnOnce(
-          'FLOTILLA_UNSTABLE_SCHEMA',
-          `the schema of ${this.template.text} gives a different value on each read; pass generated values in data`,
-        );
-      return stored;
+      return storedData(this.schema, input.data, storedTypeOf(input));
     } catch (error) {
       throw invalidPayload(`${field}.data`, withDateAdvice(error));
     }
@@ -414,17 +399,6 @@ export class EventKind {
     if (input.tags !== undefined) checkTexts(input.tags, `${field}.tags`);
     const values = this.tagValuesOf(input.namespace, data);
     return { values, tags: tagsOf(values, `${this.template.text}.tags`) };
-  }
-
-  private remember(draft: EventInput, passedTags: readonly string[], derivedTags: readonly string[]): void {
-    const { namespace, type } = draft;
-    const version = this.versions.current;
-    const original = { kind: this, template: this.template.text, version, namespace, type, passedTags, derivedTags };
-    DRAFTS.add(draft.data, original);
-    if (this.tags === undefined) return;
-    DRAFTS.add(draft.tags, original);
-    if (version > 1) DRAFTS.add(draft.metadata, original);
-    else RECENT_DRAFTS.add(original);
   }
 
   /** Modifies `event`, which is `input` or a copy of its own properties. */

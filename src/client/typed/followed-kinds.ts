@@ -1,41 +1,79 @@
-import { LIMITS } from '../../base/index.js';
+import { invalidArgument, LIMITS } from '../../base/index.js';
 import type { proto } from '../../codecs/index.js';
-import { globsOfPatterns, mayLieBelow, type NamespacePatterns, type OrderRule, RuleIndex } from '../../event/index.js';
+import {
+  compileNamespaces,
+  globsOfPatterns,
+  mayMatchTemplate,
+  type OrderRule,
+  patternsOf,
+  RuleIndex,
+} from '../../event/index.js';
 import type { FollowedDefinitions } from '../consumers/followed-definitions.js';
 import { warnOnce } from '../options/warnings.js';
 import type { Event } from '../read/event.js';
+import type { FilterOptions } from '../read/filter-options.js';
+import { givesValue } from './derived-tags.js';
 import type { EventCatalog } from './event-catalog.js';
 import type { EventKind } from './event-kind.js';
+import { textsOf } from './migration/tag-selection.js';
 
-/** The definitions of a typed consumer group or projection. Warns if the order that they ask for does not hold. */
+/** The definitions of a typed consumer group or projection. Checks that the order that they ask for holds. */
 export class FollowedKinds implements FollowedDefinitions {
   readonly orderKeys: readonly NonNullable<EventKind['orderKey']>[];
   readonly definitions: proto.WorkerDefinitions | undefined;
   private readonly catalog: EventCatalog;
   private readonly kinds: readonly EventKind[];
+  /** The kinds whose ordering keys the consumer group gets. */
+  private readonly ordering: readonly EventKind[];
   /** One kind for each tag prefix that orders events. Empty until the consumer group is known to use that order. */
   private readonly byOrderTag = new Map<string, EventKind>();
 
-  constructor(catalog: EventCatalog, kinds = catalog.kinds) {
+  constructor(catalog: EventCatalog, kinds = catalog.kinds, options: FilterOptions = {}) {
     const globsOf = (some: readonly EventKind[]): string[] => some.map(({ template }) => template.glob);
     const all = globsOf(catalog.kinds);
     const selected = new Set(globsOf(kinds));
     const fits = all.length <= LIMITS.queryTemplates && all.join('').length <= LIMITS.queryBytes;
     this.catalog = catalog;
     this.kinds = kinds;
-    this.orderKeys = [...new Set(kinds.flatMap(({ orderKey }) => orderKey ?? []))];
+    this.ordering = withoutOverriding(kinds, selectedBy(kinds, termsOf(options)));
+    this.orderKeys = [...new Set(this.ordering.flatMap(({ orderKey }) => orderKey ?? []))];
     this.definitions = fits
       ? { selected: [...selected], others: all.filter((glob) => !selected.has(glob)) }
       : undefined;
   }
 
-  checkOrder(group: string, stored: readonly OrderRule[], filter: NamespacePatterns): void {
-    const globs = globsOfPatterns(filter);
-    const kinds = this.kinds.filter(
-      ({ template }) =>
-        globs.includes(template.glob) || globs.some((glob) => mayLieBelow(glob, template.text, filter.ignoreCase)),
-    );
-    const [actual, defined] = [new RuleIndex(stored), new RuleIndex(this.kinds.flatMap((kind) => ruleOf(kind) ?? []))];
+  requireConsistentOrder(filter: proto.Filter | undefined): void {
+    const kinds = selectedBy(this.kinds, filter);
+    const defined = indexOf(kinds);
+    const tagged = new Map(kinds.map((kind) => [ruleOf(kind)?.tag?.slice(0, -1), kind]));
+    for (const kind of kinds) {
+      const { text } = kind.template;
+      if (kind.hasOrderBy && !defined.ordersLike(ruleOf(kind), text))
+        throw invalidArgument(
+          `${text}.orderBy: is ${describe(ruleOf(kind))}, but another definition orders these events by ` +
+            `${describe(defined.ruleFor(text))}; give both the same orderBy`,
+        );
+      for (const [name, other] of kind.hasOrderBy ? [] : tagged)
+        if (name !== undefined && kind.tags !== undefined && givesValue(kind.tags, name))
+          throw invalidArgument(`${text}: its events ${unorderedBeside(kind, other)}`);
+    }
+  }
+
+  spansNamespaces(filters: readonly (proto.Filter | undefined)[]): boolean {
+    const kinds = [...new Set(filters.flatMap((filter) => selectedBy(this.catalog.kinds, filter)))];
+    const defined = indexOf(kinds);
+    const keyed = kinds.flatMap(({ template: { text } }) => {
+      const rule = defined.ruleFor(text);
+      if (rule === undefined) return [];
+      const rest = text.split('/').slice(rule.namespace?.split('/').length);
+      return [{ rule, isWide: rule.tag !== undefined || rest.some((part) => part.startsWith('{')) }];
+    });
+    return keyed.some(({ isWide }) => isWide) || new Set(keyed.map(({ rule }) => rule)).size < keyed.length;
+  }
+
+  checkOrder(group: string, stored: readonly OrderRule[], filter: proto.Filter | undefined): void {
+    const kinds = selectedBy(this.kinds, filter);
+    const [actual, defined] = [new RuleIndex(stored), indexOf(this.ordering)];
     const ambiguous: EventKind[] = [];
     for (const kind of kinds) {
       const { text, parameters } = kind.template;
@@ -43,21 +81,18 @@ export class FollowedKinds implements FollowedDefinitions {
       const isOverridden = !defined.ordersLike(own, text);
       if (own?.tag !== undefined) this.byOrderTag.set(own.tag, kind);
       if (!kind.hasOrderBy && !isOverridden && parameters.length > 1) ambiguous.push(kind);
-      const differs = (wanted: OrderRule | undefined, remedy: string): void =>
+      if (!actual.ordersLike(effective, text))
         warnOnce(
           'FLOTILLA_ORDER_DIFFERS',
           `consumer group ${group} orders ${text} by ${describe(actual.ruleFor(text))}, but the orderBy of its ` +
-            `definition is ${describe(wanted)}; ${remedy}`,
+            `definition is ${describe(effective)}; another release has set that order: if it was rolled back, ` +
+            "call set({ order: 'entity' })",
         );
-      if (!actual.ordersLike(effective, text))
-        differs(effective, "another release has set that order: if it was rolled back, call set({ order: 'entity' })");
-      else if (kind.hasOrderBy && isOverridden)
-        differs(own, 'the longer orderBy of another definition also covers it, so give both the same one');
     }
     warnOfAmbiguity(group, ambiguous);
   }
 
-  /** A tag comes from a function or from the producer, so only an event shows whether it has one. */
+  /** Another program may have stored the event. */
   checkTags(group: string, event: Event): void {
     const kind = this.byOrderTag.size === 0 ? undefined : this.catalog.kindAt(event.namespace);
     const problem = kind && this.tagProblemOf(kind, event);
@@ -74,19 +109,55 @@ export class FollowedKinds implements FollowedDefinitions {
       const other = kind.hasOrderBy
         ? undefined
         : tags.map((tag) => this.byOrderTag.get(tag.slice(0, tag.indexOf(':') + 1))).find(Boolean);
-      if (other === undefined) return undefined;
-      const entity = kind.template.entity ?? kind.template.text;
-      return (
-        `can run beside ${other.template.text} events with the same tag, because its definition has no orderBy; ` +
-        `set it to '${entity}' to keep this order, or to ${describe(ruleOf(other))} if the events of one ${entity} ` +
-        'may run out of order'
-      );
+      return other && unorderedBeside(kind, other);
     }
     const { length } = tags.filter((tag) => tag.startsWith(prefix));
     if (length > 1) return `has several tags for its orderBy ${describe(rule)}; only the first in sort order counts`;
     if (length === 1 || kind.omitsTag(prefix.slice(0, -1), event)) return undefined;
     return `lacks the tag of its orderBy ${describe(rule)}, so it is not ordered by it; derive it in every writer`;
   }
+}
+
+/** Invalid terms are left for the call to reject. */
+function termsOf({ glob, subtree, templates, ignoreCase = false }: FilterOptions): Partial<proto.Filter> {
+  return { globs: textsOf(glob), subtrees: textsOf(subtree), templates: textsOf(templates), ignoreCase };
+}
+
+/** The kinds of which a filter may select events. */
+function selectedBy(kinds: readonly EventKind[], filter: Partial<proto.Filter> | undefined): EventKind[] {
+  const { types = [], exclude = [], ignoreCase = false } = filter ?? {};
+  const fold = (text: string): string => (ignoreCase ? text.toLowerCase() : text);
+  const globs = globsOfPatterns(patternsOf(filter ?? {})).map(fold);
+  const excluded = exclude.length > 0 ? compileNamespaces({ globs: exclude, ignoreCase }) : undefined;
+  const isOtherType = ({ type }: EventKind): boolean => type !== undefined && !types.includes(type);
+  // If no default type is listed, the events get their types by hand.
+  const byType = types.length > 0 && !kinds.every(isOtherType);
+  return kinds.filter(
+    (kind) =>
+      (globs.includes(kind.template.glob) || globs.some((glob) => mayMatchTemplate(glob, fold(kind.template.text)))) &&
+      !(byType && isOtherType(kind)) &&
+      !excluded?.matches(kind.template.text),
+  );
+}
+
+/** Leaves out the kinds that are not followed, if their key would replace the `orderBy` of one that is. */
+function withoutOverriding(kinds: readonly EventKind[], followed: readonly EventKind[]): EventKind[] {
+  const overrides = (other: EventKind, kind: EventKind): boolean =>
+    kind.hasOrderBy && !indexOf([kind, other]).ordersLike(ruleOf(kind), kind.template.text);
+  return kinds.filter((other) => followed.includes(other) || !followed.some((kind) => overrides(other, kind)));
+}
+
+function indexOf(kinds: readonly EventKind[]): RuleIndex {
+  return new RuleIndex(kinds.flatMap((kind) => ruleOf(kind) ?? []));
+}
+
+function unorderedBeside({ template }: EventKind, other: EventKind): string {
+  const entity = template.entity ?? template.text;
+  return (
+    `can run beside ${other.template.text} events with the same tag, because its definition has no orderBy; ` +
+    `set it to '${entity}' to keep this order, or to ${describe(ruleOf(other))} if the events of one ${entity} ` +
+    'may run out of order'
+  );
 }
 
 function warnOfAmbiguity(group: string, [first, ...others]: readonly EventKind[]): void {

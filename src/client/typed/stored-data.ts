@@ -1,4 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
+import { crc32 } from 'node:zlib';
 import { decodePayload, encodePayload } from '../../codecs/index.js';
 import { isPlain } from '../options/plain-values.js';
 import { type StandardSchema, validate } from './standard-schema.js';
@@ -7,8 +8,6 @@ export interface StoredData {
   readonly data: Uint8Array | undefined;
   /** The value that readers will get. */
   readonly output: unknown;
-  /** False if the schema gives a different value on each read. */
-  readonly isStable: boolean;
 }
 
 /**
@@ -21,13 +20,13 @@ export function storedData(schema: StandardSchema, value: unknown, contentType: 
   const decode = (data: Uint8Array | undefined): unknown => data && decodePayload(data, contentType);
   const input = encode(value);
   const output = validate(schema, decode(input));
-  const unchanged = { data: input, output, isStable: true };
+  const unchanged = { data: input, output };
 
   const attempt = (candidate: () => unknown): StoredData | undefined => {
     try {
       const data = encode(candidate());
       if (data !== undefined && input !== undefined && Buffer.compare(data, input) === 0) return unchanged;
-      return isDeepStrictEqual(validate(schema, decode(data)), output) ? { data, output, isStable: true } : undefined;
+      return isDeepStrictEqual(validate(schema, decode(data)), output) ? { data, output } : undefined;
     } catch {
       // The candidate has no encoding, or is not valid input for the schema.
       return undefined;
@@ -38,7 +37,9 @@ export function storedData(schema: StandardSchema, value: unknown, contentType: 
   // comparison detects.
   const stored =
     attempt(() => (hasInstance(output) ? value : output)) ?? attempt(() => withKeysOf(output, decode(input)));
-  return stored ?? { data: input, output, isStable: isDeepStrictEqual(validate(schema, decode(input)), output) };
+  if (stored !== undefined) return stored;
+  if (isDeepStrictEqual(validate(schema, decode(input)), output)) return unchanged;
+  throw new TypeError('the schema gives another value on each read; generate ids and times before the append');
 }
 
 /** Whether the schema would accept its own output, if that were stored, and turn it into another value. */
@@ -80,4 +81,19 @@ function withKeysOf(output: unknown, input: unknown): unknown {
   if (Array.isArray(output) && Array.isArray(input)) return input.map((each, at) => withKeysOf(output[at], each));
   if (!isPlain(output) || !isPlain(input)) return input;
   return Object.fromEntries(Object.entries(output).map(([key, each]) => [key, withKeysOf(each, input[key])]));
+}
+
+/** Ignores the order of keys, which databases change. Undefined if the value has no JSON form. */
+export function checksumOf(data: unknown): number | undefined {
+  try {
+    return crc32(JSON.stringify([data], comparable));
+  } catch {
+    return undefined;
+  }
+}
+
+function comparable(_key: string, value: unknown): unknown {
+  if (typeof value === 'bigint') return String(value);
+  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
+  return Object.fromEntries(Object.entries(value).sort(([left], [right]) => (left < right ? -1 : 1)));
 }

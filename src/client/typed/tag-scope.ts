@@ -6,7 +6,6 @@ import { checkTexts } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import { isNearParameter } from '../options/option-names.js';
 import { nameOf } from '../options/tag-terms.js';
-import { warnOnce } from '../options/warnings.js';
 import type { EventCatalog } from './event-catalog.js';
 import { parameterOf, parameterValue } from './namespace-template.js';
 import { checkedTagOf } from './tag-values.js';
@@ -17,8 +16,7 @@ export interface TagNames {
   readonly tags: readonly string[];
   /**
    * The template parameters that also identify the aggregate, such as `['tenant']`, or `[]` if the tags alone do.
-   * If omitted, each parameter that a call passes narrows the aggregate, except for the last one of a template. That
-   * implicit narrowing causes a warning.
+   * If omitted, a call that passes another parameter of a template is refused.
    */
   readonly params?: readonly string[] | undefined;
 }
@@ -31,10 +29,8 @@ export class TagScope implements NewEventsCheck {
   readonly keys: readonly string[];
   private readonly tags: readonly string[];
   private readonly params: readonly string[];
-  /** The parameters that narrow the query if a call passes them. */
-  private readonly optional: readonly string[];
-  /** The parameters that could be meant to narrow it, or could just be properties of the caller's object. */
-  private readonly ambiguous: readonly string[];
+  /** The parameters that could be meant to narrow the query, or could just be properties of the caller's object. */
+  private readonly unlisted: readonly string[];
   private readonly handled: EventCatalog;
   private readonly selectsUnknown: boolean;
   private hasValidQuery = false;
@@ -50,35 +46,21 @@ export class TagScope implements NewEventsCheck {
     for (const name of params)
       if (!handled.parameters.has(name))
         throw invalidArgument(`scope.params: no template in evolve has the parameter {${name}}`);
-    const others = scope.params === undefined ? [...handled.parameters].filter((name) => !tags.includes(name)) : [];
-    const outer = handled.kinds.flatMap(({ template }) => template.parameters.slice(0, -1));
     this.keys = [...new Set([...tags, ...params])];
     this.tags = tags;
     this.params = params;
-    this.optional = others.filter((name) => outer.includes(name));
-    this.ambiguous = others.filter((name) => !outer.includes(name));
+    this.unlisted = scope.params === undefined ? [...handled.parameters].filter((name) => !tags.includes(name)) : [];
     this.handled = handled;
     this.selectsUnknown = selectsUnknown;
   }
 
   queryOf(given: unknown): Pick<Model<unknown, unknown>, 'of' | 'checkedFilter'> {
     const tags = this.tags.map((name) => checkedTagOf(name, parameterValue(given, name), `params.${name}`));
-    const isGiven = (name: string): boolean => name in (given as object);
-    const implicit = this.optional.filter(isGiven);
-    if (implicit.length > 0) this.checkImplicit(implicit, given as object);
-    for (const name of this.ambiguous.filter(isGiven))
-      warnOnce(
-        'FLOTILLA_IGNORED_PARAMS',
-        `the aggregate of the tags ${this.tags.join(', ')} covers every {${name}}, although one was passed; ` +
-          `to confirm that, add ${paramsText(implicit)} to its scope; ` +
-          `if you also list '${name}', its rule holds only within one {${name}}`,
-      );
-    for (const name of this.optional) if (!isGiven(name)) this.warnOfNearMiss(name, given as object);
-    const names = [...this.params, ...implicit];
-    const globs = this.globsOf(Object.fromEntries(names.map((name) => [name, parameterValue(given, name)])));
+    if (this.unlisted.length > 0) this.refuseUnlisted(given as object);
+    const globs = this.globsOf(Object.fromEntries(this.params.map((name) => [name, parameterValue(given, name)])));
     const checkedFilter = filterToProto({ anyOf: [{ globs, tags }] });
     // Without parameters, the queries of one definition differ only in their tags, which were checked above.
-    if (!this.hasValidQuery || names.length > 0) compileFilter(checkedFilter);
+    if (!this.hasValidQuery || this.params.length > 0) compileFilter(checkedFilter);
     this.hasValidQuery = true;
     return { of: { anyOf: [{ glob: globs, tags }] }, checkedFilter };
   }
@@ -92,32 +74,16 @@ export class TagScope implements NewEventsCheck {
     if (tagged.length > 0) this.checkValues(tagged, filters, isSelected);
   }
 
-  /** A program may mean to narrow by these parameters, or pass them by accident. */
-  private checkImplicit(names: readonly string[], given: object): void {
-    const listed = names.map((name) => `{${name}}`).join(' and ');
-    const advice =
-      `add params: [] to its scope for a rule across every ${listed}, ` +
-      `or ${paramsText(names)} for a rule within one`;
-    const aggregate = `the aggregate of the tags ${this.tags.join(', ')}`;
-    // Ignoring a missing tenant would decide a command on the events of all tenants.
-    const missing = names.find((name) => Reflect.get(given, name) === undefined);
-    if (missing !== undefined) throw invalidArgument(`params.${missing}: is undefined in ${aggregate}; ${advice}`);
-    warnOnce(
-      'FLOTILLA_IMPLICIT_PARAMS',
-      `${aggregate} over ${this.handled.kinds[0]?.template.text} covers only the ${listed} that was passed; ` +
-        `this implicit narrowing is deprecated: ${advice}`,
-    );
-  }
-
-  /** Only a warning, because the key may be an unrelated property of the caller's object. */
-  private warnOfNearMiss(name: string, given: object): void {
-    for (const key of Object.keys(given))
-      if (!this.keys.includes(key) && !this.handled.parameters.has(key) && isNearParameter(key, name))
-        warnOnce(
-          'FLOTILLA_IGNORED_PARAMS',
-          `the aggregate of the tags ${this.tags.join(', ')} covers every {${name}}, because the key "${key}" is ` +
-            `ignored; add params: [] to its scope to confirm that, or ${paramsText([name])} for a rule within one`,
+  private refuseUnlisted(given: object): void {
+    const others = Object.keys(given).filter((key) => !this.keys.includes(key));
+    for (const name of this.unlisted) {
+      const key = name in given ? name : others.find((each) => isNearParameter(each, name));
+      if (key !== undefined)
+        throw invalidArgument(
+          `params.${key}: may or may not narrow the aggregate of the tags ${this.tags.join(', ')}; add params: [] ` +
+            `to its scope for a rule across every {${name}}, or params: ['${name}'] for a rule within one`,
         );
+    }
   }
 
   private globsOf(params: Readonly<Record<string, string>>): string[] {
@@ -150,10 +116,7 @@ export class TagScope implements NewEventsCheck {
     }
   }
 
-  /**
-   * Detects a command that checks one value and stores another. That can be intended, so it is refused only if the two
-   * are spellings of the same text. The messages leave out the values, which are often personal data.
-   */
+  /** Refuses a command that checks one value and stores another. The messages omit the values, which may be private. */
   private checkValues(events: readonly NewEvent[], filters: readonly proto.Filter[], isSelected: IsSelected): void {
     const queries = filters.map((filter) => compileQuery(filter));
     const unused = queries.filter((query) => !events.some((event) => matchesQuery(query, event)));
@@ -167,7 +130,10 @@ export class TagScope implements NewEventsCheck {
       if (event.tags?.some((tag) => !checked.has(tag) && spellings.has(normalized(tag))))
         throw invalidArgument(`${problem}; the values differ in case or spacing, so normalize both in the same way`);
       if (!isSelected(event))
-        warnOnce('FLOTILLA_UNCOVERED_EVENT', `${problem}; pass the aggregate the values that the definition derives`);
+        throw invalidArgument(
+          `${problem}; pass the aggregate the values that the definition derives, ` +
+            'or add an aggregate that selects the new event to the command',
+        );
     }
   }
 }
@@ -180,10 +146,6 @@ function rootsOf(templates: readonly string[], params: object): string[] {
     return last < 0 ? [] : [`${components.slice(0, last + 1).join('/')}/**`];
   });
   return roots.length > 0 ? roots : ['/**'];
-}
-
-function paramsText(names: readonly string[]): string {
-  return `params: [${names.map((name) => `'${name}'`).join(', ')}]`;
 }
 
 function normalized(tag: string): string {

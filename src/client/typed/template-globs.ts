@@ -1,7 +1,7 @@
 import { invalidArgument } from '../../base/index.js';
 import { escapeParameter, excerpt, GLOB_KEYS, literalGlob, SUBTREE_KEYS } from '../../event/index.js';
 import type { TagValues } from '../options/tag-types.js';
-import { warnOfTag } from './derived-tags.js';
+import { unknownTag } from './derived-tags.js';
 import { parameterOf, parameterValue } from './namespace-template.js';
 import { tagsOf } from './tag-values.js';
 
@@ -72,7 +72,7 @@ function selectedTags(events: Vocabulary, values: Record<string, unknown>): stri
   const tags = Object.keys(values).flatMap((name) => {
     const some = tagsOf({ [name]: values[name] } as TagValues, 'tags');
     if (some.length === 0) throw invalidArgument(`tags.${name}: has no value`);
-    if (events.lacksTag(name)) warnOfTag(name);
+    if (events.lacksTag(name)) throw unknownTag(name, 'tags');
     return some;
   });
   if (tags.length === 0) throw invalidArgument('tags: at least one tag is required');

@@ -291,7 +291,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     options?: TypedFilter<GroupOptions, Schemas, IsStrict, Glob>,
   ): ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>> {
     const { options: settings, kinds } = this.follow<GroupOptions>(options, checkGroupOptions);
-    const followed = new FollowedKinds(this.catalog, kinds);
+    const followed = new FollowedKinds(this.catalog, kinds, settings);
     const form = this.formOf<Glob>(kinds);
     const group = new ConsumerGroup(this.context, name, settings, form, followed.orderKeys, followed);
     const check = this.coverage.checkOf(this.catalog, settings);

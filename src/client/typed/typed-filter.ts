@@ -41,12 +41,17 @@ export function selectionOf<Options extends FilterOptions>(events: EventCatalog,
     .filter((term) => term);
   // Globs are preferred, because existing consumer groups and projections have stored them.
   const fits = terms.length <= LIMITS.filterTerms && Buffer.byteLength(terms.join('')) <= LIMITS.filterBytes;
-  return { options: { ...options, glob: fits ? globs : undefined, templates: fits ? undefined : globs }, kinds };
+  const { glob: _, ...others } = options;
+  return { options: Object.assign(others as Options, fits ? { glob: globs } : { templates: globs }), kinds };
 }
 
-function selectedKinds(events: EventCatalog, { glob, subtree, templates }: FilterOptions): Selection<never>['kinds'] {
+const NAMESPACE_KEYS = ['glob', 'subtree', 'templates'];
+
+function selectedKinds(events: EventCatalog, given: FilterOptions): Selection<never>['kinds'] {
+  const { glob, subtree, templates } = given;
   if (subtree !== undefined || templates !== undefined) return undefined;
-  if (glob === undefined || glob === null) return events.kinds;
+  // A key without a value is left for the call to refuse.
+  if (glob === undefined || glob === null) return NAMESPACE_KEYS.some((key) => key in given) ? undefined : events.kinds;
   const patterns = [glob].flat();
   // A list without any parameter is a list of ordinary globs.
   const isDerived = patterns.every((each) => events.has(each)) && patterns.some((each) => each.includes('{'));

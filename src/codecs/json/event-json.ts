@@ -121,8 +121,8 @@ const KEYS = [
   'occurredAt',
 ];
 
-/** The further keys of a versioned draft of the typed client. They are valid only together. */
-const DRAFT_KEYS = ['template', 'dataVersion'];
+/** The further keys of a draft of the typed client. They are valid only with `template` and `dataVersion`. */
+const DRAFT_KEYS = ['template', 'dataVersion', 'derivedTags'];
 
 /**
  * Parses one line of JSON as an event to append, which must still pass `checkNewEvent`. A line without a namespace uses
@@ -184,7 +184,7 @@ function eventRecord(line: string, field: string, defaultContentType?: string): 
 }
 
 function newEventOf(record: ReadonlyMap<string, unknown>, field: string, defaultNamespace?: string): NewEvent {
-  const isDraft = DRAFT_KEYS.every((key) => record.has(key));
+  const isDraft = record.has('template') && record.has('dataVersion');
   for (const key of record.keys()) {
     if (!KEYS.includes(key) && !(isDraft && DRAFT_KEYS.includes(key)))
       throw invalidArgument(`${field}: the key ${excerpt(key)} is unknown: use ${KEYS.join(', ')}`);

@@ -201,7 +201,7 @@ test(
 );
 
 test(
-  'a command may append events of other entities, with tags added by hand, or without an optional tag',
+  'a command may append events of other kinds, with tags added by hand, or without an optional tag',
   withClient(async (client) => {
     const data = z.object({ coupon: z.string().optional(), gift: z.string().optional() });
     const events = defineEvents({
@@ -210,7 +210,6 @@ test(
     });
     const order = (given: z.input<typeof data>, tags?: string[]) => events.event(PLACED, { id: 1 }, given, { tags });
     const cases = [
-      ['coupon', [order({ coupon: 'other' })], 0],
       ['coupon', [order({})], 0],
       ['gift', [events.event(PAID, { id: 1 })], 0],
       ['gift', [order({}), order({ gift: 'a' })], 1],

@@ -9,7 +9,6 @@ import { fc } from '../../support/fast-check.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { scaled } from '../../support/scale.js';
 import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
 
 const PRICED = '/items/{id}/priced';
 const namespace = '/items/1/priced';
@@ -22,11 +21,11 @@ const v3 = defineEvents({ [PRICED]: { data, version: 3, upcast: [times(100), tim
 const json = <Value>(value: Value): Value => JSON.parse(JSON.stringify(value));
 const COPIES = { json, spread: (value: EventInput) => ({ ...value }), clone: structuredClone<EventInput> };
 
-test('either client appends a copy of a draft or an event with its version, tags and metadata', (context) =>
+test(
+  'either client appends a copy of a draft or an event with its version, tags and metadata',
   withTestCluster({}, async ({ client }) => {
-    const warnings = captureWarnings(context);
     const store = client.typed(v2);
-    let hasLost = false;
+    let refusals = 0;
     const anyCase = fc.record({
       metadata: anyMetadata,
       tags: anyTags,
@@ -42,18 +41,22 @@ test('either client appends a copy of a draft or an event with its version, tags
       for (const step of steps) copy = COPIES[step](copy);
       // A cloned Map is a built-in one, which has no JSON form.
       const isEmptied = origin !== 'draft' && /^(spread,)*clone.*json/.test(steps.join());
-      const expected = new Map(isEmptied ? [] : metadata).set('flotilla-version', '2');
+      const expected = new Map(metadata).set('flotilla-version', '2');
       for (const writer of [client, store]) {
-        const read = await store.get((await writer.produce(copy as never)).id);
+        const appending = writer.produce(copy as never);
+        if (isEmptied && metadata.size > 0) {
+          refusals++;
+          await assert.rejects(appending, { code: 'INVALID_ARGUMENT', message: /has lost its metadata/ });
+          continue;
+        }
+        const read = await store.get((await appending).id);
         assert.deepEqual([read.data, read.tags, read.metadata], [{ price: 500 }, tags, expected]);
       }
-      hasLost ||= isEmptied && metadata.size > 0;
-      assert.equal(warnings.length, Number(hasLost));
     });
     await fc.assert(property, { numRuns: scaled(80, 3000) });
-    assert.equal(warnings.length, 1);
-    assert.match(String(warnings[0]), /has lost its metadata/);
-  })());
+    assert.ok(refusals > 0);
+  }),
+);
 
 test(
   'the metadata of a read event is a Map that JSON writes as an object',
@@ -148,9 +151,9 @@ test(
   }),
 );
 
-test('a newer client keeps the version of any stored draft, and warns if it cannot tell', (context) =>
+test(
+  'a newer client keeps the version of any stored draft',
   withTestCluster({}, async ({ client }) => {
-    const warnings = captureWarnings(context);
     const store = client.typed(v3);
     const priceOf = async (input: unknown) => (await store.get((await store.produce(input as never)).id)).data.price;
     for (const options of [{}, { type: 'own' }]) {
@@ -163,19 +166,12 @@ test('a newer client keeps the version of any stored draft, and warns if it cann
       }
       assert.equal(await priceOf({ namespace, data: { price: 7 }, ...options }), 7);
     }
-    const released = { namespace, data: { price: 5 }, type: 'items.priced' };
-    assert.deepEqual(v1.event(PRICED, { id: 1 }, { price: 5 }), released);
-    assert.equal(warnings.length, 0);
-    assert.equal(await priceOf(released), 5);
-    assert.equal(warnings.length, 1);
-    assert.match(warnings.join(), /looks like a draft without a version/);
-    await priceOf(v1.event(PRICED, { id: 1 }, { price: 5 }));
-    assert.match(warnings.join(), /may be a draft of version 1/);
-  })());
+  }),
+);
 
-test('refuses a copy whose data the schema would transform again', (context) =>
+test(
+  'refuses a copy whose data the schema would transform again',
   withTestCluster({}, async ({ client }) => {
-    const warnings = captureWarnings(context);
     const store = client.typed(
       defineEvents({
         '/cents': { data: z.object({ price: z.number().transform((euros) => euros * 100), note: z.string() }) },
@@ -185,19 +181,17 @@ test('refuses a copy whose data the schema would transform again', (context) =>
     const stored = async (input: EventInput) => store.get((await client.produce(input)).id);
     const cents = await stored({ namespace: '/cents', data: { price: 5, note: '' } });
     const trimmed = await stored({ namespace: '/trimmed', data: { note: ' a ', at: 0 } });
-    const reordered = { ...cents, data: { note: '', price: 500 } };
+    const changed = { ...cents, data: { note: 'new', price: 500 } };
     for (const copy of Object.values(COPIES))
       for (const writer of [client, store]) {
-        for (const event of [cents, reordered])
+        for (const event of [cents, changed])
           await assert.rejects(writer.produce(copy(event) as never), /would transform it again/);
         assert.deepEqual((await store.get((await writer.produce(copy(trimmed) as never)).id)).data, trimmed.data);
       }
     assert.deepEqual((await stored(await client.get(cents.id))).data, cents.data);
     await client.produce({ ...cents, namespace: '/audit' });
-    assert.equal(warnings.length, 0);
-    assert.deepEqual((await stored({ ...cents, data: { price: 7, note: '' } })).data, { price: 700, note: '' });
-    assert.match(warnings.join(), /transformed again/);
-  })());
+  }),
+);
 
 test(
   'metadata in the initial state of an aggregate keeps its JSON form',

@@ -57,7 +57,7 @@ for (const [name, { stored, retry }] of Object.entries(UPGRADES))
     }),
   );
 
-test('the JSON of a draft never changes, because programs derive idempotency keys from it', () => {
+test('the JSON of a draft is stable, because programs derive idempotency keys from it', () => {
   const definition = { data: z.unknown(), tags: () => ({ shop: 1 }) };
   const { event } = defineEvents({
     '/bare': z.object({ plan: z.string().default('free') }),
@@ -74,14 +74,14 @@ test('the JSON of a draft never changes, because programs derive idempotency key
   assert.deepEqual(
     drafts.map((draft) => JSON.stringify(draft)),
     [
-      '{"namespace":"/bare","data":{},"timestamp":null}',
-      '{"namespace":"/first/7","data":"text","type":"first","tags":["shop:1"],' +
-        '"contentType":"text/plain; flotilla=string","timestamp":null}',
+      '{"namespace":"/bare","data":{},"template":"/bare","dataVersion":1}',
+      '{"namespace":"/first/7","data":"text","type":"first","tags":["shop:1"],"derivedTags":["shop:1"],' +
+        '"contentType":"text/plain; flotilla=string","template":"/first/{id}","dataVersion":1}',
       '{"tags":["vip","shop:1"],"metadata":{"user":"u7"},"delayMs":5,"namespace":"/first/7","data":{"total":1},' +
-        '"type":"first","timestamp":null}',
+        '"type":"first","derivedTags":["shop:1"],"template":"/first/{id}","dataVersion":1}',
       '{"namespace":"/second/7","data":{"total":1},"type":"second",' +
         '"metadata":{"flotilla-version":"2","flotilla-compatible-since":"1"},"tags":["shop:1"],' +
-        '"template":"/second/{id}","dataVersion":2}',
+        '"derivedTags":["shop:1"],"template":"/second/{id}","dataVersion":2}',
     ],
   );
 });

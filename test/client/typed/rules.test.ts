@@ -6,7 +6,6 @@ import { defineEvents } from '../../../src/client/index.js';
 import { conditionsIn } from '../../../src/http/events/append.js';
 import { createTestCluster } from '../../../src/testing/index.js';
 import { toArray } from '../../support/to-array.js';
-import { captureWarnings } from '../../support/warnings.js';
 
 const REGISTERED = '/users/{id}/registered';
 const data = z.object({ email: z.string() });
@@ -16,51 +15,43 @@ const rules = { initial: () => false, evolve: { [REGISTERED]: () => true } };
 const IsTaken = users.aggregate({ tags: ['email'] }, rules);
 const registered = (id: number, email: string) => users.event(REGISTERED, { id }, { email });
 
-test('refuses or reports a command that checks one tag value and stores another', async (context) => {
+const refused = (message: RegExp) => ({ code: 'INVALID_ARGUMENT', message });
+
+test('refuses a command that checks one tag value and stores another', async () => {
   await using cluster = await createTestCluster();
-  const [store, warnings] = [cluster.client.typed(users), captureWarnings(context)];
+  const store = cluster.client.typed(users);
   const register = (checked: string[], stored = checked) =>
     store.change({ taken: checked.map((email) => store.aggregate(IsTaken, { email })) }, () =>
       stored.map((email, id) => registered(id, email)),
     );
   for (const emails of [['Ann'], ['ann '], ['bob', 'Ann']]) await assert.rejects(register(emails), /case or spacing/);
+  await assert.rejects(register(['ann+shop'], ['ann']), refused(/does not select the new \/users.*add an aggregate/));
   assert.deepEqual(await toArray(store.read()), []);
-  await register(['old', 'new'], ['new']);
-  assert.deepEqual(warnings, []);
-  await register(['ann+shop'], ['ann']);
-  assert.match(warnings.join(), /does not select the new \/users/);
+  assert.equal((await register(['old', 'new'], ['new']))?.count, 1);
 });
 
-test('warns of conditions and erasures that no defined event can match', async (context) => {
+test('refuses conditions and selections that no defined event can match', async () => {
   await using cluster = await createTestCluster();
-  const [store, warnings] = [cluster.client.typed(users), captureWarnings(context)];
-  const expectNone = ['/users/1/*', '/**/reg*', REGISTERED, { subtree: '/users/1' }, { tags: { email: 'ann' } }];
-  await store.append([registered(1, 'ann')], { expectNone });
-  assert.equal(warnings.length, 0);
+  const store = cluster.client.typed(users);
+  const producer = await store.openProducer('named');
   for (const options of [
     { expectNone: '/users/1' },
-    { expectNone: 'email:ann' },
+    { expectNone: ['email:ann'] },
     { expectNone: { glob: '/users/*/registerd' } },
     { expectNone: { subtree: '/user' } },
     { expectNone: { tags: ['mail:ann'] } },
     { expectNone: { tags: { emial: 'ann' } } },
     { expectLast: { namespace: '/users/1', id: null } },
-  ]) {
-    await store.append([registered(1, 'ann')], options as never);
-    assert.equal(warnings.splice(0).length, 1, JSON.stringify(options));
-  }
-  await store.erase({ tags: { eMail: 'ann' } } as never);
-  assert.match(warnings.join(), /no definition derives the tag "eMail"/);
-});
-
-test('derives tags from the stored data only, and keeps those that the caller passed', (context) => {
-  const warnings = captureWarnings(context);
-  const draft = users.event(REGISTERED, { id: 1 }, { email: 'ann' }, { tags: ['vip'] });
-  for (const copy of [draft, structuredClone(draft), JSON.parse(JSON.stringify(draft))])
-    assert.deepEqual(users.encode([{ ...copy, data: { email: 'bob' } }])[0]?.tags, ['vip', 'email:bob']);
-  assert.match(warnings.join(), /stored without a "email" tag/);
-  const aliased = users.event(REGISTERED, { id: 1 }, { email: 'ann' }, { tags: ['email:alias'] });
-  assert.deepEqual(users.encode([aliased])[0]?.tags, ['email:alias', 'email:ann']);
+  ])
+    for (const writer of [store, producer])
+      await assert.rejects(writer.append([registered(1, 'ann')], options as never), refused(/no defin.*; correct/));
+  const misspelled = { tags: { eMail: 'ann' } } as never;
+  await assert.rejects(store.erase(misspelled), refused(/no definition derives the tag "eMail"/));
+  assert.throws(() => store.read(misspelled), refused(/"eMail"/));
+  assert.throws(() => store.group('mail', misspelled), refused(/"eMail"/));
+  assert.deepEqual(await toArray(store.read()), []);
+  const expectNone = ['/users/1/*', '/**/reg*', REGISTERED, { subtree: '/users/1' }, { tags: { email: 'ann' } }];
+  assert.equal((await store.append([registered(1, 'ann')], { expectNone })).count, 1);
 });
 
 test('unknownEvents protects an aggregate of tags from the events of a later release', async () => {
@@ -78,9 +69,8 @@ test('unknownEvents protects an aggregate of tags from the events of a later rel
   await assert.rejects(command, { reason: 'UNKNOWN_DEFINITION' });
 });
 
-test("a tenant narrows an aggregate of tags, but another entity's id does not", async (context) => {
+test('only the listed parameters narrow an aggregate of tags', async () => {
   await using cluster = await createTestCluster();
-  const warnings = captureWarnings(context);
   const Booked = '/t/{tenant}/bookings/{id}/booked';
   const hotel = defineEvents({ [Booked]: { tags: () => ({ room: 1 }) } });
   const store = cluster.client.typed(hotel);
@@ -90,25 +80,16 @@ test("a tenant narrows an aggregate of tags, but another entity's id does not", 
     return store.aggregate(Room, { room: 1, ...key }).read();
   };
   for (const [tenant, expected] of Object.entries({ a: 2, '*': 1, 'b/c': 1 }))
-    assert.equal(await count(undefined, { tenant }), expected);
+    assert.equal(await count(['tenant'], { tenant, id: 9 }), expected);
   assert.deepEqual(
-    [await count(undefined, {}), await count([], { tenant: 'a' }), await count(['id'], { id: 0 })],
+    [await count(undefined, { guest: 'a' }), await count([], { tenant: 'a' }), await count(['id'], { id: 0 })],
     [4, 4, 1],
   );
   assert.throws(() => count(['tenant'], {}), /params.tenant/);
-  assert.throws(() => count(undefined, { tenant: undefined }), /params.tenant.*params: \[\]/);
-  assert.match(String(warnings.shift()), /covers only the \{tenant\}.*params: \[\].*params: \['tenant'\]/);
-  assert.equal(warnings.length, 0);
-  assert.equal(await count(undefined, { tenant: 'a', id: 9 }), 2);
-  assert.match(warnings.splice(0).join(), /covers every \{id\}.*to confirm that, add params: \['tenant'\]/);
-  await count(undefined, { tenant: 'a', tenantId: 'b' });
-  await count(undefined, { guest: 'a' });
-  await count([], { tenantId: 'a' });
-  assert.equal(warnings.length, 0);
-  for (const key of ['tenantId', 'tenant_id', 'Tenant', 'tennant']) {
-    await count(undefined, { [key]: 'a' });
-    assert.match(warnings.splice(0).join(), new RegExp(`covers every \\{tenant\\}.*"${key}"`));
-  }
+  for (const key of ['tenant', 'tenantId', 'tenant_id', 'Tenant', 'tennant'])
+    for (const value of ['a', undefined])
+      assert.throws(() => count(undefined, { [key]: value }), refused(/params: \[\].*params: \['tenant'\]/));
+  assert.throws(() => count(undefined, { id: 9 }), refused(/params: \['id'\]/));
 });
 
 test("initial and the handlers get the aggregate's key", async () => {

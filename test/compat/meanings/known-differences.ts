@@ -16,6 +16,40 @@ const isRefused = ({ after: { error, stored } }: Difference<unknown>): boolean =
   error === 'INVALID_ARGUMENT' && Array.isArray(stored) && stored.length === HISTORY_EVENTS;
 
 const KNOWN: { readonly [Of in Program as Of['family']]?: readonly Known<Of>[] } = {
+  rule: [
+    {
+      reason: 'A parameter that a scope without `params` gets may or may not be meant to narrow it',
+      keys: ['error'],
+      applies: ({ program: { scope }, messages }) =>
+        typeof scope !== 'string' && scope.params === undefined && /may or may not narrow/.test(messages),
+    },
+  ],
+  write: [
+    {
+      reason: 'Every copy of a draft of version 1 keeps its version',
+      keys: ['version', 'amount'],
+      applies: ({ program: { dataVersion, copy }, after }) =>
+        dataVersion === 1 && copy !== 'fields' && after['version'] === 1,
+    },
+    {
+      reason: 'A copy of a draft loses exactly its derived tags, and only if its data has changed',
+      keys: ['tags'],
+      applies: ({ program: { origin, edits, tags }, after }) =>
+        origin.endsWith('draft') &&
+        /^((audit|customer:\w+|id:\d),?)*$/.test(String(after['tags'])) &&
+        String(after['tags']).includes('customer:ann') !== edits.includes('customer') &&
+        (tags !== 'recipient' ||
+          edits.some((edit) => /(replace|clear) tags/.test(edit)) ||
+          /bob/.test(`${after['tags']}`)),
+    },
+    {
+      reason: 'A literal with the default type, selected fields or a cloned event may have a stale version or tag',
+      keys: ['error'],
+      applies: ({ program: { origin, copy }, messages }) =>
+        (copy === 'fields' || origin === 'literal with type' || origin.endsWith('event')) &&
+        /may be new data of version|may remain from a changed copy/.test(messages),
+    },
+  ],
   selector: [
     {
       reason: 'The filter key `type` was removed. It is refused, because ignoring it would select more',

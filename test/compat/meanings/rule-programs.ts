@@ -9,10 +9,6 @@ export interface RuleProgram {
   readonly family: 'rule';
   readonly source: string;
   readonly scope: string | { readonly tags: readonly string[]; readonly params?: readonly string[] };
-  /** The passed parameters that are neither a tag of the scope nor the last one of the template. */
-  readonly outer: readonly string[];
-  /** A parameter that is passed as undefined. */
-  readonly unset: string | undefined;
 }
 
 export function ruleProgram(random: Random, root: string): RuleProgram {
@@ -53,5 +49,5 @@ for (const { tenant, course, student, email, leaves } of [\n  ${commands.map(lit
   states.push(await rule.read());
 }
 observe({ states, stored: (await all(typed.read())).map(({ namespace, tags }) => [namespace, ...tags].join(' ')) });`;
-  return { family: 'rule', source, scope, outer: extra.filter((name) => names.slice(0, -1).includes(name)), unset };
+  return { family: 'rule', source, scope };
 }

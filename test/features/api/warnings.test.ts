@@ -88,7 +88,7 @@ for (const [template, entity] of [
   ['/orders/{id}/lines/{line}/added', '/orders/{id}'],
   ['/payments/{id}/received', '/payments/{id}'],
 ])
-  test(`the first advice about ${template} keeps its order and ends the warning`, async (context) => {
+  test(`the first advice about ${template} keeps its order and ends the refusal`, async (context) => {
     await using cluster = await startTestCluster();
     const warnings = captureCodedWarnings(context);
     const tags = () => ({ order: 7 });
@@ -97,12 +97,10 @@ for (const [template, entity] of [
         defineEvents({ [template]: { tags, orderBy }, '/mails': { tags, orderBy: { tag: 'order' } } }),
       );
     await storeWith().produce({ namespace: template.replace(/\{\w+\}/g, '1') });
-    await drain(storeWith().group('before'));
-    assert.notEqual(warnings.length, 0);
-    for (const warning of warnings.splice(0)) {
-      assert.equal(/; set .*?to '(.+?)'/.exec(warning)?.[1], entity);
-      assert.match(warning, /to keep this order, or to .* may run out of order/);
-    }
+    await assert.rejects(
+      storeWith().group('before').create(),
+      ({ message }: Error) => /; set it to '(.+?)' to keep this order/.exec(message)?.[1] === entity,
+    );
     await drain(storeWith(entity).group('after'));
     assert.deepEqual(warnings, []);
   });

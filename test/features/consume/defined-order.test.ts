@@ -1,7 +1,8 @@
-/** Tests that each `orderBy` takes effect or causes a warning. */
+/** Tests that each `orderBy` takes effect or is refused. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defineEvents } from '../../../src/client/index.js';
+import { until } from '../../support/until.js';
 import { drain, setUp } from './release-fixture.js';
 
 const PAID = '/accounts/{account}/orders/{order}/paid';
@@ -39,36 +40,82 @@ test('a template with several parameters needs orderBy, if the group orders it b
   assert.match(warnings.join(), /several parameters and no orderBy.*'\/accounts\/\{account\}\/orders\/\{order\}'/);
 });
 
-test('an orderBy that another definition overrides causes a warning', async (context) => {
+test('a group that follows both refuses an orderBy that another definition overrides', async (context) => {
   const { client, name, warnings } = await setUp(context);
-  const events = defineEvents({
-    '/a/{a}/b/{b}/x': { orderBy: '/a/{a}' },
-    '/a/{a}/b/{b}/y': { orderBy: '/a/{a}/b/{b}' },
-  });
-  await client.typed(events).group(name).create();
-  assert.match(warnings.join('\n'), /^.*\/x by .*longer orderBy.*$/);
+  const store = client.typed(
+    defineEvents({ '/a/{a}/b/{b}/x': { orderBy: '/a/{a}' }, '/a/{a}/b/{b}/y': { orderBy: '/a/{a}/b/{b}' } }),
+  );
+  const refusal = { code: 'INVALID_ARGUMENT', message: /\/x.orderBy: .*give both the same/ };
+  await assert.rejects(store.group(name).create(), refusal);
+  await assert.rejects(store.group(name).run(assert.fail as never), refusal);
+  assert.deepEqual(await client.groups(), []);
+  await store.group('unordered', { order: 'none' }).create();
+  for (const [at, glob] of (['/a/{a}/b/{b}/x', '/a/*/b/*/x'] as const).entries())
+    assert.deepEqual((await store.group(`one-${at}`, { glob }).create()).orderBy, ['/a/{a}']);
+  assert.deepEqual(warnings, []);
 });
 
-test('a worker warns of events that their order tag does not order', async (context) => {
+test('a missing, repeated or unused order tag is refused, unless another program stored it', async (context) => {
   const { client, name, warnings } = await setUp(context);
   const orderBy = { tag: 'order' } as const;
   const events = defineEvents({
     '/fine/{id}': { tags: () => ({ order: 7 }), orderBy },
     '/optional/{id}': { tags: () => ({ order: undefined }), orderBy },
     '/separate/{id}': { tags: () => ({ order: 7 }), orderBy: '/separate/{id}' },
-    '/forgotten/{id}': { tags: () => ({ order: 7 }) },
     '/several/{id}': { tags: () => ({ order: [7, 8] }), orderBy },
     '/misspelled/{id}': { tags: () => ({ order: 7 }), orderBy: { tag: 'orderId' } },
   });
   const store = client.typed(events);
-  await store.append(events.globs.map((glob) => ({ namespace: glob.replace('*', '1') }) as never));
-  await drain(store.group(name));
+  const [several, misspelled] = [{ namespace: '/several/1' }, { namespace: '/misspelled/1' }];
+  for (const input of [several, misspelled, { namespace: '/fine/1', tags: ['order:8'] }])
+    await assert.rejects(store.produce(input as never), { code: 'INVALID_ARGUMENT', message: /exactly one/ });
+  const forgetful = client.typed(events.merge(defineEvents({ '/forgotten/{id}': { tags: () => ({ order: 7 }) } })));
+  await assert.rejects(forgetful.group(name).create(), { code: 'INVALID_ARGUMENT', message: /has no orderBy/ });
+  await forgetful.group('alone', { glob: '/forgotten/{id}' }).create();
+
+  await store.append(['/fine/1', '/optional/1', '/separate/1'].map((namespace) => ({ namespace }) as never));
+  await client.append([{ ...several, tags: ['order:7', 'order:8'] }, misspelled]);
+  assert.equal((await drain(store.group(name))).length, 5);
   const problems = warnings.map((text) => /a (\S+) event that (\w+ \w+)/.exec(text)?.slice(1).join(' '));
-  assert.deepEqual(problems.sort(), [
-    '/forgotten/{id} can run',
-    '/misspelled/{id} lacks the',
-    '/several/{id} has several',
-  ]);
+  assert.deepEqual(problems.sort(), ['/misspelled/{id} lacks the', '/several/{id} has several']);
+});
+
+test('a typed worker joins a group that is ordered by namespace only if no entity spans several', async (context) => {
+  const { client, name, warnings } = await setUp(context);
+  const store = client.typed(defineEvents({ '/orders/{id}/placed': {}, '/orders/{id}/paid': {}, '/mails/{id}': {} }));
+  await client.group(name, { glob: '/orders/*/placed', growFilter: true }).create();
+  const before = await store.group(name, { glob: ['/orders/{id}/placed', '/mails/{id}'] }).create();
+  const refusal = { code: 'ALREADY_EXISTS', message: /order: 'entity'.*order: 'namespace'/ };
+  await assert.rejects(store.group(name).create(), refusal);
+  await assert.rejects(store.group(name).run(assert.fail as never), refusal);
+  assert.deepEqual((await client.group(name).info()).glob, before.glob);
+  await store.group(name, { order: 'namespace' }).create();
+  await store.group(name).set({ order: 'entity' });
+  await store.group(name).create();
+
+  await client.group('fixed', { glob: '/orders/**' }).create();
+  await assert.rejects(store.group('fixed', { glob: '/orders/**' }).create(), refusal);
+  assert.deepEqual(warnings, []);
+});
+
+test('an untyped projection gives way at an event that only another release selects', async (context) => {
+  const { client, name, append } = await setUp(context);
+  const releaseOf = (...glob: string[]) => client.projection(name, { glob, growFilter: true });
+  const [old, next] = [releaseOf('/orders/*/placed'), releaseOf('/orders/*/placed', '/orders/*/paid')];
+  await next.create();
+  await append('1/placed', '1/paid');
+  const [handled, stop] = [[] as string[], new AbortController()];
+  const handle = (by: string) => (events: { namespace: string }[]) =>
+    void handled.push(...events.map(({ namespace }) => `${by} ${namespace}`));
+  const errors: unknown[] = [];
+  const running = [old.run(handle('old'), { signal: stop.signal, onError: (error) => void errors.push(error) })];
+  await until('the old instance stops', () => errors.length > 0);
+  assert.match(String(errors), /does not select.*setFilter/);
+  running.push(next.run(handle('next'), { signal: stop.signal }));
+  await next.waitFor();
+  stop.abort();
+  await Promise.all(running);
+  assert.deepEqual(handled, ['old /orders/1/placed', 'next /orders/1/paid']);
 });
 
 test('an ordering key in another notation causes a warning with the right form', async (context) => {

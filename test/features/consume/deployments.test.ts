@@ -123,13 +123,11 @@ test("a worker that is rejected at startup does not widen the group's filter", a
   assert.equal((await client.group('g').info()).templates?.length, 1);
 });
 
-test('an existing group keeps its ordering setting until set() changes it, and the client warns', async (context) => {
+test('an existing group keeps its ordering setting until set() changes it', async (context) => {
   const client = await newClient(context);
-  const warnings = captureWarnings(context);
   await client.group('g', { glob: ['/orders/*/placed'] }).create();
   const group = deployed(client, NEW, { applySettings: true });
   assert.equal((await group.create()).orderBy, undefined);
-  await until('the client warns', () => warnings.some((text) => text.includes('keeps order per namespace')));
   assert.deepEqual((await group.set({ order: 'entity' })).orderBy, ['/orders/{id}', '/carts/{id}']);
   await group.set({ orderBy: { tag: 'order:' } });
   assert.deepEqual((await group.create()).orderBy, [{ tag: 'order:' }]);

@@ -39,7 +39,7 @@ test(
   "a typed group keeps each entity's events in order, and handles entities concurrently",
   withTestCluster({}, async ({ client }) => {
     const events = defineEvents({
-      '/orders/{id}/placed': { tags: ({ params }) => ({ order: params.id }) },
+      '/orders/{id}/placed': { tags: ({ params }) => ({ order: params.id }), orderBy: '/orders/{id}' },
       '/orders/{id}/cancelled': none,
       '/invoices/{number}': { data: z.string(), tags: ({ data }) => ({ order: data }), orderBy: { tag: 'order' } },
     });

@@ -27,10 +27,10 @@ test(
     await catchUp(old);
     await catchUp(grown);
     await fill(client, '/refunded', 1);
-    await catchUp(old);
+    await catchUp(grown);
     assert.deepEqual(database.tables.counters, [1, 2, 3]);
     await old.rebuild();
-    await catchUp(old);
+    await catchUp(grown);
     const { glob, missedEvent } = await old.info();
     assert.deepEqual([database.tables.counters, glob, missedEvent], [[1, 2, 3], NEW.glob, undefined]);
 

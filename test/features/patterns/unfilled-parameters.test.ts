@@ -2,16 +2,32 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defineEvents } from '../../../src/client/index.js';
 import { startTestCluster } from '../../support/in-memory.js';
-import { captureWarnings } from '../../support/warnings.js';
+import { toArray } from '../../support/to-array.js';
 
 const SENT = '/parcels/{id}/sent';
-const events = defineEvents({ [SENT]: {}, '/opened': {} });
+const BOOKED = '/t/{tenant}/rooms/{room}';
+const events = defineEvents({ [SENT]: { tags: ({ params }) => ({ id: params.id }) }, [BOOKED]: {}, '/opened': {} });
 
-test("a typed append reports a template that is used as the event's namespace", async (context) => {
+test("a typed append refuses a template as the event's namespace", async () => {
   await using cluster = await startTestCluster();
-  const [store, warnings] = [cluster.client.typed(events), captureWarnings(context)];
-  await store.append([events.event(SENT, { id: '{id}' }), { namespace: '/opened' }]);
-  assert.deepEqual(warnings, []);
-  await store.produce({ namespace: SENT });
-  assert.match(warnings.join(), /is a template.*event\(\)/);
+  const store = cluster.client.typed(events);
+  for (const input of [{ namespace: SENT }, { namespace: SENT, type: 'own' }, { namespace: '/t/a/rooms/{room}' }])
+    await assert.rejects(store.produce(input as never), { code: 'INVALID_ARGUMENT', message: /filled in.*event\(/ });
+  assert.deepEqual(await toArray(cluster.client.read()), []);
+});
+
+test('a parameter may look like a wildcard or a template', async () => {
+  await using cluster = await startTestCluster();
+  const store = cluster.client.typed(events);
+  const rules = { initial: () => 0, evolve: { [SENT]: (count: number) => count + 1 } };
+  const kinds = [events.aggregate('/parcels/{id}', rules), events.aggregate({ tags: ['id'], params: ['id'] }, rules)];
+  for (const id of ['{id}', '*', '**']) {
+    const draft = events.event(SENT, { id });
+    const glob = events.glob('/parcels/{id}/*', { id });
+    const receipt = await store.produce(JSON.parse(JSON.stringify(draft)), { expectNone: glob });
+    await store.produce({ ...(await store.get(receipt.id)) });
+    assert.equal((await toArray(store.read({ glob }))).length, 2);
+    for (const [at, kind] of kinds.entries())
+      assert.equal((await store.aggregate(kind, { id }).change(() => [draft]))?.state, 3 + at);
+  }
 });

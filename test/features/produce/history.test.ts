@@ -142,7 +142,7 @@ test('a view adds its metadata on every path, and nowhere else', async () => {
   await store.close();
   for (const [at, each] of [view, store as unknown as FlotillaClient].entries()) {
     const first = await each.produce(audit);
-    await each.append([audit], { expectNone: '/none' });
+    await each.append([audit], { expectNone: { types: ['none'] } });
     await each.respond(first, [audit]);
     await (await each.openProducer('named')).produce(audit);
     const last = each.aggregate('/audits/ann', '', (_, { metadata }) => metadata.get('user') ?? '');

@@ -28,6 +28,6 @@ export function tagSelections(
   return Array.isArray(anyOf) ? tagSelections(kinds, anyOf, tags) : [{ tags, kinds }];
 }
 
-function textsOf(...values: unknown[]): string[] {
+export function textsOf(...values: unknown[]): string[] {
   return values.flat().filter((each) => typeof each === 'string');
 }
