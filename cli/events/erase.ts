@@ -10,7 +10,7 @@ import { addLiteralOption } from '../io/literal-values.js';
 import { clientCommand, pathOf, Settings, streamOf, withClient, withReader } from '../io/options.js';
 import { EXIT, note, Output, printResult, sizeText, tableOf, warn, withProgress } from '../io/output.js';
 import { writeToFile } from '../io/output-file.js';
-import { type Selector, selectorOf, warnOfParents } from './erasure-selector.js';
+import { type Selector, selectorOf } from './erasure-selector.js';
 
 const HELP = `Permanently erases the selected events, with their parked, dead and due copies. They are
 hidden at once, and each replica then removes them from its files. An event must match
@@ -42,6 +42,7 @@ export function eraseCommand(): Command {
     .option('--tag <tag>', 'erase events that have this tag; repeat it to require several', collect)
     .option('--type <type>', 'erase events of this type; repeatable', collect)
     .option('--id <id>', 'erase the event with this id; repeatable', collect)
+    .option('--exclude <glob>', 'keep the events of matching namespaces; repeatable', collect)
     .option('--max-events <number>', 'erase nothing, and exit with 5, if more events match')
     .option('--reason <text>', 'record why; it is stored and logged, so leave out personal data')
     .option('--backup <dir>', 'erase from one stream of this backup directory or URL instead of from the cluster')
@@ -97,7 +98,8 @@ async function eraseLive(settings: Settings, client: FlotillaClient, selector: S
 
 async function eraseBackup(settings: Settings, directory: string, selector: Selector): Promise<void> {
   const { eraseInBackup } = await import('../../src/offline/index.js');
-  const optionsOf = ({ glob: globs, subtree: subtrees, ids, ...rest }: Selector): BackupErasureOptions => ({
+  const { glob: globs, subtree: subtrees, ids, ...rest } = selector;
+  const options: BackupErasureOptions = {
     directory,
     stream: settings.text('stream'),
     backupKey: settings.text('backup-key'),
@@ -105,10 +107,9 @@ async function eraseBackup(settings: Settings, directory: string, selector: Sele
     purgeNow: settings.flag('purge-now'),
     filter: { ...(globs && { globs }), ...(subtrees && { subtrees }), ...rest },
     ...(ids && { ids }),
-  });
-  const options = { maxEvents: maxEventsOf(settings), ...optionsOf(selector) };
+    maxEvents: maxEventsOf(settings),
+  };
   warnOfTemplate(selector);
-  await warnOfParents(selector, (parents) => eraseInBackup({ dryRun: true, ...optionsOf(parents) }));
   if (!(await mayErase(settings, () => eraseInBackup({ dryRun: true, ...options })))) return;
   const counts = await withProgress('erasing', () => eraseInBackup(options));
   await printResult(settings.flag('json') ? counts : `Erased ${countText(counts)} from ${directory}\n`);

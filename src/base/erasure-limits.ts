@@ -4,8 +4,6 @@ export const ERASURE_LIMITS = {
   erasureRecordEvents: 16_384,
   /** The ids in one selector. */
   erasureIds: 10_000,
-  /** An erasure counts up to this many events that its globs skip. */
-  skippedEvents: 100,
   erasureReasonBytes: 1024,
   /** The number of erasures that may queue behind a running erasure on a stream's leader. */
   waitingErasures: 64,

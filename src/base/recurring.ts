@@ -10,11 +10,3 @@ export const RECURRING_PAUSES = {
 
 /** Why a recurring schedule is paused. */
 export type RecurringPause = keyof typeof RECURRING_PAUSES;
-
-/** Whether a request has moved a schedule from another time zone to UTC by omitting `timeZone`. */
-export function resetsTimeZone(
-  { cron, timeZone }: { readonly cron?: string | undefined; readonly timeZone?: string | undefined },
-  previous = '',
-): boolean {
-  return Boolean(cron) && !timeZone && previous !== '' && !/^(etc\/)?(utc|gmt)$/i.test(previous);
-}

@@ -3,10 +3,6 @@
  * keeps its meaning, because programs recognize and disable warnings by it.
  */
 export const WARNINGS = {
-  FLOTILLA_AMBIGUOUS_CRON: {
-    cause: 'Quartz, Spring or Amazon EventBridge would run the expression of a recurring schedule at other times.',
-    remedy: 'Use the [explicit form](../guides/recurring-jobs.md#expressions-from-other-schedulers).',
-  },
   FLOTILLA_BACKUP_AT_RISK: {
     cause: 'The continuous backup of an embedded store is in a state that may be unintended.',
     remedy: 'Follow the message, and [check the backup](../operations/backup.md#check-the-backup).',
@@ -89,10 +85,6 @@ export const WARNINGS = {
     cause: 'The filter of a consumer group or projection grew after it had passed events that now match.',
     remedy: 'Call `replayMissed()` to handle them, or `dropMissed()` to skip them.',
   },
-  FLOTILLA_MISSING_STATE: {
-    cause: 'The `evolve` function of an aggregate returned `undefined` or a promise.',
-    remedy: 'Return the next state synchronously. For an entity without a state, return `null`.',
-  },
   FLOTILLA_MISSING_TAGS: {
     cause: 'A selection by tag misses events that were stored without the tag.',
     remedy: '[Run `migrate()`](../guides/changing-events.md#add-a-tag-to-stored-events), or follow the message.',
@@ -155,32 +147,14 @@ export const WARNINGS = {
     cause: 'A projection without `onError` failed and will retry.',
     remedy: 'Fix the cause in the message. Set `onError` to report failures yourself.',
   },
-  FLOTILLA_REUSED_KEY: {
-    cause:
-      'A command was answered as a duplicate, but it would have changed an existing aggregate that the first command ' +
-      'with its idempotency key did not.',
-    remedy: 'Include the command and the entity in the keys of new requests. A retry must keep its key.',
-  },
   FLOTILLA_ROUNDED_NUMBERS: {
     cause: 'An imported row has an integer that is too large for a JavaScript number to hold exactly.',
     remedy: 'Import large integers as strings.',
-  },
-  FLOTILLA_SCHEDULE_RATE: {
-    cause: "An account's recurring schedules in a stream append more than its rate limit, which does not slow them.",
-    remedy: 'Run them less often, or set them with an account that has a higher limit.',
   },
   FLOTILLA_SCHEDULE_TAKEN_OVER: {
     cause: 'The caller now owns a recurring schedule, and its previous owner can no longer change it.',
     remedy:
       'Delete the schedule, and let that owner set it again. For later changes, use `keepOwner` (`--keep-owner`).',
-  },
-  FLOTILLA_SCHEMA_KEYWORD: {
-    cause: 'A JSON Schema has an unknown keyword that is close to a known one, such as `requried`. It has no effect.',
-    remedy: 'Correct the keyword. If it is your own annotation, prefix it with `x-`.',
-  },
-  FLOTILLA_SHARED_STATE: {
-    cause: 'The initial state of an aggregate contains a class instance, which all loads share.',
-    remedy: 'Pass `clone`. If the state is immutable, pass `clone: (state) => state`.',
   },
   FLOTILLA_SKIPPED_EVENTS: {
     cause: "Within the last seven days, retention deleted events that the worker's consumer group had not handled.",
@@ -195,16 +169,6 @@ export const WARNINGS = {
     cause: 'A snapshot of an aggregate could not be saved or used. The state is correct, but loads read more events.',
     remedy: 'Fix the cause in the message.',
   },
-  FLOTILLA_TIME_ZONE_RESET: {
-    cause: 'A recurring schedule had a time zone and was set again without one, so it now uses UTC.',
-    remedy: 'Set it again with `timeZone`.',
-  },
-  FLOTILLA_TRAILING_SLASH: {
-    cause:
-      'The namespace of an aggregate ends with a slash, as it does if an id is empty. The aggregate covers ' +
-      'everything below it.',
-    remedy: 'Check the id. To cover the whole subtree, omit the slash.',
-  },
   FLOTILLA_UNCONFIRMED_READ: {
     cause: 'An aggregate was read without a majority, so its newest events may be missing.',
     remedy: "Restore the majority. If a stale state is acceptable, pass `consistency: 'local'`.",
@@ -214,10 +178,6 @@ export const WARNINGS = {
       'The continuous backup may hold events that retention has removed from the stream, which an erasure cannot ' +
       'search.',
     remedy: 'Also run `flotilla erase --backup` with the same selector.',
-  },
-  FLOTILLA_UNERASED_EVENTS: {
-    cause: "An erasure's glob skipped events in its parent namespace, or below a component that starts with a dot.",
-    remedy: 'If they must be erased too, select by `subtree`. Otherwise, list their namespaces in `exclude`.',
   },
 } as const satisfies Record<`FLOTILLA_${string}`, { readonly cause: string; readonly remedy: string }>;
 

@@ -39,7 +39,6 @@ export {
 export { decodeHeader, decodePercent } from './json/header-text.js';
 export { elementTexts, memberTexts, repeatedKey, valueText } from './json/json-keys.js';
 export { queryItemsFromJson } from './json/query-json.js';
-export { misspelledKeywordIn } from './json/schema-keywords.js';
 export { jsonSyntaxProblem, redactedSyntaxProblem } from './json/syntax-problem.js';
 export { occurredAtFrom, occurrenceBoundFrom, occurrenceRangeFrom, scheduleFrom } from './json/time-input.js';
 export { isTypo } from './json/typos.js';

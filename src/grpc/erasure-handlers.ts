@@ -7,7 +7,6 @@ export function erasureHandlers(erasures: ErasureUseCases): Handlers<typeof prot
   return {
     erase: async ({ ids, filter, limit, ...request }, { caller }) => ({
       backup: undefined,
-      skippedEvents: 0,
       ...(await erasures.erase(caller, {
         ...request,
         ...withoutEmptyLists({ ids }),

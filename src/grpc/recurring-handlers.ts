@@ -34,9 +34,9 @@ function fromProto({ stream, name, cron, timeZone, everyMs, event }: proto.SetRe
 }
 
 function resultToProto(result: Awaited<ReturnType<Service['recurring']['set']>>): proto.SetRecurringResponse {
-  const { previousTimeZone = '', cronWarning = '', rateWarning = '', lockedOutOwner = '' } = result;
+  const { lockedOutOwner = '' } = result;
   const labelWarnings = labelWarningsToProto(result.missingLabels && [result.missingLabels]);
-  return { schedule: toProto(result), previousTimeZone, cronWarning, rateWarning, lockedOutOwner, labelWarnings };
+  return { schedule: toProto(result), lockedOutOwner, labelWarnings };
 }
 
 function toProto(status: RecurringStatus): proto.RecurringSchedule {

@@ -16,7 +16,12 @@ async function scheduled(timing: { everyMs: number } | { cron: string }, offsetM
   const { recurring } = stream;
   clock.utcOffsetMs = offsetMs;
   const definition = { ...timing, event: { namespace: '/job', data: Buffer.from('{}') } };
-  const setting = recurring.set(TARGET, definition, { findOwner: async () => '', reserves: 0, isSecured: true });
+  const setting = recurring.set(TARGET, definition, {
+    findOwner: async () => '',
+    requireRate: () => undefined,
+    reserves: 0,
+    isSecured: true,
+  });
   await cluster.settle();
   await setting;
   return {

@@ -7,8 +7,6 @@ import {
   proto,
   requireAtMost,
   type StreamAncestor,
-  sha256Hex,
-  skippedEventsWarning,
 } from '../../codecs/index.js';
 import {
   checkRestriction,
@@ -221,16 +219,8 @@ export async function erase(
     ...selection,
   };
   const send = (each: proto.EraseRequest) => callWithRetry(context, ERASURE, 'erase', each, { signal });
-  const { erasure, incarnation, backup, skippedEvents } = await (missed
-    ? sendWithIds(send, request, missed)
-    : send(request));
+  const { erasure, incarnation, backup } = await (missed ? sendWithIds(send, request, missed) : send(request));
   if (findMissed === undefined) await warnOfIncompleteTags(context, selector, signal);
-  if (skippedEvents > 0)
-    warnOnce(
-      'FLOTILLA_UNERASED_EVENTS',
-      skippedEventsWarning(skippedEvents, selection.filter),
-      sha256Hex(Buffer.from(JSON.stringify([context.stream, selection]))),
-    );
   if (backup?.holdsOlderEvents)
     warnOnce(
       'FLOTILLA_UNERASED_BACKUP',
@@ -266,7 +256,6 @@ async function sendWithIds(
   const overlap = dryRun && expiredIds.length > 0 ? erasureIn(await send({ ...unlimited, ids })).copies : 0;
   return {
     ...response,
-    skippedEvents: filtered.skippedEvents,
     erasure: { ...last, events: first.events + last.events, copies: first.copies + last.copies - overlap },
   };
 }

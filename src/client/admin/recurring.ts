@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument, LIMITS, type RecurringPause, resetsTimeZone } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, type RecurringPause } from '../../base/index.js';
 import {
   newEventFromJson,
   newEventFromProto,
@@ -98,7 +98,7 @@ export class RecurringSchedule<Input = EventInput> {
     const response = schedule.keepOwner
       ? await callWithRetry(this.context, RECURRING, 'changeRecurring', request, { signal })
       : await callWithRetry(this.context, RECURRING, 'setRecurring', request, { signal });
-    emitWarnings(request, response);
+    warnOfTakeover(request, response);
     reportLabels(this.context, response.labelWarnings);
     return infoOf(response);
   }
@@ -177,11 +177,10 @@ export function recurringSchedulesOf(context: ClientContext, options: PageOption
   });
 }
 
-function emitWarnings(request: proto.SetRecurringRequest, response: Partial<proto.SetRecurringResponse>): void {
-  const { stream, name } = request;
-  const { cronWarning, rateWarning, lockedOutOwner, previousTimeZone: previous } = response;
-  if (cronWarning) warnOnce('FLOTILLA_AMBIGUOUS_CRON', `schedule "${name}" in stream ${stream}: ${cronWarning}`);
-  if (rateWarning) warnOnce('FLOTILLA_SCHEDULE_RATE', `in stream ${stream}, ${rateWarning}`);
+function warnOfTakeover(
+  { stream, name }: proto.SetRecurringRequest,
+  { lockedOutOwner }: Partial<proto.SetRecurringResponse>,
+): void {
   if (lockedOutOwner)
     warnOnce(
       'FLOTILLA_SCHEDULE_TAKEN_OVER',
@@ -189,12 +188,6 @@ function emitWarnings(request: proto.SetRecurringRequest, response: Partial<prot
         'to hand the schedule back, delete it and let that owner set it again; ' +
         'to change a schedule without taking it over, use --keep-owner (keepOwner)',
     );
-  if (!resetsTimeZone(request, previous)) return;
-  warnOnce(
-    'FLOTILLA_TIME_ZONE_RESET',
-    `the time zone of the schedule "${name}" in stream ${stream} changed from ${previous} to UTC; ` +
-      'to restore it, set the schedule again with its time zone',
-  );
 }
 
 function infoOf({ schedule }: proto.GetRecurringResponse): RecurringInfo {

@@ -14,7 +14,6 @@ import {
   invalidPayload,
   keepUnfinishedFrom,
   keepUnfinishedToProto,
-  misspelledKeywordIn,
   proto,
   type StreamAncestor,
 } from '../../codecs/index.js';
@@ -25,7 +24,6 @@ import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkOptions, checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import { warnOfTemplate } from '../options/template-warning.js';
-import { warnOnce } from '../options/warnings.js';
 import { listPage, type PageOptions } from './list-page.js';
 
 const STREAM = proto.StreamServiceDefinition;
@@ -184,23 +182,12 @@ export async function setStream(
   const request = { stream: context.stream, settings: settingsToProto(changes) };
   for (const entry of request.settings.schemas) {
     entry.glob = globOf(entry.glob);
-    if (entry.schema !== '') warnOfSchema(entry.glob, JSON.parse(entry.schema));
+    if (entry.schema !== '') warnOfTemplate(entry.glob, 'schemas');
   }
   const call = { signal: signalOf(options, checkSetOptions) };
   if (options.dryRun !== true) return streamInfoFrom(await callWithRetry(context, STREAM, 'setStream', request, call));
   const preview = await callWithRetry(context, STREAM, 'previewRetention', request, call);
   return { ...preview, firstDeletedId: preview.firstDeletedId || null, lastDeletedId: preview.lastDeletedId || null };
-}
-
-function warnOfSchema(glob: string, schema: unknown): void {
-  warnOfTemplate(glob, 'schemas');
-  const keyword = misspelledKeywordIn(schema);
-  if (keyword === undefined) return;
-  warnOnce(
-    'FLOTILLA_SCHEMA_KEYWORD',
-    `schemas[${JSON.stringify(glob)}]: the unknown keyword ${keyword.path} is ignored; ` +
-      `did you mean "${keyword.intended}"? If it is an annotation, prefix it with x-`,
-  );
 }
 
 export function listStreams(context: ClientContext, options: PageOptions): Promise<StreamSummary[]> {

@@ -21,11 +21,11 @@ import type { AggregateContext, Handover } from './shared-state.js';
 export interface CommandOptions extends CallOptions {
   /**
    * Among the calls that one account makes on one stream with this key, at most one appends events. The other calls
-   * return its receipt, whatever `decide` would return. A call that appends nothing does not use up the key.
+   * return its receipt, whatever has happened since. A call that appends nothing does not use up the key.
    *
    * Keys are shared by all aggregates, so include the command and the entity. `receipt.isDuplicate` is true if the key
-   * had been used. If it was used for other aggregates, the call rejects with SEQUENCE_REUSED, and the error's
-   * `receipt` is that of the first call.
+   * had been used. If it was used for other entities or namespaces, the call rejects with SEQUENCE_REUSED, and the
+   * error's `receipt` is that of the first call.
    */
   readonly idempotencyKey?: string | undefined;
   /**

@@ -44,11 +44,11 @@ export class HistoryReader<State> {
   readonly snapshots: Snapshots<State> | undefined;
 
   constructor(context: AggregateContext, fold: Fold<State>) {
-    const { of, checkedFilter, isFromTemplate, form, options } = fold.model;
+    const { of, checkedFilter, isFromTemplate, options } = fold.model;
     const snapshot = options?.snapshot;
     this.context = context;
     this.fold = fold;
-    this.snapshots = snapshot === undefined ? undefined : new Snapshots(context, snapshot, form.signature);
+    this.snapshots = snapshot === undefined ? undefined : new Snapshots(context, snapshot, fold.model);
     this.scope = new Scope(of, checkedFilter, isFromTemplate, context.emptySelections);
   }
 
@@ -68,7 +68,6 @@ export class HistoryReader<State> {
   advance(earlier: State, events: readonly Event[]): State {
     let state = earlier;
     for (const event of events) state = this.fold.apply(state, new ReplayedEvent(event));
-    this.fold.check(state);
     return state;
   }
 
@@ -89,9 +88,8 @@ export class HistoryReader<State> {
           if (reading.consistency === 'local') reading = { ...reading, consistency: 'confirmed' };
           continue;
         }
-        const isSound = fold.check(replay.state);
         this.checkCompleteness(read, reading);
-        if (isSound && snapshotRead !== undefined) await snapshotRead.saveIfDue();
+        await snapshotRead?.saveIfDue();
         return replayedBy(replay, read, selector, reading.endAt ?? read.endId);
       } catch (error) {
         // The state covers the retained events, so a read that retention has overtaken starts again.

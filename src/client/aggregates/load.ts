@@ -161,6 +161,11 @@ export class AggregateLoad<State> {
     this.unseen = undefined;
   }
 
+  /** Returns the state before a receipt's events. Call {@link readThrough} first. */
+  stateBefore({ eventId }: Receipt): State {
+    return this.reader.replay(truncated(this.history, eventId.counter - 1, ''));
+  }
+
   selectsAny(events: readonly NewEvent[]): boolean {
     const { selector } = this.history;
     return events.some((event) => selector.matches(event));
@@ -174,12 +179,11 @@ export class AggregateLoad<State> {
     this.store();
   }
 
-  /** Moves the history to the end of a receipt's events by reading them. */
-  async readThrough({ eventId, count, lastId }: Receipt): Promise<void> {
-    const lastCounter = eventId.counter + count - 1;
+  /** Moves the history to the end of a receipt's events by reading them. None of them is then part of a snapshot. */
+  async readThrough({ eventId, lastId }: Receipt): Promise<void> {
     if (this.current !== undefined && (this.origin === 'cache' || this.current.endId < lastId))
       await this.update('confirmed');
-    if (this.current === undefined || (this.current.snapshot?.lastCounter ?? 0) > lastCounter) {
+    if (this.current === undefined || (this.current.snapshot?.lastCounter ?? 0) >= eventId.counter) {
       const reading = { consistency: 'confirmed', endAt: lastId, signal: this.signal } as const;
       const replayed = await this.reader.readAll(reading, Number.POSITIVE_INFINITY);
       this.current = replayed.history;

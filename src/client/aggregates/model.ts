@@ -1,10 +1,9 @@
-import { invalidArgument } from '../../base/index.js';
+import { ignoreFailure, invalidArgument } from '../../base/index.js';
 import type { proto } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
 import { wordOf } from '../options/arguments.js';
 import type { KindsOf } from '../options/option-check.js';
 import { optionsCheck } from '../options/option-check.js';
-import { warnOnce } from '../options/warnings.js';
 import type { EventForm, TagCheck } from '../produce/event-form.js';
 import type { Event } from '../read/event.js';
 import type { AggregateScope } from './scope.js';
@@ -17,9 +16,7 @@ export interface AggregateOptions<State = unknown> {
    * uses the retained events. By default, the retained events are used and the process emits one warning.
    */
   readonly history?: 'complete' | 'partial' | undefined;
-  /**
-   * Copies the initial state for each replay. The default copies plain data deeply, and warns about class instances.
-   */
+  /** Copies the initial state for each replay. Required for class instances; plain data is copied deeply. */
   readonly clone?: ((initial: State) => State) | undefined;
   /** Stores snapshots of the state in the stream, so that a load reads only the events since the last one. */
   readonly snapshot?: SnapshotOptions<State> | undefined;
@@ -54,6 +51,8 @@ export interface Model<State, Out> {
   readonly tagCheck?: TagCheck | undefined;
   readonly initial: State;
   readonly evolve: Evolve<State, Out>;
+  /** The application's functions by template, if `evolve` only dispatches to them. */
+  readonly handlers?: Readonly<Record<string, unknown>> | undefined;
   readonly options?: AggregateOptions<State> | undefined;
   /** Whether an event is selected although it does not concern the state. */
   readonly skips?: ((event: Event) => boolean) | undefined;
@@ -88,8 +87,6 @@ export function checkNewEvents(
   }
 }
 
-const NO_STATE = "an aggregate's evolve returned undefined or a promise; it must return the next state synchronously";
-
 /** Runs the application's `initial` and `evolve`. */
 export class Fold<State> {
   readonly history: AggregateOptions['history'];
@@ -112,28 +109,27 @@ export class Fold<State> {
   /** Returns an initial state that is not shared with any other replay. */
   begin(): State {
     const { initial, options } = this.model;
-    return options?.clone === undefined ? copyOfState(initial, warnOfSharing) : (options.clone(initial) ?? initial);
+    return options?.clone === undefined ? copyOfState(initial) : this.checked(options.clone(initial), 'clone');
   }
 
   apply(state: State, event: Event): State {
-    const { form, evolve, skips } = this.model;
+    const { form, skips } = this.model;
     if (skips?.(event) || (this.ignoresUnknown && form.defines?.(event) === false)) return state;
-    return evolve(state, form.decode(event, this.stream));
+    return this.evolve(state, form.decode(event, this.stream));
   }
 
-  /** Warns if `evolve` has failed to return a state, and returns whether it did return one. */
-  check(state: State): boolean {
-    const isMissing = state instanceof Promise || (state === undefined && this.model.initial !== undefined);
-    if (isMissing) warnOnce('FLOTILLA_MISSING_STATE', NO_STATE);
-    return !isMissing;
+  evolve(state: State, decoded: unknown): State {
+    const { evolve } = this.model;
+    return this.checked(evolve(state, decoded), 'evolve');
   }
-}
 
-function warnOfSharing(instance: object): void {
-  warnOnce(
-    'FLOTILLA_SHARED_STATE',
-    `an aggregate's initial state contains an instance of ${instance.constructor?.name}, which all loads share, so ` +
-      'they are wrong once evolve or decide has modified a class instance; pass the clone option, or ' +
-      '{ clone: (state) => state } if the state is immutable',
-  );
+  private checked(state: State, source: string): State {
+    if (state instanceof Promise) {
+      state.catch(ignoreFailure);
+      throw invalidArgument(`${source}: returned a promise; return the state synchronously, without async`);
+    }
+    if (state === undefined && this.model.initial !== undefined)
+      throw invalidArgument(`${source}: returned undefined; return the state, or null if there is none`);
+    return state;
+  }
 }

@@ -83,14 +83,11 @@ export class Scope {
         '*',
       );
     if (of.endsWith('/'))
-      warnOnce(
-        'FLOTILLA_TRAILING_SLASH',
-        `aggregate ${of}: covers everything below this path; is an id missing? If not, omit the slash`,
-        '/',
+      throw invalidArgument(
+        `aggregate ${of}: an id may be missing; to cover everything below this path, omit the slash`,
       );
-    const root = of.endsWith('/') ? of.slice(0, -1) : of;
-    this.namespace = root;
-    this.selector = new Selector(subtreeFilter(root), !root.endsWith('/') && namespaceProblem(root) === undefined);
+    this.namespace = of;
+    this.selector = new Selector(subtreeFilter(of), namespaceProblem(of) === undefined);
   }
 
   /** Names the aggregate in errors, and identifies it among the client's contended aggregates. */

@@ -7,6 +7,7 @@ import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import { warnOnce } from '../options/warnings.js';
+import type { Model } from './model.js';
 import type { AggregateContext } from './shared-state.js';
 import type { Sample } from './snapshot-samples.js';
 import { isObject } from './state-copy.js';
@@ -15,8 +16,13 @@ import { encodeState, restoreEventForms } from './state-encoding.js';
 export interface SnapshotOptions<State = unknown> {
   /** Names the kind of state, such as `balance`. Aggregates that fold the same events differently need other names. */
   readonly name: string;
-  /** Change it whenever `evolve` changes. Snapshots of another version or initial state are ignored. */
+  /**
+   * Change it whenever a function or value that `evolve` uses changes. Snapshots of another version, initial state or
+   * source text of `evolve` are ignored.
+   */
   readonly version: number | string;
+  /** Ignores the source text of `evolve`, so that builds share snapshots. Every change then needs a `version`. */
+  readonly trustVersion?: boolean | undefined;
   /** A load that applies at least this many events saves a snapshot. Default: 50. */
   readonly every?: number | undefined;
   /** Converts a state with class instances to plain data. Maps, sets, dates and bigints need no conversion. */
@@ -28,6 +34,7 @@ export interface SnapshotOptions<State = unknown> {
 const checkSnapshotOptions = optionsCheck<SnapshotOptions>({
   name: 'any',
   version: 'any',
+  trustVersion: 'boolean',
   every: 'number',
   serialize: 'function',
   deserialize: 'function',
@@ -59,7 +66,7 @@ export class Snapshots<State> {
   private readonly context: AggregateContext;
   private readonly options: SnapshotOptions<State>;
 
-  constructor(context: AggregateContext, options: SnapshotOptions<State>, signature = '') {
+  constructor(context: AggregateContext, options: SnapshotOptions<State>, model: Model<State, unknown>) {
     checkSnapshotOptions(options, 'snapshot');
     const { name, version, every = LIMITS.aggregateSnapshotEvents } = options;
     checkText(name, 'snapshot.name');
@@ -70,15 +77,15 @@ export class Snapshots<State> {
     if ((options.serialize === undefined) !== (options.deserialize === undefined))
       throw invalidArgument('snapshot: serialize and deserialize must be given together');
     this.label = `${name}@${version}`;
-    this.signature = signature;
+    this.signature = (model.form.signature ?? '') + (options.trustVersion ? '' : sourceOf(model));
     this.every = every;
     this.context = context;
     this.options = options;
   }
 
   /**
-   * Returns the snapshot key. It depends on the initial state and the event definitions, so the application need not
-   * change `version` when it changes them.
+   * Returns the snapshot key. It depends on the initial state, the event definitions and the source of `evolve`, so the
+   * application need not change `version` when it changes them.
    */
   keyFor(initial: State): string {
     return `${this.label}#${crc32(this.signature + this.describe(initial)).toString(36)}`;
@@ -159,6 +166,13 @@ export class Snapshots<State> {
     const subject = `aggregate snapshot ${this.label} ${outcome}`;
     warnOnce('FLOTILLA_SNAPSHOT_FAILED', `${subject}: ${messageOf(error)}`, subject);
   }
+}
+
+function sourceOf<State>({ evolve, handlers = { evolve } }: Model<State, unknown>): string {
+  return Object.entries(handlers)
+    .map(([template, handler]) => `\0${template}\0${handler}`)
+    .sort()
+    .join('');
 }
 
 /** A replacer that keeps the values which JSON would lose. */

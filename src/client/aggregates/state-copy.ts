@@ -1,18 +1,23 @@
+import { invalidArgument } from '../../base/index.js';
 import { emptyMapLike } from '../options/metadata.js';
 
 /**
  * Copies plain data deeply: objects, arrays, maps, sets, dates and typed arrays. Frozen constants keep their identity.
- * Instances of other classes may have private state, so they are shared with the original and reported to `onShared`.
+ * Instances of other classes may have private state, so they are refused.
  */
-export function copyOfState<State>(original: State, onShared: (instance: object) => void): State {
+export function copyOfState<State>(original: State): State {
   if (!isObject(original)) return original;
   const copies = new Map<object, object>();
   const copyOf = (value: unknown): unknown => {
     if (!isObject(value)) return value;
     const copy = copies.get(value) ?? shallowCopyOf(value);
-    if (copy === undefined) onShared(value);
-    else if (copy !== value) copies.set(value, copy);
-    return copy ?? value;
+    if (copy === undefined)
+      throw invalidArgument(
+        `initial: contains an instance of ${value.constructor?.name}, which all loads would share; pass a function ` +
+          'that creates the state as the clone option, or { clone: (state) => state } if the state is immutable',
+      );
+    if (copy !== value) copies.set(value, copy);
+    return copy;
   };
   const state = copyOf(original) as State;
   // The loop also visits the entries that are added while it runs, so deep states need no recursion.

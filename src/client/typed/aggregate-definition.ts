@@ -144,6 +144,7 @@ export class AggregateDefinition<Key extends string, State> {
         const handler = handlers[event.template];
         return handler?.call(handlers, state, event, handler.length > 2 ? key : undefined) as State;
       },
+      handlers,
       options: { history, snapshot, unknownEvents, clone: begin },
       skips:
         isOfTags && unknownEvents === 'fail' ? (event) => !form.defines(event) && defined.defines(event) : undefined,

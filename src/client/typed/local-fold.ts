@@ -50,13 +50,12 @@ export class LocalFold<State> {
     if (!this.selector.matches(event)) return;
     const { fold, state } = this;
     if ('counter' in event) this.state = fold.apply(state, event);
-    else if (this.handled.has(event.template)) this.state = fold.model.evolve(state, event);
+    else if (this.handled.has(event.template)) this.state = fold.evolve(state, event);
     else if (fold.model.options?.unknownEvents !== 'ignore' && !this.defined.has(event.template))
       throw new FlotillaError(
         'UNEXPECTED_EVENT',
         `${field}: the aggregate has no handler for ${excerpt(event.template)}`,
       );
-    fold.check(this.state);
   }
 
   /** The JSON of an event keeps its id and timestamp. A draft gets its position and the current time. */

@@ -13,6 +13,7 @@ import {
   type TermChecks,
 } from '../../event/index.js';
 import { compileFilter, type Filter, type FilterTerms } from './filter.js';
+import { skippedByGlobs } from './skipped-namespaces.js';
 import { parseTerm } from './where-term.js';
 
 /** Selects the events to erase. If both are given, an event must match both. */
@@ -70,6 +71,8 @@ export function requireAtMost(maxEvents: number | undefined, events: number): vo
 export interface ErasureSelector {
   readonly ids: readonly EventId[] | undefined;
   readonly filter: Filter;
+  /** Matches the events that its globs only appear to cover. If there are any, the erasure is refused. */
+  readonly skipped?: () => Iterable<Filter>;
   /** Whether it tests the timestamp or the parent, which differ between an event and its copies. */
   readonly testsOrigin?: boolean | undefined;
   /** Whether it tests the timestamp, which differs between the occurrences of a recurring schedule. */
@@ -96,6 +99,7 @@ export function compileErasureSelector({ ids = [], filter = { globs: [] } }: Era
   return {
     ids: ids.length === 0 ? undefined : ids.map((id, at) => parseEventId(id, `ids[${at}]`)),
     filter: narrows ? compileFilter(filter) : EVERYTHING,
+    skipped: () => (ids.length === 0 ? skippedByGlobs(filter) : []),
     testsOrigin: tests('timestamp', 'parentId'),
     testsTime: tests('timestamp'),
   };

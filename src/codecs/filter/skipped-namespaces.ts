@@ -1,5 +1,5 @@
 /** Describes the events that a glob appears to cover, but does not match. */
-import { LIMITS } from '../../base/index.js';
+import { type FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import {
   compileNamespaces,
   DEFAULT_GLOB,
@@ -12,19 +12,17 @@ import {
 } from '../../event/index.js';
 import { compileFilter, type Filter, type FilterTerms } from './filter.js';
 
-/** A node passes no terms, because it logs the warning and a selector can hold personal data. */
-export function skippedEventsWarning(count: number, terms: FilterTerms = {}): string {
-  const globs = [terms, ...(terms.anyOf ?? [])].flatMap((item) => [item.globs ?? [], item.templates ?? []].flat());
-  const parents = [...new Set(globs.flatMap((glob) => parentOfGlob(glob) ?? []))].join(', ') || 'a parent namespace';
-  const events = count === 1 ? '1 event' : `${count === LIMITS.skippedEvents ? 'at least ' : ''}${count} events`;
-  return (
-    `the erasure leaves out ${events} in ${parents} or with a component that starts with a dot, ` +
-    'which the glob does not match; to include them, select by subtree (--subtree)'
+/** The message quotes no glob or namespace, because a node logs it and they can hold personal data. */
+export function skippedEventsError(): FlotillaError {
+  return invalidArgument(
+    'nothing was erased, because the glob would skip events in its parent namespace or below a component that starts ' +
+      'with a dot: /a/** matches neither /a nor /a/.b; select by subtree (--subtree) to erase them too, ' +
+      'or name them in exclude (--exclude) to keep them',
   );
 }
 
 /** Returns `/a` for a glob that selects the namespaces below it. */
-export function parentOfGlob(glob: string): string | undefined {
+function parentOfGlob(glob: string): string | undefined {
   return (/^(.*[^/])\/\*\*(?:\/\*)?$/.exec(glob) ?? /^(.*[^/*])\/\*$/.exec(glob))?.[1];
 }
 

@@ -1,5 +1,5 @@
 import { CounterSet } from '../../base/index.js';
-import { ancestorsIn, type proto, skippedEventsWarning } from '../../codecs/index.js';
+import { ancestorsIn, type proto } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Service } from '../../service/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
@@ -39,10 +39,9 @@ export function erasureRoutes({ erasures }: Service): Route[] {
       ERASURES,
       OPERATIONS.erase,
       { summary: 'Permanently erase events', response: responses.ERASED, body: { [JSON_TYPE]: ERASE } },
-      async ({ caller, names: { stream }, body, warn }) => {
+      async ({ caller, names: { stream }, body }) => {
         const request = await body.json(ERASE);
-        const { erasure, backup, skippedEvents } = await erasures.erase(caller, { stream, ...request });
-        if (skippedEvents) warn(skippedEventsWarning(skippedEvents));
+        const { erasure, backup } = await erasures.erase(caller, { stream, ...request });
         const { events, copies } = erasure;
         return request.dryRun === true ? { events, copies, backup } : { ...erasureToJson(erasure), backup };
       },

@@ -1,4 +1,4 @@
-import { LIMITS, resetsTimeZone } from '../../base/index.js';
+import { LIMITS } from '../../base/index.js';
 import { newEventFromJson, untimedEventToJson, valueText } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { RecurringStatus, Service } from '../../service/index.js';
@@ -63,10 +63,6 @@ export function recurringRoutes({ recurring }: Service): Route[] {
         const { keepOwner, ...timing } = value;
         const result = await recurring[keepOwner ? 'change' : 'set'](caller, { ...names, ...timing, event });
         if (result.lockedOutOwner !== undefined) warn(LOCKED_OUT);
-        if (resetsTimeZone(value, result.previousTimeZone))
-          warn('the time zone of the schedule changed to UTC; to restore it, set the schedule again with timeZone');
-        warn(result.cronWarning);
-        warn(result.rateWarning);
         return scheduleToJson(result);
       },
     ),

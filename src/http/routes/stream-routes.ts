@@ -1,5 +1,5 @@
 import { invalidArgument, LIMITS, type PageRequest, pageOf, schemaNestingProblem } from '../../base/index.js';
-import { ancestorsIn, misspelledKeywordIn } from '../../codecs/index.js';
+import { ancestorsIn } from '../../codecs/index.js';
 import { excerpt, formatEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { NamespaceSummary, Service, StreamInfo, StreamSummary } from '../../service/index.js';
@@ -41,8 +41,6 @@ const CHANGES = {
 
 function schemasWarning(schemas: Readonly<Record<string, unknown>>): string | undefined {
   for (const [glob, schema] of Object.entries(schemas).slice(0, LIMITS.eventSchemas)) {
-    const intended = misspelledKeywordIn(schema)?.intended;
-    if (intended !== undefined) return `schemas: an unknown keyword is ignored; did you mean '${intended}'?`;
     const warning = schema === null ? undefined : templateWarning(glob);
     if (warning !== undefined) return warning;
   }

@@ -1,5 +1,5 @@
 import { type Finding, RECURRING_PAUSES, shellCommand } from '../../base/index.js';
-import { type Stream, timingRefusalOf, weekdayWarningOf } from '../../stream/index.js';
+import { type Stream, timingRefusalOf } from '../../stream/index.js';
 
 const NAMES_MAX = 20;
 const AHEAD = 'waits for a future time, because the clocks are or were wrong';
@@ -20,8 +20,6 @@ export function checkRecurring(stream: string, { recurring }: Stream): Finding[]
     const { name, timing } = schedule;
     const refusal = timingRefusalOf(timing);
     if (refusal !== undefined) add(`may run at the wrong times, and would be refused if it were new: ${refusal}`, name);
-    const warning = weekdayWarningOf(timing);
-    if (warning !== undefined) add(`may run on the wrong days: ${warning}`, name);
     const stop = recurring.stopOf(schedule);
     const resume = stop === 'restored' ? shellCommand`flotilla recurring resume ${name} --stream ${stream}` : undefined;
     if (stop === 'overdue') add("is overdue; the leader's log has the cause", name);

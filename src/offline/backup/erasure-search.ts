@@ -1,6 +1,6 @@
 import { type BackedUpStream, lastShared, type Removal, sharedRemoval } from '../../backup/index.js';
 import { CounterSet } from '../../base/index.js';
-import { batchesOf, type ErasureSelector, eventsOf, type LogRecord } from '../../codecs/index.js';
+import { batchesOf, type ErasureSelector, eventsOf, type LogRecord, skippedEventsError } from '../../codecs/index.js';
 import { type RecurringEvent, recurringEventIn, StreamMachine } from '../../state-machines/stream/index.js';
 import { ErasureMatcher, parseRecurringEvent, selectsOccurrences } from '../../stream/index.js';
 
@@ -20,10 +20,15 @@ export class ErasureSearch {
     const { selector, found } = this;
     const [newest = stream] = found.keys();
     const matcher = new ErasureMatcher(selector, selector.ids ? lastShared(stream, newest) : Number.POSITIVE_INFINITY);
+    const skipped = Array.from(
+      selector.skipped?.() ?? [],
+      (filter) => new ErasureMatcher({ ...selector, filter }, Number.POSITIVE_INFINITY),
+    );
     const counted = CounterSet.union([...found].map(([other, each]) => sharedRemoval(stream, other, each).counters));
     // Collect the added tags first, because they follow their events in the log.
     for (const run of stream.runs.filter((each) => each.mayHaveAddedTags && matcher.addedTags.areNeeded))
-      for await (const records of run.records()) for (const record of records) matcher.addedTags.add(record);
+      for await (const records of run.records())
+        for (const record of records) for (const { addedTags } of [matcher, ...skipped]) addedTags.add(record);
 
     const sets: CounterSet[] = [];
     const schedules = new Set<number>();
@@ -38,7 +43,7 @@ export class ErasureSearch {
       for await (const records of run.records()) {
         for (const { kind, payload, index } of records)
           if (kind === 'recurring') testSchedule(recurringEventIn(payload), index);
-        sets.push(this.eventsIn(records, matcher, counted));
+        sets.push(this.eventsIn(records, matcher, skipped, counted));
       }
     }
     const removal = { counters: CounterSet.union(sets), recurring: CounterSet.of(schedules) };
@@ -47,12 +52,20 @@ export class ErasureSearch {
     return removal;
   }
 
-  private eventsIn(records: readonly LogRecord[], matcher: ErasureMatcher, counted: CounterSet): CounterSet {
+  private eventsIn(
+    records: readonly LogRecord[],
+    matcher: ErasureMatcher,
+    skipped: readonly ErasureMatcher[],
+    counted: CounterSet,
+  ): CounterSet {
     const counters: number[] = [];
     for (const batch of records.flatMap((record) => (record.kind === 'events' ? batchesOf(record) : [])))
       for (const event of eventsOf(batch)) {
         const isCopy = matcher.isCopyOfSelected(event);
-        if (!isCopy && !matcher.selects(event)) continue;
+        if (!isCopy && !matcher.selects(event)) {
+          if (skipped.some((each) => each.selects(event))) throw skippedEventsError();
+          continue;
+        }
         if (!counted.has(event.id.counter)) this.counts[isCopy ? 'copies' : 'events']++;
         counters.push(event.id.counter);
       }

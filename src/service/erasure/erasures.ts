@@ -50,8 +50,6 @@ const REQUEST_CHECKS: TermChecks<EraseRequest> = {
 
 export interface ErasureResponse {
   readonly erasure: proto.Erasure;
-  /** Absent if there are none. */
-  readonly skippedEvents?: number;
   readonly backup?: proto.BackupPurge | undefined;
   readonly incarnation: string;
 }
@@ -217,15 +215,12 @@ async function erase(
   requireIncarnation(stream, incarnation);
   const account = caller.principal;
   await stream.index.admit(FORWARDABLE);
-  // Counted first, so that a failure cannot hide the outcome of the erasure.
-  const skippedEvents = await stream.eraser.countSkipped(selector, request.filter ?? {});
-  const skipped = skippedEvents > 0 && { skippedEvents };
   if (request.dryRun !== true)
-    return { erasure: toProto(await stream.eraser.erase({ selector, account, reason, maxEvents })), ...skipped };
+    return { erasure: toProto(await stream.eraser.erase({ selector, account, reason, maxEvents })) };
   const counts = await stream.eraser.count(selector);
   requireAtMost(maxEvents, counts.events);
   const erasure = { id: 0, lastIndex: 0, timeMs: 0, account: '', reason: '', complete: false, ...counts };
-  return { erasure, ...skipped };
+  return { erasure };
 }
 
 async function list(stream: Stream, before: number): Promise<proto.ListErasuresResponse> {

@@ -6,6 +6,7 @@ import {
   type ConditionTerms,
   checkNewEvent,
   compileConditions,
+  compileGlob,
   type EventId,
   type EventLimits,
   type HashedKey,
@@ -149,10 +150,23 @@ function permittedConditions(
   scope: Scope | undefined,
 ): AppendCondition[] {
   const conditions = compileConditions(given);
+  for (const terms of given) for (const { globs } of [terms, ...(terms.anyOf ?? [])]) refuseNamesAsGlobs(globs, body);
   if (scope === undefined) return conditions;
   requireWithin(scope, namespacesIn(body));
   const permitted = conditionsWithin(given, scope);
   return permitted.every((terms, at) => terms === given[at]) ? conditions : compileConditions(permitted);
+}
+
+/** Only a glob with brackets can fail to match its own text. Such a condition could not guard that namespace. */
+function refuseNamesAsGlobs(globs: readonly string[] | undefined, body: Uint8Array): void {
+  const bracketed = globs?.filter((glob) => glob.includes('[')) ?? [];
+  if (bracketed.length === 0) return;
+  const namespaces = new Set(namespacesIn(body));
+  if (bracketed.some((glob) => namespaces.has(glob) && !compileGlob(glob).matches(glob)))
+    throw invalidArgument(
+      'a condition has the namespace of an event as its glob, but does not match it, because brackets are a pattern; ' +
+        'to claim a namespace, use expectLast with the id null, or write [ as [[]',
+    );
 }
 
 /** A batch that has been proposed. */

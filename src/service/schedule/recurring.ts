@@ -1,4 +1,10 @@
-import { formatRateLimit, invalidArgument, type RateLimit, type RecurringPause } from '../../base/index.js';
+import {
+  FlotillaError,
+  formatRateLimit,
+  invalidArgument,
+  type RateLimit,
+  type RecurringPause,
+} from '../../base/index.js';
 import type { MissingLabels } from '../../event/index.js';
 import {
   checkNewEvent,
@@ -8,15 +14,14 @@ import {
   type NewEvent,
 } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import type { RecurringSchedule } from '../../state-machines/stream/index.js';
+import type { RecurringSchedule, Timing } from '../../state-machines/stream/index.js';
 import {
-  cronWarningOf,
   exceedsRateLimit,
+  isMoreFrequent,
   parseRecurringEvent,
   type RecurringDefinition,
   type RecurringTarget,
   type Stream,
-  timingRefusalOf,
 } from '../../stream/index.js';
 import { isSameAccount } from '../auth/account-ref.js';
 import { appendOrManage } from '../auth/append-or-manage.js';
@@ -43,9 +48,6 @@ interface CallerFacts {
 
 /** See `SetRecurringResponse` in recurring_service.proto. */
 interface SetResult extends RecurringStatus {
-  readonly previousTimeZone: string | undefined;
-  readonly cronWarning: string | undefined;
-  readonly rateWarning: string | undefined;
   readonly lockedOutOwner?: string | undefined;
   readonly missingLabels?: MissingLabels | undefined;
 }
@@ -79,7 +81,7 @@ export class RecurringUseCases {
     const setter = (keepsOwner: boolean) => (context: StreamContext, request: SetRequest & CallerFacts) =>
       setSchedule(context, request, { limits, isSecured, keepsOwner });
     this.set = metered(withCallerFacts(dispatcher.register(OPERATIONS.setRecurring, setter(false))));
-    this.change = metered(dispatcher.register(OPERATIONS.changeRecurring, setter(true)));
+    this.change = metered(withCallerFacts(dispatcher.register(OPERATIONS.changeRecurring, setter(true))));
     this.show = dispatcher.register(OPERATIONS.getRecurring, (context, request: Named) =>
       statusOf(context.stream, context.stream.recurring.get(targetOf(context, request))),
     );
@@ -102,7 +104,14 @@ export class RecurringUseCases {
       appendOrManage(
         withCallerFacts(
           dispatcher.register(OPERATIONS[`${control}Recurring`], (context, request: Named & CallerFacts) => {
-            const { requireControl } = new RecurringAccess(context, request.isDelegated);
+            const access = new RecurringAccess(context, request.isDelegated);
+            const requireControl = async (schedule: RecurringSchedule): Promise<void> => {
+              await access.requireControl(schedule);
+              if (control !== 'resume' || !isSameAccount(schedule.owner, access.account)) return;
+              // A schedule that exceeds a limit on its own is older than that limit.
+              const limits = request.appendLimits?.filter((limit) => !exceedsRateLimit([schedule.timing], limit));
+              requireWithinLimits(context.stream, schedule, schedule, limits ?? []);
+            };
             return context.stream.recurring[control]({ requireControl, ...targetOf(context, request) });
           }),
         ),
@@ -141,7 +150,7 @@ async function setSchedule(
   if (scope !== undefined) requireWithin(scope, [event.namespace]);
   const access = new RecurringAccess(context, isDelegated);
   let lockedOutOwner: string | undefined;
-  const { before, after } = await stream.recurring.set(
+  const after = await stream.recurring.set(
     target,
     { ...request, event },
     {
@@ -153,6 +162,12 @@ async function setSchedule(
           lockedOutOwner = ownerName(stored.owner);
         return owner;
       },
+      requireRate: (changed, before) => {
+        if (!isSameAccount(changed.owner, access.account)) return;
+        const isNew = before === undefined || !isSameAccount(before.owner, changed.owner);
+        const limits = appendLimits.filter((limit) => isNew || isMoreFrequent(changed.timing, before.timing, limit));
+        requireWithinLimits(stream, changed, before, limits);
+      },
       staysAnonymous: keepsOwner,
       isSecured,
       reserves: isSecured ? access.reservesFor(event.namespace) : 0,
@@ -160,23 +175,28 @@ async function setSchedule(
   );
   return {
     ...statusOf(stream, after),
-    previousTimeZone: before && 'timeZone' in before.timing ? before.timing.timeZone : undefined,
-    cronWarning: timingRefusalOf(after.timing) ?? cronWarningOf(after.timing),
-    rateWarning: rateWarningOf(stream, access.account, appendLimits),
     lockedOutOwner,
     missingLabels: labelCheckFor(context.caller, request.stream, stream)?.(event),
   };
 }
 
-function rateWarningOf({ recurring }: Stream, account: string, limits: readonly RateLimit[]): string | undefined {
-  if (limits.length === 0) return undefined;
-  const owned = recurring.all.filter(({ owner, isPaused }) => !isPaused && isSameAccount(owner, account));
-  const timings = owned.map(({ timing }) => timing);
-  const exceeded = limits.find((limit) => exceedsRateLimit(timings, limit));
-  if (exceeded === undefined) return undefined;
-  return (
-    `the caller's recurring schedules append more than its rate limit ${formatRateLimit(exceeded)}, ` +
-    'which does not slow them down; run them less often, or use an account with a higher limit'
+/** Rate limits do not slow schedules down, so they apply when an account adds one or runs it more often. */
+function requireWithinLimits(
+  { recurring }: Stream,
+  { owner, timing }: { readonly owner: string; readonly timing: Timing },
+  replaced: RecurringSchedule | undefined,
+  limits: readonly RateLimit[],
+): void {
+  if (limits.length === 0) return;
+  const others = recurring.all.filter(
+    (each) => each.name !== replaced?.name && !each.isPaused && isSameAccount(each.owner, owner),
+  );
+  const exceeded = limits.find((limit) => exceedsRateLimit([timing, ...others.map((each) => each.timing)], limit));
+  if (exceeded === undefined) return;
+  throw new FlotillaError(
+    'LIMIT_REACHED',
+    `the caller's recurring schedules would append more than its rate limit ${formatRateLimit(exceeded)}; ` +
+      'run them less often, or use an account with a higher limit',
   );
 }
 

@@ -53,9 +53,9 @@ export class EventChecks {
     return (role === 'leader' && state.machine.validation !== undefined) || hasEmptyNamespace(body);
   }
 
-  /** Throws INVALID_ARGUMENT if a schema is invalid or its cost is unbounded. */
+  /** Throws INVALID_ARGUMENT if a changed schema is invalid or its cost is unbounded. */
   async checkSchemas({ schemas = [] }: ValidationChanges, field: string): Promise<void> {
-    await runSliced(this.slices, compilingNew(schemas, field));
+    await runSliced(this.slices, compilingNew(schemas, this.group.state.machine.validation?.schemas ?? [], field));
   }
 
   /** Validates a batch. If `isStored` is false, invalid events are rejected instead of becoming dead letters. */
@@ -77,10 +77,10 @@ export class EventChecks {
  */
 const NOT_VALIDATED: Validation = { schemas: [], deadLetters: false };
 
-function* compilingNew(schemas: readonly EventSchema[], field: string): Work<void> {
-  for (const [position, { schema }] of schemas.entries()) {
+function* compilingNew(schemas: readonly EventSchema[], stored: readonly EventSchema[], field: string): Work<void> {
+  for (const [position, { glob, schema }] of schemas.entries()) {
     yield;
-    if (schema === '') continue;
+    if (schema === '' || stored.some((each) => each.glob === glob && each.schema === schema)) continue;
     try {
       yield* JsonSchema.compiling(schema, 'new');
     } catch (cause) {

@@ -1,6 +1,6 @@
 import { Semaphore, type TimeSlices } from '../../async/index.js';
 import { CounterSet, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { type ErasureSelector, type FilterTerms, requireAtMost, skippedByGlobs } from '../../codecs/index.js';
+import { type ErasureSelector, requireAtMost } from '../../codecs/index.js';
 import type { Event, ScheduleKey } from '../../event/index.js';
 import {
   ERROR_ERASURE_MARK,
@@ -60,18 +60,13 @@ export class Eraser {
   count(selector: ErasureSelector): Promise<ErasureCounts> {
     return this.exclusively(async () => {
       const selection = await this.select(selector);
+      await selection.requireNoOthers(selector.skipped?.() ?? []);
       const end = this.options.group.state.machine.nextCounter - 1;
       const schedules = this.options.recurring.matching(selectsOccurrences(selector));
       const counts = { events: await selection.countEvents(), copies: schedules.length };
       for await (const { length } of selection.copies([1, end])) counts.copies += length;
       return counts;
     });
-  }
-
-  /** Counts the events that the selector's globs appear to cover, but do not match. */
-  async countSkipped(selector: ErasureSelector, terms: FilterTerms): Promise<number> {
-    if (selector.ids !== undefined || skippedByGlobs(terms).next().done) return 0;
-    return await this.exclusively(async () => (await this.select(selector)).countOthers(skippedByGlobs(terms)));
   }
 
   /**
@@ -86,6 +81,7 @@ export class Eraser {
 
   private async eraseWith(request: ErasureRequest, schedules: readonly RecurringSchedule[]): Promise<Erasure> {
     const selection = await this.select(request.selector);
+    await selection.requireNoOthers(request.selector.skipped?.() ?? []);
     // A selection ends at a fixed event, so it cannot grow after this count.
     if (request.maxEvents !== undefined) requireAtMost(request.maxEvents, await selection.countEvents());
     const writer = new ErasureWriter(this.options, request, schedules);

@@ -1,5 +1,5 @@
-import { CounterSet, counter, LIMITS } from '../../base/index.js';
-import { type ErasureSelector, type Filter, filterOfQuery } from '../../codecs/index.js';
+import { CounterSet, counter } from '../../base/index.js';
+import { type ErasureSelector, type Filter, filterOfQuery, skippedEventsError } from '../../codecs/index.js';
 import {
   ANY_NAMESPACE,
   dueNamespace,
@@ -102,18 +102,13 @@ export class ErasureSelection {
     return count;
   }
 
-  /** Counts the events that match one of the filters but not the selector, up to a limit. */
-  async countOthers(filters: Iterable<Filter>): Promise<number> {
-    const found = new Set<number>();
+  /** Throws INVALID_ARGUMENT if an event matches one of the filters, but not the selector. */
+  async requireNoOthers(filters: Iterable<Filter>): Promise<void> {
     for (const filter of filters) {
       if (this.log.slices.isDue) await this.log.slices.next();
       for await (const { events } of scanLog(this.log, filter, [1, this.end]))
-        for (const event of events) {
-          if (!this.matcher.selects(event)) found.add(event.id.counter);
-          if (found.size === LIMITS.skippedEvents) return found.size;
-        }
+        if (events.some((event) => !this.matcher.selects(event))) throw skippedEventsError();
     }
-    return found.size;
   }
 
   /**

@@ -35,32 +35,24 @@ function requireUnambiguousSteps(cron: string): void {
   }
 }
 
-/** Why a timing is refused unless the schedule already has it. Release 0.4.0 accepted these. */
+/** Why an expression is refused unless the schedule already has it. Earlier releases accepted these. */
 export function timingRefusalOf(timing: Timing): string | undefined {
-  const fields = 'cron' in timing ? timing.cron.split(' ') : [];
-  if (fields.length !== 5 && fields.length !== 6) return undefined;
-  if (![...fields.slice(0, -3), fields.at(-2)].join().includes('?')) return undefined;
-  return (
-    '? belongs only in the day or the weekday, and six fields start with the second; ' +
-    'for an expression from Amazon EventBridge, remove the year at its end and write its weekdays as names'
-  );
-}
-
-/** The warning about a valid timing that has a second plausible meaning. It does not quote the expression. */
-export function cronWarningOf(timing: Timing): string | undefined {
   if (!('cron' in timing)) return undefined;
+  const fields = timing.cron.split(' ');
+  if (fields.length !== 5 && fields.length !== 6) return undefined;
+  if ([...fields.slice(0, -3), fields.at(-2)].join().includes('?'))
+    return (
+      '? belongs only in the day or the weekday, and six fields start with the second; ' +
+      'for an expression from Amazon EventBridge, remove the year at its end and write its weekdays as names'
+    );
+  if (hasQuartzWeekdays(timing.cron))
+    return 'weekday 1 is Monday in Spring, but Sunday in Quartz; write the weekdays as names, such as MON-FRI';
   const { hasSeconds, isEitherEnough } = daysOf(timing.cron);
-  if (!hasSeconds || !isEitherEnough) return weekdayWarningOf(timing);
+  if (!hasSeconds || !isEitherEnough) return undefined;
   return (
-    'the schedule runs if either the day or the weekday matches, but Spring requires both; ' +
+    'Spring requires both the day and the weekday to match, but other schedulers accept either; ' +
     'put + before the weekday to require both, or omit the seconds to accept either'
   );
-}
-
-/** Spring has the same syntax as Quartz but our numbers, so such an expression may be correct and is not refused. */
-export function weekdayWarningOf(timing: Timing): string | undefined {
-  if (!('cron' in timing) || !hasQuartzWeekdays(timing.cron)) return undefined;
-  return 'weekday 1 is Monday here, but Sunday in Quartz; write the weekdays as names, such as MON-FRI';
 }
 
 /** Quartz requires seconds and a `?`, and numbers the weekdays from 1 to 7. */

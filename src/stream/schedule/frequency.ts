@@ -22,6 +22,11 @@ export function exceedsRateLimit(timings: readonly Timing[], { amount, per }: Ra
   return Math.floor(daily) > amount * PERIODS_PER_DAY[per];
 }
 
+export function isMoreFrequent(timing: Timing, than: Timing, { per }: RateLimit): boolean {
+  const [one, other] = [frequencyOf(timing), frequencyOf(than)];
+  return one[per] > other[per] || one.day > other.day;
+}
+
 function frequencyOf(timing: Timing): Frequency {
   if ('everyMs' in timing) {
     const { everyMs } = timing;

@@ -2,7 +2,7 @@ import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { newEventFromJson, untimedEventToJson } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
 import type { RecurringEvent, RecurringSchedule, Timing } from '../../state-machines/stream/index.js';
-import { withClosedSteps } from './cron-dialects.js';
+import { timingRefusalOf, withClosedSteps } from './cron-dialects.js';
 
 export interface RecurringDefinition {
   readonly cron?: string | undefined;
@@ -24,6 +24,18 @@ export function timingOf({ cron, timeZone, everyMs }: RecurringDefinition): Timi
   if (timeZone !== undefined) throw invalidArgument('timeZone: applies only to cron, not to a fixed interval');
   if (Number.isInteger(everyMs) && everyMs >= recurringEveryMsMin && everyMs <= delayMsMax) return { everyMs };
   throw invalidArgument(`everyMs: must be from ${recurringEveryMsMin} ms to 100 years, not ${everyMs} ms`);
+}
+
+/** Refuses a change that has two plausible meanings. An expression that the schedule already has is not checked. */
+export function requireUnambiguous({ timeZone }: RecurringDefinition, timing: Timing, stored?: Timing): void {
+  if (!('cron' in timing)) return;
+  const before = stored !== undefined && 'cron' in stored ? stored : undefined;
+  const problem = timing.cron === before?.cron ? undefined : timingRefusalOf(timing);
+  if (problem !== undefined) throw invalidArgument(`cron: ${problem}`);
+  if (timeZone !== undefined || before === undefined || /^(etc\/)?(utc|gmt)$/i.test(before.timeZone)) return;
+  throw invalidArgument(
+    `timeZone: the schedule runs in ${before.timeZone}; specify that zone (--time-zone) to keep it, or UTC to move it`,
+  );
 }
 
 export function storedEventOf(event: NewEvent): RecurringEvent {

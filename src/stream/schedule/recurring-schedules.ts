@@ -1,13 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import { Semaphore } from '../../async/index.js';
-import {
-  FlotillaError,
-  invalidArgument,
-  LIMITS,
-  type LogIndex,
-  RECURRING_PAUSES,
-  type RecurringPause,
-} from '../../base/index.js';
+import { FlotillaError, LIMITS, type LogIndex, RECURRING_PAUSES, type RecurringPause } from '../../base/index.js';
 import { packBody } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
 import type { Proposed } from '../../state-machines/index.js';
@@ -23,13 +16,13 @@ import {
 import type { EventChecks } from '../append/event-checks.js';
 import type { StreamOptions } from '../context/stream-options.js';
 import { SCHEDULE_MARGIN_MS, ScheduleCorrector } from './clock-corrections.js';
-import { timingRefusalOf } from './cron-dialects.js';
 import { DueTimer } from './due-timer.js';
 import { firstOccurrence, occurrencesAround } from './occurrences.js';
 import {
   parseRecurringEvent,
   type RecurringDefinition,
   requireRoom,
+  requireUnambiguous,
   storedEventOf,
   timingOf,
 } from './recurring-definition.js';
@@ -46,6 +39,8 @@ export interface RecurringTarget {
 interface SetRights {
   /** Returns the resulting owner, or rejects if the caller may not set the schedule. No other change intervenes. */
   readonly findOwner: (before: RecurringSchedule | undefined, isUnchanged: boolean) => Promise<string>;
+  /** Throws if the owner's schedules may not run this often. */
+  readonly requireRate: (after: Pick<RecurringSchedule, 'owner' | 'timing'>, before?: RecurringSchedule) => void;
   readonly reserves: number;
   readonly isSecured: boolean;
   /** Keeps a schedule from before the cluster had a key unprotected. */
@@ -126,8 +121,8 @@ export class RecurringSchedules {
   async set(
     target: RecurringTarget,
     definition: RecurringDefinition,
-    { findOwner, reserves, isSecured, staysAnonymous }: SetRights,
-  ): Promise<{ readonly before: RecurringSchedule | undefined; readonly after: RecurringSchedule }> {
+    { findOwner, requireRate, reserves, isSecured, staysAnonymous }: SetRights,
+  ): Promise<RecurringSchedule> {
     const [timing, event] = [timingOf(definition), storedEventOf(definition.event)];
     return await this.inTurn(async (through) => {
       const before = this.named(target.name);
@@ -139,21 +134,21 @@ export class RecurringSchedules {
       const keepsTiming = before !== undefined && isDeepStrictEqual(before.timing, timing);
       const keepsEvent = before?.event?.json === event.json;
       const owner = await findOwner(before, keepsTiming && keepsEvent);
-      const problem = keepsTiming ? undefined : timingRefusalOf(timing);
-      if (problem !== undefined) throw invalidArgument(`cron: ${problem}`);
+      requireUnambiguous(definition, timing, before?.timing);
       const nextMs = keepsTiming ? before.nextMs : firstOccurrence(timing, this.nowMs());
+      requireRate({ owner, timing }, before);
       const refusal = await this.refusalOf(definition.event);
       if (refusal !== undefined) throw refusal;
       if (await this.isRevoked(owner)) throw new FlotillaError('UNAUTHENTICATED', "the caller's account was revoked");
       const isAnonymous = staysAnonymous ? before?.isAnonymous : !isSecured || undefined;
       const keepsOwner = before?.owner === owner && before.isAnonymous === isAnonymous;
-      if (keepsTiming && keepsEvent && keepsOwner && before.obstacle === undefined) return { before, after: before };
+      if (keepsTiming && keepsEvent && keepsOwner && before.obstacle === undefined) return before;
       requireRoom(this.all, event, reserves, before);
       const { name } = before ?? target;
       const { incarnation } = before ?? this.options.group;
       const content = keepsEvent ? { keepsEvent } : { event };
       await this.commit({ action: 'set', name, timing, owner, isAnonymous, incarnation, nextMs, ...content }, through);
-      return { before, after: this.get(target) };
+      return this.get(target);
     });
   }
 

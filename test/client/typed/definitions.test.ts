@@ -223,12 +223,13 @@ test(
 );
 
 test(
-  'an idempotency key that another aggregate has used returns that receipt as a duplicate',
+  'an idempotency key that another aggregate has used is refused',
   withClient(async (client) => {
     const shop = client.typed(v3);
     const place = (id: string) => shop.aggregate(Due, { id }).change(() => [placed(id)], { idempotencyKey: 'k' });
-    const [first, second] = [await place('1'), await place('2')];
-    assert.deepEqual([first?.isDuplicate, second?.isDuplicate, second?.id, second?.state], [false, true, first?.id, 0]);
+    const first = await place('1');
+    await assert.rejects(place('2'), { code: 'SEQUENCE_REUSED' });
+    assert.equal((await place('1'))?.id, first?.id);
   }),
 );
 

@@ -129,10 +129,6 @@ test('each load of an aggregate starts from a fresh state and reads the whole na
     /must return an array/,
   );
   assert.equal(warnings.length, 0);
-  assert.ok((await client.aggregate('/cart/a', new Cart(), evolve).read()) instanceof Cart);
-  assert.match(String(warnings), /modified a class instance/);
-  assert.equal(await client.aggregate('/cart/', 0, (count) => count + 1).read(), namespaces.length);
-  assert.match(String(warnings), /is an id missing/);
 });
 
 test('a decision that modifies the state does not affect its retry', async () => {

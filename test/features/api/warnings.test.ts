@@ -10,33 +10,6 @@ import { start } from '../derived/fixture.js';
 
 const ignore = (): void => undefined;
 
-test('a retried command causes no warning if it generates a new id or decides differently', async (context) => {
-  await using cluster = await startTestCluster();
-  const warnings = captureCodedWarnings(context);
-  const change = (id: number, idempotencyKey: string, events: object[]) =>
-    cluster.client.aggregate(`/users/${id}`, 0, (count) => count + 1).change(() => events, { idempotencyKey });
-  const register = (id: number) => change(id, 'register', [{ namespace: `/users/${id}/registered`, data: { id } }]);
-  const [first, retry] = [await register(1), await register(2)];
-  const reminder = await change(1, 'remind', [{ namespace: '/mails/1' }]);
-  assert.deepEqual([retry.id, (await change(1, 'remind', [])).id, warnings], [first.id, reminder.id, []]);
-});
-
-test('a reused key causes a warning if an existing aggregate misses its change', async (context) => {
-  await using cluster = await startTestCluster();
-  const [{ client }, warnings] = [cluster, captureCodedWarnings(context)];
-  const account = (name: string) => client.aggregate(`/accounts/${name}`, 0, (count) => count + 1);
-  const transfer = (to: string, idempotencyKey: string) =>
-    client.change(
-      { from: account('ann'), to: account(to) },
-      () => [{ namespace: '/accounts/ann/debited' }, { namespace: `/accounts/${to}/credited` }],
-      { idempotencyKey },
-    );
-  await transfer('cy', 'first');
-  const { id } = await transfer('ben', 'second');
-  await transfer('cy', 'second');
-  assert.match(warnings.join('\n'), new RegExp(`^FLOTILLA_REUSED_KEY: .*${id}.*$`));
-});
-
 const OLD = defineEvents({ '/placed': {} });
 const NEW = OLD.merge(defineEvents({ '/refunded': {} }));
 

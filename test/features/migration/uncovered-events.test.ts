@@ -79,9 +79,8 @@ test('a key that is reused for another tag in the same namespace does not pass a
   await post('ann', -5, 'request');
   assert.equal((await post('ann', -5, 'request'))?.isDuplicate, true);
   await assert.rejects(post('bob', 5, 'request'), { code: 'SEQUENCE_REUSED' });
-  assert.equal(warnings.length, 0);
-  await post('bob', -5, 'request');
-  assert.match(warnings.join(), /already used for other aggregates/);
+  await assert.rejects(post('bob', -5, 'request'), { code: 'SEQUENCE_REUSED' });
+  assert.deepEqual(warnings, []);
 });
 
 for (const [kind, readsAgain] of [

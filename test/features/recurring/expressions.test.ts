@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { Cron } from 'croner';
 import { RecurringSchedules } from '../../../src/stream/schedule/recurring-schedules.js';
 import { startTestCluster, textsOf } from '../../support/in-memory.js';
-import { captureWarnings } from '../../support/warnings.js';
 
 const HOUR = 3_600_000;
 const event = { namespace: '/due' };
@@ -16,7 +15,8 @@ test('an expression that would run at other times than in its own scheduler is r
     [/is ambiguous/, '0 9 1/1 * MON', '0 9 13 * 0/1', '0 9 /2 * MON'],
     [/not a cron/, 'H/15 * * * *', 'H H(0-7) * * *', '@every 1h', 'rate(5 minutes)', 'CRON_TZ=Asia/Tokyo 0 9 * * *'],
     [/not a cron/, '0 0 12 * * ? *', '0 0 12 L-3 * ?', '0 0 12 ? * L', '0 22-2 * * *', '60/5 * * * *', '0/0 * * * *'],
-    [/not a cron/, '0 0 12 ? * 2-6 *', '0 15 10 ? * 6L 2030', '0 0 12 ? * 2C', '0 0 12 ? * 6-2'],
+    [/not a cron/, '0 0 12 ? * 2-6 *', '0 15 10 ? * 6L 2030'],
+    [/Quartz/, '0 0 12 ? * 2C', '0 0 12 ? * 6-2'],
   ] as [RegExp, ...string[]][])
     for (const cron of expressions)
       await assert.rejects(
@@ -45,27 +45,22 @@ test('a step with a start is stored in a form that 0.4.0 parses', async () => {
   }
 });
 
-test('set() warns if Quartz or Spring would choose other days', async (context) => {
+test('set() refuses an expression for which Quartz or Spring would choose other days', async () => {
   await using cluster = await startTestCluster();
-  const warnings = captureWarnings(context);
-  const clear = ['? * MON-FRI', '? * FRI#3', '? * 0-4', '? * 1-7', '* * 1-5', '1-7 * +MON', '1 * ?'];
-  for (const [at, days] of [...clear, '? * 2-6', '? * 6#3', '? * 6L', '1-7 * MON'].entries())
-    await cluster.client.recurring(`s${at}`).set({ cron: `0 0 12 ${days}`, event });
+  const set = (days: string) => cluster.client.recurring('a').set({ cron: `0 0 12 ${days}`, event });
+  for (const days of ['? * MON-FRI', '? * FRI#3', '? * 0-4', '? * 1-7', '* * 1-5', '1-7 * +MON', '1 * ?'])
+    await set(days);
+  for (const days of ['? * 2-6', '? * 6#3', '? * 6L'])
+    await assert.rejects(set(days), { code: 'INVALID_ARGUMENT', message: /Quartz; write the weekdays as names/ });
+  await assert.rejects(set('1-7 * MON'), { code: 'INVALID_ARGUMENT', message: /Spring.*put \+ before the weekday/ });
+  assert.equal((await cluster.client.recurring('a').info()).cron, '0 0 12 1 * ?');
   for (const cron of ['0 12 ? * 2-6', '0 12 13 * FRI']) await cluster.client.recurring('unix').set({ cron, event });
-  assert.deepEqual(
-    warnings.map((text) => /"(\w+)".*(Quartz|Spring)/.exec(text)?.slice(1).join(' ')),
-    ['s7 Quartz', 's8 Quartz', 's9 Quartz', 's10 Spring'],
-  );
-  const findings = (await cluster.client.diagnose()).map(({ evidence }) => evidence);
-  assert.match(findings.join(), /schedule "s7" \(and "s8", "s9"\) may run on the wrong days/);
 });
 
-test('set() warns of a dropped time zone under another spelling of the name', async (context) => {
+test('set() refuses to drop the time zone under another spelling of the name', async () => {
   await using cluster = await startTestCluster();
-  const warnings = captureWarnings(context);
   await cluster.client.recurring('Nightly').set({ cron: '@daily', timeZone: 'Asia/Seoul', event });
-  await cluster.client.recurring('nightly').set({ cron: '@daily', event });
-  assert.match(warnings.join(), /from Asia\/Seoul to UTC/);
+  await assert.rejects(cluster.client.recurring('nightly').set({ cron: '@daily', event }), /runs in Asia\/Seoul/);
 });
 
 test('a stored expression that is now refused runs, can be set again, and is reported', async (context) => {

@@ -115,19 +115,34 @@ test(
   }),
 );
 
-test("set() warns if an account's schedules exceed its rate limit", (context) =>
+test(
+  "refuses a change that takes an account's schedules above its rate limit",
   withEmbeddedCluster(SECURE, async (cluster) => {
-    const { key } = await accountsOf(cluster);
-    const warnings = captureWarnings(context);
+    const { admin, key } = await accountsOf(cluster);
+    const refused = { code: 'LIMIT_REACHED', message: /append=\d0\/h; run them less often/ };
     const app = await key('app', [PRODUCER], ['append=20/h', 'read=1/h']);
     await (await key('free', [PRODUCER])).recurring('free').set({ everyMs: 1000, event });
     await app.recurring('half').set({ everyMs: 360_000, event });
     await app.recurring('all').set({ cron: '*/6 * * * *', event });
-    assert.deepEqual(warnings, []);
+    await assert.rejects(app.recurring('more').set({ cron: '@hourly', event }), refused);
+    await assert.rejects(app.recurring('half').set({ everyMs: 1000, event }), refused);
+    const managed = (await key('manager', [PRODUCER, { actions: ['manage'] }], ['append=20/h'])).recurring('managed');
+    await managed.set(yearly);
+    await assert.rejects(managed.set({ everyMs: 1000, event, keepOwner: true }), refused);
+    assert.equal((await admin.recurring('half').info()).everyMs, 360_000);
+    await app.recurring('half').pause();
     await app.recurring('more').set({ cron: '@hourly', event });
-    await (await key('burst', [PRODUCER], ['append=30/h'])).recurring('burst').set({ cron: '* 9 1 * *', event });
-    assert.deepEqual(warnings.join().match(/append=\d+\/h/g), ['append=20/h', 'append=30/h']);
-  })(context));
+    await assert.rejects(app.recurring('half').resume(), refused);
+    const burst = await key('burst', [PRODUCER], ['append=30/h']);
+    await assert.rejects(burst.recurring('burst').set({ cron: '* 9 1 * *', event }), refused);
+
+    // An operator may exceed the limit, and the owner can then keep the timing or slow it down.
+    await admin.recurring('all').set({ everyMs: 60_000, event, keepOwner: true });
+    for (const everyMs of [60_000, 120_000]) await app.recurring('all').set({ everyMs, event });
+    await app.recurring('all').pause();
+    await app.recurring('all').resume();
+  }),
+);
 
 test(
   'a revocation lists the schedules that it stops',
@@ -151,22 +166,29 @@ test(
 );
 
 test(
-  'HTTP reports the warnings of a schedule in a header',
+  'every interface refuses a schedule that omits its time zone or has ambiguous days',
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     await versionIsActive(cluster.client());
-    const warningOf = async (timing: object) => {
+    const schedule = cluster.client().recurring('a');
+    const post = async (timing: object) => {
       const response = await fetch(`http://127.0.0.1:${cluster.node(1).port + 1000}/v1/streams/default/recurring/a`, {
         method: 'POST',
         body: JSON.stringify({ ...yearly, ...timing }),
         headers: { 'content-type': 'application/json' },
       });
-      assert.equal(response.status, 200, await response.text());
-      return response.headers.get('warning') ?? '';
+      return `${response.status} ${await response.text()}`;
     };
-    assert.equal(await warningOf({ timeZone: 'Asia/Tokyo' }), '');
-    assert.match(await warningOf({}), /changed to UTC/);
-    assert.equal(await warningOf({}), '');
-    assert.match(await warningOf({ cron: '0 0 12 ? * 2-6' }), /Quartz/);
+    const set = (cron: string) =>
+      cluster.command(cluster.node(1), ['recurring', 'set', 'a', '-n', '/a', '--cron', cron]);
+    assert.match(await post({ timeZone: 'Asia/Tokyo' }), /^200/);
+    assert.match(await post({}), /^400.*runs in Asia\/Tokyo/);
+    assert.match(await post({ cron: '0 0 12 ? * 2-6', timeZone: 'UTC' }), /^400.*Quartz/);
+    await assert.rejects(schedule.set(yearly), { code: 'INVALID_ARGUMENT', message: /or UTC to move it/ });
+    assert.match((await set('@daily')).stderr, /runs in Asia\/Tokyo/);
+    assert.match((await set('0 0 9 1-7 * MON')).stderr, /Spring/);
+    assert.equal((await schedule.info()).timeZone, 'Asia/Tokyo');
+    await schedule.set({ ...yearly, timeZone: 'UTC' });
+    assert.equal((await schedule.set(yearly)).timeZone, 'UTC');
   }),
 );
 

@@ -24,7 +24,6 @@ export interface EraseResponse {
   erasure: Erasure | undefined;
   incarnation: string;
   backup: BackupPurge | undefined;
-  skippedEvents: number;
 }
 
 export interface Erasure {
@@ -206,7 +205,7 @@ export const EraseRequest: MessageFns<EraseRequest> = {
 };
 
 function createBaseEraseResponse(): EraseResponse {
-  return { erasure: undefined, incarnation: "", backup: undefined, skippedEvents: 0 };
+  return { erasure: undefined, incarnation: "", backup: undefined };
 }
 
 export const EraseResponse: MessageFns<EraseResponse> = {
@@ -219,9 +218,6 @@ export const EraseResponse: MessageFns<EraseResponse> = {
     }
     if (message.backup !== undefined) {
       BackupPurge.encode(message.backup, writer.uint32(26).fork()).join();
-    }
-    if (message.skippedEvents !== 0) {
-      writer.uint32(32).int32(message.skippedEvents);
     }
     return writer;
   },
@@ -261,14 +257,6 @@ export const EraseResponse: MessageFns<EraseResponse> = {
             }
 
             message.backup = BackupPurge.decode(reader, reader.uint32());
-            continue;
-          }
-          case 4: {
-            if (tag !== 32) {
-              break;
-            }
-
-            message.skippedEvents = reader.int32();
             continue;
           }
         }

@@ -33,9 +33,6 @@ export interface SetRecurringRequest {
 
 export interface SetRecurringResponse {
   schedule: RecurringSchedule | undefined;
-  previousTimeZone: string;
-  cronWarning: string;
-  rateWarning: string;
   lockedOutOwner: string;
   labelWarnings: LabelWarnings | undefined;
 }
@@ -51,8 +48,6 @@ export interface ChangeRecurringRequest {
 
 export interface ChangeRecurringResponse {
   schedule: RecurringSchedule | undefined;
-  previousTimeZone: string;
-  cronWarning: string;
   labelWarnings: LabelWarnings | undefined;
 }
 
@@ -367,29 +362,13 @@ export const SetRecurringRequest: MessageFns<SetRecurringRequest> = {
 };
 
 function createBaseSetRecurringResponse(): SetRecurringResponse {
-  return {
-    schedule: undefined,
-    previousTimeZone: "",
-    cronWarning: "",
-    rateWarning: "",
-    lockedOutOwner: "",
-    labelWarnings: undefined,
-  };
+  return { schedule: undefined, lockedOutOwner: "", labelWarnings: undefined };
 }
 
 export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
   encode(message: SetRecurringResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.schedule !== undefined) {
       RecurringSchedule.encode(message.schedule, writer.uint32(10).fork()).join();
-    }
-    if (message.previousTimeZone !== "") {
-      writer.uint32(18).string(message.previousTimeZone);
-    }
-    if (message.cronWarning !== "") {
-      writer.uint32(26).string(message.cronWarning);
-    }
-    if (message.rateWarning !== "") {
-      writer.uint32(34).string(message.rateWarning);
     }
     if (message.lockedOutOwner !== "") {
       writer.uint32(42).string(message.lockedOutOwner);
@@ -419,30 +398,6 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
             }
 
             message.schedule = RecurringSchedule.decode(reader, reader.uint32());
-            continue;
-          }
-          case 2: {
-            if (tag !== 18) {
-              break;
-            }
-
-            message.previousTimeZone = reader.string();
-            continue;
-          }
-          case 3: {
-            if (tag !== 26) {
-              break;
-            }
-
-            message.cronWarning = reader.string();
-            continue;
-          }
-          case 4: {
-            if (tag !== 34) {
-              break;
-            }
-
-            message.rateWarning = reader.string();
             continue;
           }
           case 5: {
@@ -576,19 +531,13 @@ export const ChangeRecurringRequest: MessageFns<ChangeRecurringRequest> = {
 };
 
 function createBaseChangeRecurringResponse(): ChangeRecurringResponse {
-  return { schedule: undefined, previousTimeZone: "", cronWarning: "", labelWarnings: undefined };
+  return { schedule: undefined, labelWarnings: undefined };
 }
 
 export const ChangeRecurringResponse: MessageFns<ChangeRecurringResponse> = {
   encode(message: ChangeRecurringResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.schedule !== undefined) {
       RecurringSchedule.encode(message.schedule, writer.uint32(10).fork()).join();
-    }
-    if (message.previousTimeZone !== "") {
-      writer.uint32(18).string(message.previousTimeZone);
-    }
-    if (message.cronWarning !== "") {
-      writer.uint32(26).string(message.cronWarning);
     }
     if (message.labelWarnings !== undefined) {
       LabelWarnings.encode(message.labelWarnings, writer.uint32(50).fork()).join();
@@ -615,22 +564,6 @@ export const ChangeRecurringResponse: MessageFns<ChangeRecurringResponse> = {
             }
 
             message.schedule = RecurringSchedule.decode(reader, reader.uint32());
-            continue;
-          }
-          case 2: {
-            if (tag !== 18) {
-              break;
-            }
-
-            message.previousTimeZone = reader.string();
-            continue;
-          }
-          case 3: {
-            if (tag !== 26) {
-              break;
-            }
-
-            message.cronWarning = reader.string();
             continue;
           }
           case 6: {

@@ -1,6 +1,6 @@
-/** Finds misspelled keywords in a JSON Schema. Validators ignore unknown keywords, so such a rule has no effect. */
-import { LIMITS } from '../../base/index.js';
-import { isTypo } from './typos.js';
+/** Refuses misspelled keywords in a JSON Schema. Validators ignore unknown keywords, so the rule would be lost. */
+import { isTypo } from '../codecs/index.js';
+import { SchemaError } from './schema-error.js';
 
 const wordsOf = (text: string): string[] => text.split(/\s+/);
 const plain = (word: string): string => word.toLowerCase().replace(/[-_$]/g, '');
@@ -16,29 +16,20 @@ const ASSERTING = wordsOf(`$ref type const enum multipleOf minimum maximum exclu
 /** Annotations are left out, because misspelling one changes no result. */
 const VALIDATING = [...APPLYING, ...NAMING, ...ASSERTING];
 const BY_PLAIN_FORM = new Map(VALIDATING.map((keyword) => [plain(keyword), keyword]));
-/** Real schemas use a few dozen distinct keywords. */
-const KEYWORDS_MAX = 128;
 
-interface MisspelledKeyword {
-  /** The keys from the root of the schema to the keyword, joined by slashes. */
-  readonly path: string;
-  readonly intended: string;
-}
-
-/** Returns the outermost misspelled keyword. It examines a limited number of subschemas and keys. */
-export function misspelledKeywordIn(root: unknown): MisspelledKeyword | undefined {
+/** Throws {@link SchemaError} for the outermost keyword that is close to a known one. */
+export function refuseMisspelledKeywords(root: unknown): void {
   const places = new Map([[root, '']]);
   const harmless = new Set(VALIDATING);
   for (const [schema, place] of places)
     for (const [key, value] of entriesOf(schema)) {
       const path = `${place}/${key}`;
       const intended = harmless.has(key) ? undefined : keywordNear(key);
-      if (intended !== undefined) return { path, intended };
-      if (harmless.add(key).size > KEYWORDS_MAX) return undefined;
-      for (const [name, child] of subschemasOf(key, value))
-        if (places.size < LIMITS.schemaKeywords) places.set(child, path + name);
+      if (intended !== undefined)
+        throw new SchemaError(path, `unknown keyword; did you mean "${intended}"? Prefix an annotation with x-`);
+      harmless.add(key);
+      for (const [name, child] of subschemasOf(key, value)) places.set(child, path + name);
     }
-  return undefined;
 }
 
 function subschemasOf(key: string, value: unknown): [string, unknown][] {
