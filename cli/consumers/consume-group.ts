@@ -1,6 +1,7 @@
 import { FlotillaError, messageOf } from '../../src/base/index.js';
 import type { FlotillaClient, GroupOptions, GroupStart, ReadOptions } from '../../src/client/index.js';
 import { type EventStyle, printerFor } from '../events/event-printer.js';
+import { givenTerms } from '../io/filter-options.js';
 import type { Settings } from '../io/options.js';
 import { EXIT, type Output, warn } from '../io/output.js';
 import { onInterrupt } from '../server/stop-requests.js';
@@ -56,7 +57,10 @@ export async function runGroupConsumer(
     stop.abort();
   }, interruptedCode);
   const { glob, exclude, types, tags, anyOf, where, ignoreCase } = job;
-  const group = client.group(name, { glob, exclude, types, tags, anyOf, where, ignoreCase, start: startOf(job) });
+  const group = client.group(
+    name,
+    givenTerms({ glob, exclude, types, tags, anyOf, where, ignoreCase, start: startOf(job) }),
+  );
   if (job.hasStart === true) await warnIfExisting(group);
   const print = printerFor(job, output);
   let left = job.limit || Number.POSITIVE_INFINITY;

@@ -104,7 +104,7 @@ Examples:${examples}`,
   return command.option('--json', 'print the result as JSON').action(async (name: string) => {
     const settings = new Settings(command);
     const dryRun = settings.flag('dry-run');
-    const selection = { ...(await selectionOf(settings, name)), dryRun };
+    const selection = { ...(await selectionOf(settings, name, 1)), dryRun };
     const run = dryRun ? withReader : withClient;
     const count = await run(settings, (client) => client.group(name)[method](selection));
     await printResult(
@@ -115,11 +115,11 @@ Examples:${examples}`,
   });
 }
 
-async function selectionOf(settings: Settings, name: string): Promise<ParkedOptions> {
+async function selectionOf(settings: Settings, name: string, minLimit = 0): Promise<ParkedOptions> {
   settings.checkedArgument('name', () => checkGroupName(name, 'name'));
   const glob = settings.list('glob');
   // Imported lazily, like the client, because loading it is slow.
   const { compileFilter } = await import('../../src/codecs/index.js');
   settings.checked(settings.isFlagGiven('namespace') ? 'namespace' : 'glob', () => compileFilter({ globs: glob }));
-  return { ...(glob && { glob }), limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER) };
+  return { ...(glob && { glob }), limit: settings.integer('limit', minLimit, Number.MAX_SAFE_INTEGER) };
 }

@@ -5,7 +5,6 @@ import type { BackupErasureOptions, ExportedErasure } from '../../src/offline/in
 import { collect } from '../command-word.js';
 import { earlierExport, erasuresIn } from '../data/erasure-file.js';
 import { confirm } from '../io/confirm.js';
-import { warnOfTemplate } from '../io/filter-options.js';
 import { addLiteralOption } from '../io/literal-values.js';
 import { clientCommand, pathOf, Settings, streamOf, withClient, withReader } from '../io/options.js';
 import { EXIT, note, Output, printResult, sizeText, tableOf, warn, withProgress } from '../io/output.js';
@@ -109,7 +108,6 @@ async function eraseBackup(settings: Settings, directory: string, selector: Sele
     ...(ids && { ids }),
     maxEvents: maxEventsOf(settings),
   };
-  warnOfTemplate(selector);
   if (!(await mayErase(settings, () => eraseInBackup({ dryRun: true, ...options })))) return;
   const counts = await withProgress('erasing', () => eraseInBackup(options));
   await printResult(settings.flag('json') ? counts : `Erased ${countText(counts)} from ${directory}\n`);

@@ -1,8 +1,7 @@
-import { checkRestriction, parseEventId } from '../../src/event/index.js';
+import { checkPatterns, checkRestriction, parseEventId } from '../../src/event/index.js';
 import { selectedTagsOf } from '../io/filter-options.js';
 import { requireLiteral } from '../io/literal-values.js';
 import type { Settings } from '../io/options.js';
-import { warn } from '../io/output.js';
 
 /** Has a key for each flag that was given. */
 export type Selector = Partial<Record<'glob' | 'subtree' | 'tags' | 'types' | 'ids' | 'exclude', readonly string[]>>;
@@ -22,8 +21,8 @@ export async function selectorOf(settings: Settings): Promise<Selector> {
   for (const id of ids ?? []) settings.checked('id', () => parseEventId(id, 'id'));
   for (const name of ['namespace', 'subtree', 'exclude']) requireLiteral(settings, name, 'globs');
   requireLiteral(settings, 'type', 'types');
-  for (const root of subtree ?? [])
-    if (root.includes('*')) warn(`--subtree ${root} is not a glob; use -n for patterns`);
+  settings.checked('namespace', () => checkPatterns(glob, 'glob'));
+  settings.checked('subtree', () => checkPatterns(subtree, 'subtree'));
   const exclude = settings.list('exclude');
   settings.checked('exclude', () => compileFilter({ exclude }));
   return { ...Object.fromEntries(given), ...(exclude && { exclude }) };

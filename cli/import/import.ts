@@ -4,7 +4,7 @@ import type { FlotillaClient, ImportReceiver } from '../../src/client/index.js';
 import { compileFilter } from '../../src/codecs/index.js';
 import { checkGroupName, checkNamespace, type LabelSyntax, queryItemsFrom } from '../../src/event/index.js';
 import { localLabelCheck, warnOfMissingLabels } from '../events/definition-warnings.js';
-import { addFilterOptions, filterOf, warnOfTemplate } from '../io/filter-options.js';
+import { addFilterOptions, filterOf } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, printResult, warn, withProgress } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
@@ -76,7 +76,6 @@ interface ImportFlags extends Selection {
 
 async function flagsOf(settings: Settings): Promise<ImportFlags> {
   const filter = await filterOf(settings);
-  warnOfTemplate(filter);
   const { glob: globs, exclude, types, where, ignoreCase, tags, anyOf } = filter;
   const input = inputOptionsOf(settings);
   const name = settings.checkedText('name', (text) => checkGroupName(text, 'name'));

@@ -1,10 +1,9 @@
 import type { Command } from 'commander';
 import type { ChannelInfo, FilterOptions, QueryItem as ItemOptions } from '../../src/client/index.js';
-import { checkTags, literalParameterIn, type QueryItem } from '../../src/event/index.js';
+import { checkPatterns, checkTags, type QueryItem } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { addLiteralOption, requireLiteral } from './literal-values.js';
 import type { Settings } from './options.js';
-import { warn } from './output.js';
 
 /** Adds the options that filter events. */
 export function addFilterOptions(command: Command): Command {
@@ -24,11 +23,10 @@ export function addFilterOptions(command: Command): Command {
 }
 
 /** The filter options that were given. */
-export interface FilterFlags extends Pick<FilterOptions, 'tags' | 'anyOf' | 'ignoreCase'> {
-  readonly glob: readonly string[] | undefined;
-  readonly exclude: readonly string[] | undefined;
-  readonly types: readonly string[] | undefined;
-  readonly where: readonly string[] | undefined;
+export interface FilterFlags extends Pick<FilterOptions, 'types' | 'tags' | 'anyOf' | 'ignoreCase'> {
+  readonly glob?: readonly string[];
+  readonly exclude?: readonly string[];
+  readonly where?: readonly string[];
 }
 
 /** Parses the filter options. Exits with a usage error if they are invalid. */
@@ -43,13 +41,20 @@ export async function filterOf(settings: Settings, { isStored = false } = {}): P
   const tags = selectedTagsOf(settings, 'tag');
   const items = settings.parsed('any-of', (text) => queryItemsFromJson(text, 'anyOf'));
   settings.checked('any-of', () => compileFilter({ anyOf: items, tags }));
+  for (const [flag, term] of Object.entries({ namespace: globs, exclude, 'any-of': items }))
+    settings.checked(flag, () => checkPatterns(term, 'glob'));
   const check = isStored ? checkFilterToStore : compileFilter;
   settings.checked('where', () => check({ globs, exclude, types, where, ignoreCase }));
   for (const name of ['namespace', 'exclude']) requireLiteral(settings, name, 'globs');
   requireLiteral(settings, 'type', 'types');
   if (settings.isFlagGiven('ignore-case') && ignoreCase && (globs ?? exclude ?? items) === undefined)
     settings.reject('ignore-case', 'applies only to the -n and --exclude given with it; in --where, use ilike');
-  return { glob: globs, exclude, types, where, ignoreCase, tags, anyOf: items?.map(itemOptionsOf) };
+  return givenTerms({ glob: globs, exclude, types, where, ignoreCase, tags, anyOf: items?.map(itemOptionsOf) });
+}
+
+/** Omits the keys of the flags that were not given, because the client refuses a selection without a value. */
+export function givenTerms<Terms extends object>(terms: Terms): { [Key in keyof Terms]?: NonNullable<Terms[Key]> } {
+  return Object.fromEntries(Object.entries(terms).filter(([, value]) => value !== undefined)) as object;
 }
 
 /** Reads a repeatable option whose values are tags. */
@@ -68,13 +73,7 @@ export function selectedTagsOf(settings: Settings, name: string): readonly strin
 
 /** Converts a parsed item to the form that the client takes. */
 export function itemOptionsOf({ globs, subtrees, ...item }: QueryItem): ItemOptions {
-  return { glob: globs, subtree: subtrees, ...item };
-}
-
-/** For a filter that the command applies itself. The client reports the templates in those that it sends. */
-export function warnOfTemplate(filter: object): void {
-  const problem = literalParameterIn(filter);
-  if (problem !== undefined) warn(problem);
+  return givenTerms({ glob: globs, subtree: subtrees, ...item });
 }
 
 export const FILTER_OPTIONS = ['namespace', 'exclude', 'type', 'tag', 'any-of', 'where', 'ignore-case'] as const;

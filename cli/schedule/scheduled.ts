@@ -3,7 +3,7 @@ import { oneLine } from '../../src/base/index.js';
 import type { Event } from '../../src/client/index.js';
 import { compileNamespaces, formatEventId, parseEventId } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
-import { selectedTagsOf } from '../io/filter-options.js';
+import { givenTerms, selectedTagsOf } from '../io/filter-options.js';
 import { addLiteralOption } from '../io/literal-values.js';
 import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
 import { Output, printResult } from '../io/output.js';
@@ -41,7 +41,7 @@ function listCommand(): Command {
     const stop = new AbortController();
     output.whenClosed(() => stop.abort());
     await withReader(settings, async (client) => {
-      for await (const event of client.scheduled({ glob, types, tags, limit })) {
+      for await (const event of client.scheduled(givenTerms({ glob, types, tags, limit }))) {
         await output.write(`${lineOf(event)}\n`);
         if (stop.signal.aborted) return;
       }

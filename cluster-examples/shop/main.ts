@@ -17,7 +17,6 @@ const payments: Payments = {
 const store = await open({
   dataDir: DATA_DIR,
   httpPort: Number(CONSOLE_PORT),
-  flags: { 'empty-selections': 'refuse' },
 });
 const client = store.connect({ aggregateCacheBytes: 16 * 1024 * 1024 });
 if (process.argv[2] === 'migrate') await migrateShop(client);

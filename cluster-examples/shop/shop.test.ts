@@ -10,7 +10,7 @@ import { migrateShop, startShop } from './shop.js';
 
 /** Opens a shop that has the customers ann and ben, and 3 teapots of which each may buy 2. */
 async function setUp(context: TestContext, status: 'paid' | 'pending' | 'declined' = 'paid') {
-  const cluster = await createTestCluster({ flags: { 'empty-selections': 'refuse' } });
+  const cluster = await createTestCluster();
   const refunds: string[] = [];
   const payments: Payments = {
     charge: async (order) => ({ status, charge: order }),

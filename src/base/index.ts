@@ -36,7 +36,6 @@ export * from './retention-hold.js';
 export * from './secret-file.js';
 export * from './secrets.js';
 export { requireCheckedStreams } from './unchecked-streams.js';
-export * from './variables.js';
 export * from './version-error.js';
 export type { WarningCode } from './warning-codes.js';
 export * from './words.js';

@@ -27,17 +27,6 @@ export const WARNINGS = {
       'seconds. A worker without `read` cannot check the others, and always warns.',
     remedy: 'Deploy newer workers, or see [Roll back](../guides/releases.md#roll-back).',
   },
-  FLOTILLA_EMPTY_PERMISSION: {
-    cause:
-      'A permission has an empty list of streams, namespaces or consumer groups, and therefore covers all of them.',
-    remedy: 'If the list was computed, handle the empty case. To cover all, omit the list.',
-  },
-  FLOTILLA_EMPTY_SELECTION: {
-    cause: 'An option that limits a selection is an empty list, `undefined` or 0, and therefore limits nothing.',
-    remedy:
-      'Pass a computed list as `subtree` or `types`, which are refused if empty, or [refuse empty ' +
-      'selections](filters.md#empty-lists). To select everything, omit the key.',
-  },
   FLOTILLA_EMPTY_TIMES: {
     cause: 'An imported row has a key for its time but no value, so it gets the time of the import.',
     remedy: 'Check the name of the column. If a row has no time, omit the key.',
@@ -54,11 +43,6 @@ export const WARNINGS = {
     cause: 'The handler of a worker without `onFailure` threw an error or timed out. The `detail` has the stack.',
     remedy: 'Fix the handler. Set `onFailure` to be notified of every failure.',
   },
-  FLOTILLA_IGNORED_OPTION: {
-    cause:
-      'An option has no effect, because the call does not know it, another option overrides it, or its value is 0.',
-    remedy: 'Correct or remove the option.',
-  },
   FLOTILLA_IMPORT_RECEIVERS: {
     cause: 'Consumer groups or webhooks will receive the events of an import.',
     remedy:
@@ -72,10 +56,6 @@ export const WARNINGS = {
   FLOTILLA_LATE_EVENTS: {
     cause: 'A projection replays a new kind of event automatically, after later events of other entities.',
     remedy: 'Rebuild it if the order across entities matters.',
-  },
-  FLOTILLA_LITERAL_PATTERN: {
-    cause: 'A wildcard or a `{parameter}` is in a place where it matches only itself.',
-    remedy: 'Use the form that the message names.',
   },
   FLOTILLA_LONG_DELAY: {
     cause: "A job was postponed or will be retried at a time after the stream's max-age deletes its event.",
@@ -110,12 +90,6 @@ export const WARNINGS = {
     remedy:
       "During a deployment, do nothing. After a rollback, call `set({ order: 'entity' })` or pass `applySettings: " +
       'true`.',
-  },
-  FLOTILLA_ORDER_KEY: {
-    cause:
-      'A key in the `orderBy` of a consumer group or webhook, such as `/orders/:id`, is taken literally. HTTP ' +
-      'responses report this in a `Warning` header.',
-    remedy: 'Use the [right form](../guides/consumer-groups.md#ordering).',
   },
   FLOTILLA_ORDER_TAG: {
     cause:

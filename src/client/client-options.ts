@@ -8,9 +8,7 @@ import { IncarnationPin } from './connection/incarnation-pin.js';
 import { ReadSpreader } from './connection/read-spreader.js';
 import { refuseMisplacedUrl, urlOf } from './connection/url-option.js';
 import { checkText } from './options/arguments.js';
-import { emptySelectionsOf } from './options/empty-selections.js';
 import { optionsCheck } from './options/option-check.js';
-import { warnOnce } from './options/warnings.js';
 
 export interface ClientOptions extends AccessOptions {
   /**
@@ -50,51 +48,32 @@ export interface ClientOptions extends AccessOptions {
    * this size. Default: 0.
    */
   readonly aggregateCacheBytes?: number | undefined;
-  /**
-   * An empty `glob` list, and an undefined selection in `replayParked()` or `retryNow()`, select everything
-   * with a warning. With `refuse`, they fail with INVALID_ARGUMENT. Filters that the API returned stay valid. Default:
-   * the variable `FLOTILLA_EMPTY_SELECTIONS`, or else `warn`.
-   */
-  readonly emptySelections?: 'warn' | 'refuse' | undefined;
   /** How long a call may take, retries included. A read can wait longer for an index build. Default: 30 s. */
   readonly timeoutMs?: number | undefined;
   /** How long to wait for the first connection. Default: 5 s, capped at `timeoutMs`. */
   readonly connectTimeoutMs?: number | undefined;
 }
 
-const checkClientOptions = optionsCheck<ClientOptions>(
-  {
-    hosts: 'any',
-    url: 'any',
-    discover: 'boolean',
-    stream: 'string',
-    followLeader: 'boolean',
-    compression: 'boolean',
-    aggregateCacheBytes: 'number',
-    emptySelections: 'string',
-    timeoutMs: 'any',
-    connectTimeoutMs: 'any',
-    ca: 'any',
-    apiKey: 'any',
-    token: 'any',
-    identity: 'any',
-  },
-  {
-    isConfiguration: true,
-    unsupported: new Map([
-      ['onUnknown', 'remove it, because retries are deduplicated'],
-      ['onRetry', 'remove it, because retries are deduplicated'],
-      ['maxEventBytes', 'start the nodes with --max-event-bytes instead'],
-    ]),
-  },
-);
+const checkClientOptions = optionsCheck<ClientOptions>({
+  hosts: 'any',
+  url: 'any',
+  discover: 'boolean',
+  stream: 'string',
+  followLeader: 'boolean',
+  compression: 'boolean',
+  aggregateCacheBytes: 'number',
+  timeoutMs: 'any',
+  connectTimeoutMs: 'any',
+  ca: 'any',
+  apiKey: 'any',
+  token: 'any',
+  identity: 'any',
+});
 
 /** Builds a client's initial context. Throws INVALID_ARGUMENT naming the invalid option. */
 export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing' | 'pool' | 'onConnected'> {
   refuseMisplacedUrl(options);
   checkClientOptions(options);
-  if (options.apiKey !== undefined && options.token !== undefined)
-    warnOnce('FLOTILLA_IGNORED_OPTION', 'apiKey is ignored because token is set');
   const url = urlOf(options);
   const { hosts = url?.hosts ?? 'localhost', discover = url?.discover ?? true } = options;
   const { stream = url?.stream ?? DEFAULT_STREAM, followLeader = true } = options;
@@ -113,7 +92,6 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
     followLeader,
     compression: options.compression === true,
     aggregateCacheBytes,
-    emptySelections: emptySelectionsOf(options.emptySelections),
     timeoutMs,
     connectTimeoutMs: Math.min(connectTimeoutMs, timeoutMs),
   };

@@ -1,33 +1,37 @@
-/** Finds templates, such as `/orders/{id}`, among patterns in which braces are ordinary characters. */
+/** Refuses templates, such as `/orders/{id}`, and wildcards in places in which they would match only themselves. */
+import { invalidArgument } from '../base/index.js';
 import { excerpt } from './text.js';
 
 /** A whole component that is a name in braces. A GUID in braces is not one. */
 const PARAMETER = /(?<=^|\/)\{[A-Za-z_]\w*(?:-[A-Za-z]+)*\}(?=\/|$)/;
+const WILDCARD = /(?<=^|\/)\*\*?(?=\/|$)/;
 
-export const SUBTREE_KEYS: readonly string[] = ['subtree', 'subtrees'];
+const SUBTREE_KEYS: readonly string[] = ['subtree', 'subtrees'];
 export const GLOB_KEYS: readonly string[] = ['glob', 'globs', 'exclude', 'templates', 'anyOf', 'expectNone'];
 
 /** The keys that hold patterns or query items, in the client's options and in JSON. */
 const PATTERN_KEYS: ReadonlySet<string> = new Set([...GLOB_KEYS, ...SUBTREE_KEYS, 'namespaces']);
 
-/** Describes the first template in a valid filter, condition or permission. */
-export function literalParameterIn(terms: object): string | undefined {
-  for (const key in terms) {
-    const problem = PATTERN_KEYS.has(key) ? literalParameterOf(Reflect.get(terms, key), key) : undefined;
-    if (problem !== undefined) return problem;
-  }
-  return undefined;
+/** Checks a glob, a filter, a condition, a permission, or a list of them. */
+export function checkPatterns(term: unknown, field = ''): void {
+  if (Array.isArray(term)) for (const each of term) checkPatterns(each, field);
+  else if (typeof term === 'object' && term !== null) {
+    for (const key in term) if (PATTERN_KEYS.has(key)) checkPatterns(Reflect.get(term, key), key);
+  } else if (typeof term !== 'string') return;
+  else if (SUBTREE_KEYS.includes(field)) checkLiteralNamespace(term, field);
+  else if (term.includes('{')) refuseComponent(PARAMETER, term, field);
 }
 
-/** Like {@link literalParameterIn}, for a pattern, a query item or a list of them. */
-export function literalParameterOf(term: unknown, field: string): string | undefined {
-  if (Array.isArray(term)) return term.reduce((found, each) => found ?? literalParameterOf(each, field), undefined);
-  if (typeof term === 'object' && term !== null) return literalParameterIn(term);
-  if (typeof term !== 'string' || !term.includes('{')) return undefined;
-  const [parameter] = PARAMETER.exec(term) ?? [];
-  if (parameter === undefined) return undefined;
-  return (
-    `${field}: ${parameter} in ${excerpt(term)} matches only the text ${parameter}; ` +
-    `use a glob with * for any value, or with [{]${parameter.slice(1)} for that text`
+/** Checks the root of a subtree or of an aggregate. */
+export function checkLiteralNamespace(namespace: string, field: string): void {
+  for (const pattern of [PARAMETER, WILDCARD]) refuseComponent(pattern, namespace, field);
+}
+
+function refuseComponent(pattern: RegExp, text: string, field: string): void {
+  const [component] = pattern.exec(text) ?? [];
+  if (component === undefined) return;
+  throw invalidArgument(
+    `${field}: ${component} in ${excerpt(text)} would match only the text ${component}; ` +
+      `use a glob with * for any value, or with ${component.replace(/[{*]/g, '[$&]')} for that text`,
   );
 }

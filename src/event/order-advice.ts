@@ -1,21 +1,28 @@
 import { globsOfPatterns, type NamespacePatterns } from './namespace-patterns.js';
 import type { OrderRule } from './ordering.js';
 
-/**
- * Explains why a valid ordering rule probably orders no event of a filter, and gives the right form. The text does not
- * quote the rule.
- */
-export function orderAdviceFor({ namespace, tag }: OrderRule, filter: NamespacePatterns): string | undefined {
-  if (tag !== undefined && /[*{}<>]|::\w+$/.test(tag))
-    return "a tag is a plain prefix without wildcards or parameters, as in { tag: 'order:' }";
-  if (namespace === undefined) return undefined;
-  if (/\/(?::\w+|<\w+>|\$\w+)(?:\/|$)/.test(namespace.slice(1)))
-    return "write a parameter in braces, as in '/orders/{id}'";
-  if (globsOfPatterns(filter).some((glob) => mayLieBelow(glob, namespace, filter.ignoreCase))) return undefined;
-  return (
-    "it matches no namespace of the filter; use a template with its leading slash, as in '/orders/{id}', or a " +
-    "tag prefix, as in { tag: 'order:' }; to order by a field of the data, append it as a tag"
-  );
+/** Describes the first valid ordering rule that would leave events of a filter unordered, and gives the right form. */
+export function orderProblemOf(rules: readonly OrderRule[], filter: NamespacePatterns): string | undefined {
+  const globs = globsOfPatterns(filter);
+  const applies = ({ namespace }: OrderRule, glob: string): boolean =>
+    namespace === undefined || mayLieBelow(glob, namespace, filter.ignoreCase);
+  // A spare key is harmless if every pattern has a key. It may be meant for namespaces that the filter gets later.
+  const patterns = [...filter.globs, ...filter.templates, ...filter.subtrees.map((root) => `${root}/**`)];
+  const isKeyed = patterns.every((glob) => rules.some((rule) => applies(rule, glob)));
+  for (const rule of rules) {
+    const { namespace = '', tag } = rule;
+    const key = JSON.stringify(tag === undefined ? namespace : rule);
+    if (tag !== undefined && /[*{}<>]|::\w+$/.test(tag))
+      return `${key} is taken literally; write a tag as a plain prefix, without wildcards, as in { tag: 'order:' }`;
+    if (/\/(?::\w+|<\w+>|\$\w+)(?:\/|$)/.test(namespace.slice(1)))
+      return `${key} is taken literally; write a parameter in braces, as in '/orders/{id}'`;
+    if (!isKeyed && !globs.some((glob) => applies(rule, glob)))
+      return (
+        `${key} matches no namespace of the filter; use a template with its leading slash, as in '/orders/{id}', or ` +
+        "a tag prefix, as in { tag: 'order:' }; to order by a field of the data, append it as a tag"
+      );
+  }
+  return undefined;
 }
 
 /** False only if no match of the glob is in or below a namespace of the template. */

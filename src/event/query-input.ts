@@ -2,8 +2,8 @@
  * Converts the queries that programs and JSON documents supply. Protocol Buffers cannot tell an empty list from an
  * omitted one, so empty lists must be detected here, before they would silently match everything.
  */
-import { EMPTY_SELECTIONS_VARIABLE, invalidArgument } from '../base/index.js';
-import type { QueryItem, QueryTerms } from './query.js';
+import { type FlotillaError, invalidArgument } from '../base/index.js';
+import type { QueryItem } from './query.js';
 import { excerpt } from './text.js';
 
 /** Stored filters are shown with plural keys, so both forms are accepted. */
@@ -27,9 +27,10 @@ export function queryItemsFrom(value: unknown, field: string): QueryItem[] {
 export function queryItemFrom(value: unknown, field: string): QueryItem {
   if (typeof value !== 'object' || value === null || Symbol.iterator in value)
     throw invalidArgument(`${field}: must be an object with glob, types or tags`);
+  checkSelectingKeys(value, `${field}.`);
   const item: { -readonly [Key in keyof QueryItem]: string[] } = {};
   for (const [name, texts] of Object.entries(value)) {
-    if (texts === undefined) continue;
+    if (texts === undefined || texts === UNRESTRICTED) continue;
     const key = ITEM_KEYS.get(name);
     if (key === undefined)
       throw invalidArgument(`${field}: the key ${excerpt(name)} is unknown: use glob, types or tags`);
@@ -42,58 +43,44 @@ export function queryItemFrom(value: unknown, field: string): QueryItem {
 /** Accepts a string or a list of at least one. */
 export function requiredTextsFrom(value: unknown, field: string): string[] {
   const texts = typeof value === 'string' ? [value] : textsFrom(value, field);
-  if (texts.length === 0) refuseEmptyList(field);
+  if (texts.length === 0) throw emptyList(field);
   return texts;
 }
 
-/** Refuses an empty list of globs that would send every namespace to a receiver, which cannot be undone. */
-export function checkWebhookGlobs(terms: Parameters<typeof emptyTermOf>[0], field: string): void {
-  if (terms.globs !== undefined && (terms.subtrees ?? terms.templates) === undefined && emptyTermOf(terms))
-    requiredTextsFrom(terms.globs, field);
-}
-
-/** How to treat an {@link EmptyTerm}. It can mean "all", or be a computed list that came out empty. */
-export const EMPTY_SELECTIONS = ['warn', 'refuse'] as const;
-export type EmptySelections = (typeof EMPTY_SELECTIONS)[number];
-
-/** An empty list of globs or types that widens a filter or condition. */
-export interface EmptyTerm {
-  readonly key: string;
-  readonly warning: string;
-}
-
-export interface TermKeys {
-  readonly globs: string;
-  readonly types: string;
-  readonly subtrees?: string;
-}
-
 /**
- * `keys` are the caller's names, without `subtrees` if its call has none. A filter with every key has no empty term,
- * because the API returns that form.
+ * The empty list in a filter or permission that the client returns. As input, it stands for an omitted key. It is
+ * frozen, and whatever a program derives from it is another list, so a computed list is never taken for it.
  */
-export function emptyTermOf(
-  terms: { readonly [Key in keyof QueryTerms | 'where']?: unknown },
-  keys: TermKeys = { globs: 'globs', types: 'types', subtrees: 'subtrees' },
-): EmptyTerm | undefined {
-  const { globs, types, exclude, where, ignoreCase, subtrees, templates } = terms;
-  if (globs && types && exclude && where && ignoreCase !== undefined) return undefined;
-  const isEmpty = (list: unknown): boolean => Array.isArray(list) && list.length === 0;
-  // Subtrees and templates are alternatives to globs, so they still restrict the namespaces.
-  if (isEmpty(globs) && (subtrees ?? templates) === undefined) {
-    const guard =
-      keys.subtrees === undefined
-        ? `set ${EMPTY_SELECTIONS_VARIABLE}=refuse to refuse it`
-        : `pass a computed list as ${keys.subtrees}, which is refused if empty`;
-    const warning = `${keys.globs}: an empty list selects all namespaces; ${guard}, or use /**/* to select all`;
-    return { key: keys.globs, warning };
-  }
-  if (!isEmpty(types)) return undefined;
-  return { key: keys.types, warning: `${keys.types}: an empty list selects all types; omit the key if you mean that` };
+export const UNRESTRICTED: readonly string[] = Object.freeze([]);
+
+export function orUnrestricted(list: readonly string[]): readonly string[] {
+  return list.length === 0 ? UNRESTRICTED : list;
 }
 
-export function refuseEmptyList(field: string): never {
-  throw invalidArgument(`${field}: must not be empty, because it would match everything`);
+/** These are alternatives, so one with a value restricts the namespaces. */
+const NAMESPACE_KEYS = ['glob', 'globs', 'subtree', 'subtrees', 'templates'];
+const OTHER_KEYS = ['types', 'tags', 'anyOf'];
+
+/** Refuses a key of a filter, item or condition that would select everything because it is empty or has no value. */
+export function checkSelectingKeys(terms: object, path = ''): void {
+  const isBlank = (value: unknown): boolean => value === undefined || (Array.isArray(value) && value.length === 0);
+  const hasNamespaces = NAMESPACE_KEYS.some((key) => !isBlank(Reflect.get(terms, key)));
+  for (const key of hasNamespaces ? OTHER_KEYS : [...NAMESPACE_KEYS, ...OTHER_KEYS]) {
+    const value: unknown = Reflect.get(terms, key);
+    if (key in terms) requireValue(value, path + key);
+    if (value !== undefined && value !== UNRESTRICTED && isBlank(value)) throw emptyList(path + key);
+  }
+}
+
+export function requireValue(value: unknown, field: string): void {
+  if (value === undefined || value === null || value === '')
+    throw invalidArgument(`${field}: has no value; omit the key if it should not apply`);
+}
+
+function emptyList(field: string): FlotillaError {
+  return invalidArgument(
+    `${field}: must not be empty, because it would match everything; omit the key if you mean that`,
+  );
 }
 
 /** Copies an array of strings, so that the caller cannot change it later. */

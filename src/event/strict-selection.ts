@@ -3,7 +3,7 @@
  * must have a value: ignoring it would widen the call.
  */
 import { invalidArgument } from '../base/index.js';
-import { requiredTextsFrom, textsFrom } from './query-input.js';
+import { requiredTextsFrom, requireValue, textsFrom } from './query-input.js';
 import { excerpt } from './text.js';
 
 /** Throws INVALID_ARGUMENT, which names `field`. It is called for every key that is present, even if undefined. */
@@ -26,11 +26,6 @@ export function checkSelection(
         `${field}: the key ${excerpt(key)} is unknown; valid keys: ${Object.keys(checks).join(', ')}`,
       );
   for (const [key, check] of Object.entries(checks)) if (key in value) check(Reflect.get(value, key), path + key);
-}
-
-export function requireValue(value: unknown, field: string): void {
-  if (value === undefined || value === null || value === '')
-    throw invalidArgument(`${field}: has no value; omit the key if it should not apply`);
 }
 
 /** A list that may be empty, such as the namespaces to exclude. */

@@ -123,7 +123,6 @@ export class ApiServers {
       requireMonitor: config.metricsPublic ? undefined : monitorGuard(httpCallerOf, auditLog),
       api: {
         service: this.service,
-        emptySelections: config.emptySelections,
         authenticate: httpCallerOf,
         onAnswered: auditLog.answered,
         onConnected,

@@ -29,7 +29,7 @@ export class MemoryCluster {
     this.network = new MemoryNetwork(hosts);
     this.timeline = new Timeline(this.network);
     const channel = { ...this.network.channelOf(), jobClock: this.timeline.jobTimers };
-    this.clients = new LocalClients(channel, hosts[0]?.config.emptySelections);
+    this.clients = new LocalClients(channel);
   }
 
   static async start(options: MemoryClusterOptions, firstActor = 1): Promise<MemoryCluster> {

@@ -4,11 +4,10 @@ import { test } from 'node:test';
 import * as v from 'valibot';
 import { defineEvents, FlotillaClient, type StandardSchema } from '../../src/client/index.js';
 import { toNewEvent } from '../../src/client/produce/event-input.js';
-import { captureWarnings } from '../support/warnings.js';
 
 const EVENT = { namespace: '/a' };
 
-test('rejects an unknown key that would drop data, a filter, a limit, a condition or a permission', async () => {
+test('rejects every unknown key that has a value', async () => {
   const client = new FlotillaClient();
   // Close the client first, so that nothing is sent even if a check is missing.
   await client.close();
@@ -37,8 +36,15 @@ test('rejects an unknown key that would drop data, a filter, a limit, a conditio
     [(given) => typed.group('g', given), { glob: '/a', type: 'a' }, /did you mean "types"/],
     [(given) => client.scheduled(given).next(), { type: 'a' }, /did you mean "types"/],
     [(given) => client.erase(given), { glob: '/a', type: 'a' }, /"type" is unknown.*types/],
-    [(given) => new FlotillaClient(given), { onUnknown: 'fail' }, /"onUnknown" is not supported.*deduplicated/],
-    [(given) => new FlotillaClient(given), { maxEventBytes: 1 }, /--max-event-bytes/],
+    [(given) => new FlotillaClient(given), { onUnknown: 'fail' }, /"onUnknown" is not supported/],
+    [(given) => new FlotillaClient(given), { tls: false }, /"tls" is not supported/],
+    [(given) => new FlotillaClient(given), { database: 'shop' }, /"database" is not supported here; valid keys/],
+    [(given) => new FlotillaClient(given), { hosts: 'a', url: 'postgres://b' }, /url: cannot be combined with hosts/],
+    [(given) => client.produce(given), { ...EVENT, remark: 1 }, /"remark" is not supported/],
+    [(given) => client.read(given).next(), AbortSignal.abort(), /pass \{ signal \}/],
+    [(given) => client.group('g').info(given), AbortSignal.abort(), /pass \{ signal \}/],
+    [(given) => client.group('g', given), { maxRunMs: 1 }, /"maxRunMs" is not supported/],
+    [(given) => client.group('g').set(given), { concurrency: 1 }, /"concurrency" is not supported/],
     [(given) => client.webhook('w').set(given), { filter: {} }, /"glob"/],
     [(given) => client.access.createKey('k', [given]), { actions: ['read'], stream: 's' }, /"streams"/],
     [(given) => client.access.createToken(given), { expiresIn: 1 }, /"lifetimeMs"/],
@@ -53,24 +59,19 @@ test('rejects an unknown key that would drop data, a filter, a limit, a conditio
     );
 });
 
-test('warns once about a harmless unknown key, and never about the keys of an event that was read', (context) => {
-  const warnings = captureWarnings(context);
-  for (const extra of [{ id: '1.1', timestamp: new Date() }, { remark: 1 }, { remark: 2 }])
-    toNewEvent({ ...EVENT, ...extra }, 'event');
-  assert.equal(warnings.length, 1);
-  assert.match(String(warnings), /"remark" is ignored/);
+test('accepts an unknown key without a value, and the keys of an event that was read', () => {
+  for (const extra of [{ id: '1.1', timestamp: new Date() }, { remark: undefined }])
+    assert.equal(toNewEvent({ ...EVENT, ...extra }, 'event').namespace, EVENT.namespace);
 });
 
-test('group() and run() accept the same options object, and tls: false only causes a warning', async (context) => {
-  const warnings = captureWarnings(context);
-  const client = new FlotillaClient({ tls: false } as never);
+test('group() and run() accept the same options object', async () => {
+  const client = new FlotillaClient();
   await client.close();
   const options = { glob: '/a', maxDeliveries: 3, concurrency: 2 };
   const group = client.group('g', options);
   await assert.rejects(group.run(String, options), { code: 'CANCELLED' });
   const other = { ...options, glob: '/b' };
   await assert.rejects(group.run(String, other), { code: 'INVALID_ARGUMENT' });
-  assert.match(String(warnings), /"tls" is ignored.*"concurrency" is ignored/);
 });
 
 test('rejects a value that would be lost in encoding, and reports its path', () => {

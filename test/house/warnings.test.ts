@@ -38,7 +38,7 @@ test('disabling one code leaves the others, which fail an example that does not 
 });
 
 test('an example that runs in this process fails each time that it warns', async () => {
-  const scope = { process: { on: () => warnOnce('FLOTILLA_IGNORED_OPTION', 'text') } };
+  const scope = { process: { on: () => warnOnce('FLOTILLA_SLOW_BATCH', 'text') } };
   for (let run = 0; run < 2; run++)
-    await assert.rejects(linesOf('reference/warnings.md', 'process.on', scope), /FLOTILLA_IGNORED_OPTION/);
+    await assert.rejects(linesOf('reference/warnings.md', 'process.on', scope), /FLOTILLA_SLOW_BATCH/);
 });

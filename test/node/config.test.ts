@@ -24,7 +24,6 @@ describe('configuration: defaults', () => {
       console: true,
       measuredStreams: 100,
       corsOrigins: [],
-      emptySelections: 'warn',
       webhooks: true,
       webhookNetworks: [],
       peerAddresses: [],

@@ -9,8 +9,6 @@ import { LogCut } from '../../src/offline/restore/restore-point.js';
 import { encodeContent } from '../../src/state-machines/content.js';
 import type { RecordKind } from '../../src/state-machines/index.js';
 import { scratchDirectory } from '../storage/fixture.js';
-import { until } from '../support/until.js';
-import { captureWarnings } from '../support/warnings.js';
 import { backUpRecords, StreamLog } from './backup-fixture.js';
 
 /** Without `appendedMs`, the record is as release 0.3.0 wrote it. */
@@ -123,9 +121,15 @@ test("the command's options and a point of another form are rejected, and other 
   const log = new StreamLog();
   log.add({});
   const { preview } = await backedUp(t, log);
-  const warnings = captureWarnings(t);
   const points = [new Date(), '2027-01-05T14:00Z', 1000, null, { time: 1000 }].map((point) => ({ point }));
-  for (const options of [...points, { through: '2h' }, { noRetention: true }, { dryRun: true }, { replace: 'true' }])
+  for (const options of [
+    ...points,
+    { through: '2h' },
+    { noRetention: true },
+    { dryRun: true },
+    { replace: 'true' },
+    { erasure: [] },
+  ])
     await assert.rejects(
       restoreFrom({ backupDirectory: 'unread', dataDir: 'unused', actor: 1, ...(options as object) }),
       {
@@ -133,9 +137,7 @@ test("the command's options and a point of another form are rejected, and other 
         message: new RegExp(`^${Object.keys(options)}`),
       },
     );
-  await preview({ dataDir: 'unused', actor: 1, dryRun: true, through: undefined, erasure: [] } as object);
-  assert.match(await until('the key is reported', () => warnings.join()), /^options: the key "erasure" is ignored/);
-  assert.equal(warnings.length, 1);
+  await preview({ dataDir: 'unused', actor: 1, dryRun: true, through: undefined } as object);
 });
 
 test('a restore warns of a time that is later than the backup', async (t) => {

@@ -54,7 +54,7 @@ test(
       };
     await startOn(NEWEST, cluster);
     const { access } = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity });
-    const { secret } = await access.createKey('shop', [{ actions: ['append', 'read'], streams: [], namespaces: [] }]);
+    const { secret } = await access.createKey('shop', [{ actions: ['append', 'read'] }]);
     const command = (node: ClusterNode, ...args: string[]) => {
       const connection = ['-H', node.address, '--ca', shownBy(node).certificate, '--api-key', secret];
       return new CommandProcess(binaryOf(NEWEST), [COMMAND, ...args, ...connection]).result();

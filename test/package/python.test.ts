@@ -79,7 +79,7 @@ test(
   withReadyCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
     const { folder, enter } = await prepare(cluster, context);
     const { ca, identity } = cluster.key;
-    const permission = { actions: ['append', 'read'], streams: [], namespaces: [] } as const;
+    const permission = { actions: ['append', 'read'] } as const;
     const { secret } = await cluster.client({ ca, identity }).access.createKey('python', [permission]);
     writeFileSync(join(folder, 'ca.pem'), ca);
     assert.equal(await enter(`API_KEY=${secret} python3 secured.py`), '/orders/2\n');

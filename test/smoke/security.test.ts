@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
-import { ACTIONS, type Action, type FlotillaError, type Permission } from '../../src/base/index.js';
-import type { ClientOptions, FlotillaClient, ReadOptions } from '../../src/client/index.js';
+import { ACTIONS, type Action, type FlotillaError } from '../../src/base/index.js';
+import type { ClientOptions, FlotillaClient, Grant, ReadOptions } from '../../src/client/index.js';
 import { proto } from '../../src/codecs/index.js';
 import { channelSecurity, RpcClient } from '../../src/grpc-transport/index.js';
 import { Cluster } from '../support/processes/cluster.js';
@@ -16,10 +16,8 @@ async function securedCluster(context: TestContext, nodes = 3): Promise<Cluster>
   return cluster;
 }
 
-const permission = (actions: readonly Action[], rest: Partial<Permission> = {}): Permission => ({
+const permission = (actions: readonly Action[], rest: Partial<Grant> = {}): Grant => ({
   actions,
-  streams: [],
-  namespaces: [],
   ...rest,
 });
 
@@ -39,7 +37,7 @@ test('a secured cluster authenticates and authorizes every caller', async (conte
     { namespace: '/orders/1', data: 'one' },
     { namespace: '/people/ann', data: 'ann' },
   ]);
-  const secretOf = async (name: string, given: Permission): Promise<string> => {
+  const secretOf = async (name: string, given: Grant): Promise<string> => {
     const { secret } = await admin.access.createKey(name, [given]);
     // Each node learns of the key independently.
     for (const node of cluster.nodes)

@@ -50,7 +50,7 @@ interface NewAccount extends Pick<Account, 'name' | 'rateLimits'> {
 export function accountOf(values: Values): NewAccount {
   const actions = (Object.keys(ACTIONS) as Action[]).filter((action) => values.checked(action));
   if (actions.length === 0) throw new Error('Select at least one action.');
-  // A blank field means all. Omit it, because the node warns of an empty list.
+  // A blank field means all. Omit it, because the node refuses an empty list.
   const limits = ['streams', 'namespaces', 'groups'].map((key) => [key, values.lines(key)] as const);
   return {
     name: values.text('name'),

@@ -10,7 +10,7 @@ import {
   requireCheckedStreams,
 } from '../../base/index.js';
 import { proto } from '../../codecs/index.js';
-import { checkTokenLimits } from '../../event/index.js';
+import { checkTokenLimits, orUnrestricted } from '../../event/index.js';
 import {
   type ChannelSecurity,
   channelSecurity,
@@ -25,7 +25,6 @@ import { type CallOptions, signalOf } from '../connection/signals.js';
 import { nodeTooOld } from '../connection/version-check.js';
 import { checkOptions, checkText, checkTexts, wordOf } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
-import { markReturned } from '../options/returned-lists.js';
 import { type Grant, permissionsOf } from './grants.js';
 import { listPage, type PageOptions } from './list-page.js';
 
@@ -133,16 +132,13 @@ const checkRotation = optionsCheck<RotationOptions>({ overlapMs: 'any', signal: 
 
 const checkChange = optionsCheck<ChangeOptions>({ user: 'string', signal: 'signal' });
 
-const checkToken = optionsCheck<TokenOptions>(
-  {
-    user: 'string',
-    password: 'string',
-    permissions: 'any',
-    lifetimeMs: 'number',
-    signal: 'signal',
-  },
-  { refused: /^(?:action|allow|grant|role|scope)s?$/i },
-);
+const checkToken = optionsCheck<TokenOptions>({
+  user: 'string',
+  password: 'string',
+  permissions: 'any',
+  lifetimeMs: 'number',
+  signal: 'signal',
+});
 
 /** Builds the TLS and credential settings. Throws INVALID_ARGUMENT naming the invalid option. */
 export function securityOf(options: AccessOptions, url?: ConnectionString): ChannelSecurity {
@@ -161,8 +157,6 @@ export function securityOf(options: AccessOptions, url?: ConnectionString): Chan
 
 /** Manages the API keys, users and tokens of a secured cluster. */
 export class Access {
-  /** @internal Set by a typed client, which refuses templates in permissions. */
-  checkGlob: ((glob: string, field: string) => void) | undefined;
   private readonly context: ClientContext;
 
   constructor(context: ClientContext) {
@@ -179,7 +173,7 @@ export class Access {
   async createKey(name: string, permissions: readonly Grant[], options: AccountOptions = {}): Promise<NewApiKey> {
     checkText(name, 'name');
     const rateLimits = rateLimitsOf(options);
-    const request = { name, permissions: permissionsOf(permissions, 'account', this.checkGlob), rateLimits };
+    const request = { name, permissions: permissionsOf(permissions), rateLimits };
     const callOptions = { signal: options.signal };
     const answer = await callWithRetry(this.context, ACCESS, 'createApiKey', request, callOptions);
     return { ...infoOf(answer.apiKey), secret: answer.secret };
@@ -235,7 +229,7 @@ export class Access {
     checkText(name, 'name');
     checkText(password, 'password');
     const rateLimits = rateLimitsOf(options);
-    const request = { name, password, permissions: permissionsOf(permissions, 'account', this.checkGlob), rateLimits };
+    const request = { name, password, permissions: permissionsOf(permissions), rateLimits };
     const callOptions = { signal: options.signal };
     const { user } = await callWithRetry(this.context, ACCESS, 'createUser', request, callOptions);
     return infoOf(user);
@@ -298,7 +292,7 @@ export class Access {
     const request = {
       user,
       password,
-      permissions: permissions === undefined ? [] : permissionsOf(permissions, 'token', this.checkGlob),
+      permissions: permissions === undefined ? [] : permissionsOf(permissions),
       lifetimeMs,
     };
     // This call is not retried like a read, because read attempts time out quickly and a busy node can take seconds to
@@ -322,8 +316,15 @@ function rateLimitsOf(options: AccountOptions): string[] {
 function infoOf(account: proto.ApiKey | proto.User | undefined): AccountInfo {
   if (account === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the account");
   const { name, permissions, rateLimits, createdMs } = account;
-  for (const { streams, namespaces } of permissions) markReturned(streams, namespaces);
-  return { name, permissions: permissions.map(knownPermission), rateLimits, createdMs };
+  return { name, permissions: permissions.map(permissionFrom), rateLimits, createdMs };
+}
+
+function permissionFrom(sent: proto.Permission): Permission {
+  return {
+    ...knownPermission(sent),
+    streams: orUnrestricted(sent.streams),
+    namespaces: orUnrestricted(sent.namespaces),
+  };
 }
 
 async function removeAccount(

@@ -48,7 +48,7 @@ export class Channel {
   async create(filter: FilterOptions = {}, options: CallOptions = {}): Promise<ChannelInfo> {
     checkFilter(filter, 'filter', this.context.stream);
     const terms = this.form.plainTerms?.(filter) ?? filter;
-    const request = { ...this.named(), filter: storedFilterOf(terms, this.context.emptySelections) };
+    const request = { ...this.named(), filter: storedFilterOf(terms) };
     return infoOf(await callWithRetry(this.context, CHANNEL, 'createChannel', request, { signal: signalOf(options) }));
   }
 

@@ -86,10 +86,12 @@ const SELECTOR_CHECKS: TermChecks<ErasureSelector> = {
   ignoreCase: optionOfType('boolean'),
 };
 
-const checkEraseOptions = optionsCheck<EraseOptions>(
-  { dryRun: 'boolean', maxEvents: 'number', reason: 'string', signal: 'signal' },
-  { refused: /(?:)/ },
-);
+const checkEraseOptions = optionsCheck<EraseOptions>({
+  dryRun: 'boolean',
+  maxEvents: 'number',
+  reason: 'string',
+  signal: 'signal',
+});
 const checkPurgedOptions = optionsCheck<PurgedOptions>({ onProgress: 'function', signal: 'signal' });
 
 /** An erasure, or the result of a dry run. */

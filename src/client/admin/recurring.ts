@@ -57,11 +57,8 @@ export interface RecurringInfo extends Omit<RecurringOptions, 'event' | 'keepOwn
 /** Every unknown key is refused, because an ignored `tz` or `endDate` would run the job at the wrong times. */
 const checkSchedule = optionsCheck<RecurringOptions>(
   { cron: 'string', timeZone: 'string', everyMs: 'any', event: 'any', keepOwner: 'boolean' },
-  { echoed: ['name', 'owner', 'pausedReason', 'nextRunAt', 'lastRunAt', 'lastEventId'], refused: /^/ },
+  { echoed: ['name', 'owner', 'pausedReason', 'nextRunAt', 'lastRunAt', 'lastEventId'] },
 );
-
-/** If `keepOwner` were ignored in the wrong argument, the call would take the schedule over. */
-const checkSetOptions = optionsCheck<CallOptions>({ signal: 'signal' }, { refused: /^keepOwner$/ });
 
 /** A named schedule that appends an event exactly once per occurrence. */
 export class RecurringSchedule<Input = EventInput> {
@@ -94,7 +91,7 @@ export class RecurringSchedule<Input = EventInput> {
     );
     if (schedule?.event === undefined) throw invalidArgument('event: is required');
     const request = { ...this.named(), ...timingOf(schedule), event: this.encode(schedule.event) };
-    const signal = signalOf(options, checkSetOptions);
+    const signal = signalOf(options);
     const response = schedule.keepOwner
       ? await callWithRetry(this.context, RECURRING, 'changeRecurring', request, { signal })
       : await callWithRetry(this.context, RECURRING, 'setRecurring', request, { signal });

@@ -8,7 +8,7 @@ import { checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import { countOf } from '../read/bounds.js';
 import { type Event, plainEvent } from '../read/event.js';
-import { type FilterOptions, filterOf, WITHOUT_SUBTREE } from '../read/filter-options.js';
+import { type FilterOptions, filterOf } from '../read/filter-options.js';
 
 const SCHEDULE = proto.ScheduleServiceDefinition;
 
@@ -39,8 +39,7 @@ export async function* scheduledEvents(
   options: ScheduledOptions,
 ): AsyncGenerator<Event, void, undefined> {
   const callOptions = { signal: signalOf(options, checkScheduledOptions) };
-  const terms = { glob: options.glob, types: options.types, tags: options.tags };
-  const { globs, types, tags } = filterOf(terms, context.emptySelections, WITHOUT_SUBTREE);
+  const { globs, types, tags } = filterOf(options);
   let left = countOf(options.limit, 'limit') || Number.POSITIVE_INFINITY;
   let after = '';
   do {

@@ -17,13 +17,12 @@ import {
   proto,
   type StreamAncestor,
 } from '../../codecs/index.js';
-import { checkStreamName } from '../../event/index.js';
+import { checkPatterns, checkStreamName } from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkOptions, checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
-import { warnOfTemplate } from '../options/template-warning.js';
 import { listPage, type PageOptions } from './list-page.js';
 
 const STREAM = proto.StreamServiceDefinition;
@@ -182,7 +181,7 @@ export async function setStream(
   const request = { stream: context.stream, settings: settingsToProto(changes) };
   for (const entry of request.settings.schemas) {
     entry.glob = globOf(entry.glob);
-    if (entry.schema !== '') warnOfTemplate(entry.glob, 'schemas');
+    if (entry.schema !== '') checkPatterns(entry.glob, 'schemas');
   }
   const call = { signal: signalOf(options, checkSetOptions) };
   if (options.dryRun !== true) return streamInfoFrom(await callWithRetry(context, STREAM, 'setStream', request, call));

@@ -1,10 +1,8 @@
 import { FlotillaError, invalidArgument, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
 import { proto } from '../../codecs/index.js';
-import { checkWebhookGlobs } from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
-import { warnOfUnusedKeys } from '../consumers/group-creation.js';
 import { type GroupInfo, infoOf as groupInfoOf } from '../consumers/group-info.js';
 import {
   DELIVERY_KINDS,
@@ -14,10 +12,9 @@ import {
   PROGRESS_KEYS,
   startOf,
 } from '../consumers/group-options.js';
-import { durationOf, wholeNumberOf } from '../consumers/numbers.js';
+import { durationOf, settingOf, wholeNumberOf } from '../consumers/numbers.js';
 import { checkText, wordOf } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
-import { wasReturned } from '../options/returned-lists.js';
 import type { TermForm } from '../produce/event-form.js';
 import { countOf } from '../read/bounds.js';
 import { listPage, type PageOptions } from './list-page.js';
@@ -167,14 +164,13 @@ export class Webhook {
     checkText(secret, 'secret');
     const request = {
       ...this.named(),
-      settings: { ...settingsOf(this.context, terms), ids: uniqueIds ? IDS.UNIQUE : IDS.EVENT },
+      settings: { ...settingsOf(terms), ids: uniqueIds ? IDS.UNIQUE : IDS.EVENT },
       start: startOf(start, this.context.incarnation.first),
       secret,
       refuseBacklog: start === undefined,
     };
     const callOptions = { signal: signalOf(call) };
     const answer = await callWithRetry(this.context, WEBHOOK, 'createWebhook', request, callOptions);
-    warnOfUnusedKeys(answer.webhook?.group, options);
     return { ...infoOf(answer), secret: answer.secret };
   }
 
@@ -187,10 +183,9 @@ export class Webhook {
   /** Changes the given settings. */
   async set(changes: WebhookChanges, options: CallOptions = {}): Promise<WebhookInfo> {
     checkChanges(changes, 'changes', this.context.stream);
-    const request = { ...this.named(), settings: settingsOf(this.context, this.form.plainTerms?.(changes) ?? changes) };
+    const request = { ...this.named(), settings: settingsOf(this.form.plainTerms?.(changes) ?? changes) };
     const callOptions = { signal: signalOf(options) };
     const response = await callWithRetry(this.context, WEBHOOK, 'setWebhook', request, callOptions);
-    warnOfUnusedKeys(response.webhook?.group, changes);
     return infoOf(response);
   }
 
@@ -256,17 +251,14 @@ export function webhooksOf(context: ClientContext, options: PageOptions): Promis
   });
 }
 
-function settingsOf(context: ClientContext, options: WebhookChanges): proto.WebhookSettings {
-  const { url = '', timeoutMs = 0, maxRedirects = 0, maxPerMinute = 0 } = options;
-  const { glob, types = Reflect.get(options, 'type'), subtree } = options;
-  if (Array.isArray(glob) && !wasReturned(glob))
-    checkWebhookGlobs({ ...options, globs: glob, types, subtrees: subtree }, 'glob');
-  const group = groupSettingsOf(options, context.emptySelections);
+function settingsOf(options: WebhookChanges): proto.WebhookSettings {
+  const { url = '', timeoutMs, maxRedirects = 0, maxPerMinute = 0 } = options;
+  const group = groupSettingsOf(options);
   return {
     // The protocol uses 0 for an omitted setting, so an explicit 0 is sent as -1.
     maxRedirects: options.maxRedirects === 0 ? -1 : wholeNumberOf(maxRedirects, 'maxRedirects', -1),
     maxPerMinute: options.maxPerMinute === 0 ? -1 : wholeNumberOf(maxPerMinute, 'maxPerMinute', -1),
-    timeoutMs: durationOf(timeoutMs, 'timeoutMs'),
+    timeoutMs: settingOf(timeoutMs, 'timeoutMs', 'duration'),
     url,
     filter: group.filter,
     order: group.order,

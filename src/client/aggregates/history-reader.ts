@@ -49,7 +49,7 @@ export class HistoryReader<State> {
     this.context = context;
     this.fold = fold;
     this.snapshots = snapshot === undefined ? undefined : new Snapshots(context, snapshot, fold.model);
-    this.scope = new Scope(of, checkedFilter, isFromTemplate, context.emptySelections);
+    this.scope = new Scope(of, checkedFilter, isFromTemplate);
   }
 
   get selector(): Selector {

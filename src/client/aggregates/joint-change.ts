@@ -35,10 +35,11 @@ export type JointReceipt<Given extends Aggregates> = ChangeReceipt<StatesOf<Give
 
 type AnyAggregate<In> = Aggregate<unknown, unknown, In>;
 
-const checkCommandOptions = optionsCheck<CommandOptions>(
-  { idempotencyKey: 'string', delivery: 'object', signal: 'signal' },
-  { refused: /^expect/ },
-);
+const checkCommandOptions = optionsCheck<CommandOptions>({
+  idempotencyKey: 'string',
+  delivery: 'object',
+  signal: 'signal',
+});
 
 /** Runs one command on several aggregates. */
 export async function changeJointly<Given extends Aggregates, In>(

@@ -1,7 +1,9 @@
 import { invalidArgument } from '../../base/index.js';
 import { compileFilter, filterToProto, type proto } from '../../codecs/index.js';
-import type { EmptySelections } from '../../event/index.js';
 import {
+  checkLiteralNamespace,
+  checkPatterns,
+  checkSelectingKeys,
   compileQuery,
   DEFAULT_GLOB,
   matchesQuery,
@@ -11,8 +13,6 @@ import {
 } from '../../event/index.js';
 import { checkTexts } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
-import { warnOfTemplate } from '../options/template-warning.js';
-import { warnOnce } from '../options/warnings.js';
 import { type FilterOptions, filterOf } from '../read/filter-options.js';
 
 /** An aggregate's events: a namespace and its descendants, or the matches of globs or of a query. */
@@ -63,25 +63,15 @@ export class Scope {
   private readonly namespace: string | undefined;
 
   /** `checkedFilter` is the valid filter of a query scope, if the caller has it. */
-  constructor(
-    of: AggregateScope,
-    checkedFilter?: proto.Filter,
-    isFromTemplate = false,
-    emptySelections?: EmptySelections,
-  ) {
+  constructor(of: AggregateScope, checkedFilter?: proto.Filter, isFromTemplate = false) {
     this.of = of;
     if (typeof of !== 'string' || of === '/') {
       this.selector = checkedFilter
         ? new Selector(checkedFilter, true)
-        : querySelector(of === '/' ? { glob: DEFAULT_GLOB } : of, emptySelections);
+        : querySelector(of === '/' ? { glob: DEFAULT_GLOB } : of);
       return;
     }
-    if (!isFromTemplate && /\*|\/\{\w+\}(\/|$)/.test(of))
-      warnOnce(
-        'FLOTILLA_LITERAL_PATTERN',
-        `aggregate ${of}: a string is a literal namespace; for a pattern, pass { glob }`,
-        '*',
-      );
+    if (!isFromTemplate) checkLiteralNamespace(of, 'of');
     if (of.endsWith('/'))
       throw invalidArgument(
         `aggregate ${of}: an id may be missing; to cover everything below this path, omit the slash`,
@@ -113,15 +103,16 @@ function subtreeFilter(root: string): proto.Filter {
   };
 }
 
-function querySelector(of: QueryScope, emptySelections?: EmptySelections): Selector {
+function querySelector(of: QueryScope): Selector {
   checkScope(of, 'of');
   const { glob, subtree, types, tags, anyOf } = of;
   if ([subtree, types, tags, anyOf].every((term) => term === undefined)) {
     const globs = typeof glob === 'string' ? [glob] : (glob ?? []);
     checkTexts(globs, 'glob');
     if (globs.length === 0) throw invalidArgument('glob: at least one glob is required, or tags, types or anyOf');
-    warnOfTemplate(globs, 'glob');
+    checkSelectingKeys(of);
+    checkPatterns(globs, 'glob');
     return new Selector(filterToProto({ globs }), false);
   }
-  return new Selector(filterOf({ glob, subtree, types, tags, anyOf }, emptySelections), true);
+  return new Selector(filterOf(of), true);
 }

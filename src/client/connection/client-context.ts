@@ -1,5 +1,5 @@
 import type { proto } from '../../codecs/index.js';
-import type { EmptySelections, MissingLabels } from '../../event/index.js';
+import type { MissingLabels } from '../../event/index.js';
 import type { ClusterPin } from '../../grpc-transport/index.js';
 import type { ConnectionPool } from './connection-pool.js';
 import type { Hosts } from './hosts.js';
@@ -22,8 +22,6 @@ export interface ClientContext {
   readonly followLeader: boolean;
   readonly compression?: boolean;
   readonly aggregateCacheBytes?: number;
-  /** @internal */
-  readonly emptySelections?: EmptySelections;
   /** A call fails after this long without progress. */
   readonly timeoutMs: number;
   /** Applies instead of `timeoutMs` if no node has responded yet. */

@@ -1,8 +1,6 @@
 import { invalidArgument } from '../../base/index.js';
 import { type ConnectionString, isConnectionString, parseConnectionString } from '../../operations/index.js';
 import { checkText } from '../options/arguments.js';
-import { intendedOption } from '../options/option-names.js';
-import { warnOnce } from '../options/warnings.js';
 
 const TLS_OPTIONS = ['apiKey', 'token', 'ca', 'identity'] as const;
 
@@ -10,22 +8,10 @@ type Options = { readonly url?: string | undefined } & {
   readonly [Name in 'hosts' | (typeof TLS_OPTIONS)[number]]?: unknown;
 };
 
-const URL_SYNONYM = /^(?:dsn|connection_?(?:string|ur[il]))$/i;
-
 /** Refuses a connection string that was not passed as `url`, because the client would connect to localhost. */
 export function refuseMisplacedUrl(options: unknown): void {
   if (options instanceof URL || isConnectionString(options))
     throw invalidArgument('options: must be an object; pass a connection string as { url: "flotilla://..." }');
-  const given: Options = options ?? {};
-  if ((given.url ?? given.hosts) !== undefined) return;
-  for (const [key, value] of Object.entries(given)) {
-    const text = value instanceof URL ? value.href : value;
-    if (typeof text !== 'string') continue;
-    // A program may pass its whole configuration, with the connection string of its database.
-    const isAddress = isConnectionString(text) || /^[\w.-]+:\d+(?:,|$)/.test(text);
-    if ((isAddress && URL_SYNONYM.test(key)) || (isConnectionString(text) && intendedOption(key, ['hosts'])))
-      throw invalidArgument(`options: the key ${JSON.stringify(key)} is not supported here; did you mean "url"?`);
-  }
 }
 
 /** Parses a client's `url`. Throws INVALID_ARGUMENT if it is malformed, or if another option contradicts it. */
@@ -33,10 +19,7 @@ export function urlOf(options: Options): ConnectionString | undefined {
   if (!('url' in options)) return undefined;
   const { url: text } = options;
   if (options.hosts !== undefined) {
-    if (isConnectionString(text)) throw invalidArgument('url: cannot be combined with hosts; remove one of them');
-    // A program may pass its whole configuration, in which `url` means something else.
-    if (text !== undefined)
-      warnOnce('FLOTILLA_IGNORED_OPTION', 'options: the key "url" is ignored, because hosts is set');
+    if (text !== undefined) throw invalidArgument('url: cannot be combined with hosts; remove one of them');
     return undefined;
   }
   if (text === undefined)

@@ -17,7 +17,7 @@ import type { Event } from '../read/event.js';
 import type { Delivery } from './delivery.js';
 import { deliveryLoop, type LoopOptions } from './delivery-loop.js';
 import type { FollowedDefinitions } from './followed-definitions.js';
-import { createGroup, warnOfUnusedKeys } from './group-creation.js';
+import { createGroup } from './group-creation.js';
 import { type GroupInfo, infoOf } from './group-info.js';
 import {
   cancelJob,
@@ -32,7 +32,6 @@ import {
 import {
   checkGroupChanges,
   checkGroupOptions,
-  checkMissedOptions,
   GROUP_OPTION_KEYS,
   type GroupChanges,
   type GroupOptions,
@@ -144,10 +143,8 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    */
   async set(changes: GroupChanges, options: CallOptions = {}): Promise<GroupInfo> {
     checkGroupChanges(changes, 'changes', this.context.stream);
-    const settings = settingsOf(this.plainTerms(changes), this.context.emptySelections, this.entityKeys);
-    const response = await this.store(settings, options);
-    warnOfUnusedKeys(response.group, changes);
-    return infoOf(response);
+    const settings = settingsOf(this.plainTerms(changes), this.entityKeys);
+    return infoOf(await this.store(settings, options));
   }
 
   /**
@@ -155,7 +152,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * grown, once no instance needs the additional events.
    */
   async setFilter(options: CallOptions = {}): Promise<GroupInfo> {
-    const { filter } = settingsOf(this.options, this.context.emptySelections, this.entityKeys);
+    const { filter } = settingsOf(this.options, this.entityKeys);
     if (filter === undefined) throw invalidArgument('filter: pass one to client.group() first');
     return infoOf(await this.store({ ...settingsOf({}), filter }, options));
   }
@@ -293,7 +290,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
 
   private async resolveMissed(method: 'replayMissed' | 'dropMissed', options: CallOptions): Promise<number> {
     const request = { stream: this.context.stream, name: this.name };
-    const signal = signalOf(options, checkMissedOptions);
+    const signal = signalOf(options);
     return (await callWithRetry(this.context, GROUP, method, request, { signal })).count;
   }
 
@@ -312,7 +309,8 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   async run(handler: (delivery: Delivery<Out, In>) => unknown, options: RunOptions<Out, In> = {}): Promise<void> {
     if (typeof handler !== 'function') throw invalidArgument('handler: must be a function');
     checkRunOptions(withoutApplied(options, this.options, GROUP_OPTION_KEYS));
-    const { concurrency = CONCURRENCY, signal, stopTimeoutMs, maxRunMs, consumerName, onFailure: given } = options;
+    const { signal, stopTimeoutMs, maxRunMs, onFailure: given } = options;
+    const { concurrency = this.options.concurrency ?? CONCURRENCY, consumerName = this.options.consumerName } = options;
     const onFailure: WorkerOptions<Out, In>['onFailure'] =
       given === undefined
         ? warnOfFirstFailure(this.name, maxRunMs !== undefined)
@@ -331,7 +329,9 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    */
   deliveries(options: LoopOptions = {}): AsyncGenerator<Delivery<Out, In>, void, undefined> {
     checkLoopOptions(withoutApplied(options, this.options, GROUP_OPTION_KEYS));
-    return deliveryLoop((worker) => this.work(worker), options);
+    const { prefetch = this.options.prefetch, consumerName = this.options.consumerName } = options;
+    const { signal, stopTimeoutMs, maxRunMs } = options;
+    return deliveryLoop((worker) => this.work(worker), { prefetch, consumerName, signal, stopTimeoutMs, maxRunMs });
   }
 
   private async work(options: WorkerOptions<Out, In>): Promise<void> {
@@ -342,7 +342,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     if (maxRunMs === 0) throw invalidArgument('maxRunMs: must be above 0');
     try {
       await this.create({ signal: options.signal });
-      const { filter } = settingsOf(this.options, this.context.emptySelections, this.entityKeys);
+      const { filter } = settingsOf(this.options, this.entityKeys);
       const namespaces = this.options.growFilter && filter ? compileNamespaces(patternsOf(filter)) : undefined;
       await new Worker({ context, name, form, kinds, namespaces }, { ...options, stopTimeoutMs, maxRunMs }).run();
       throw clientClosed();

@@ -1,6 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
 import { orderRulesFromProto, orderRulesToProto, proto } from '../../codecs/index.js';
-import { excerpt, orderAdviceFor, patternsOf, rulesOrdering } from '../../event/index.js';
+import { excerpt, rulesOrdering } from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { warnOnce } from '../options/warnings.js';
@@ -26,7 +26,7 @@ export async function createGroup(
   const { context, name, entityKeys, kinds } = target;
   const { growFilter = false, applySettings = false } = options;
   const named = { stream: context.stream, name };
-  const settings = settingsOf(options, context.emptySelections, entityKeys);
+  const settings = settingsOf(options, entityKeys);
   const start = startOf(options.start, context.incarnation.first);
   const derivedOrderBy = settings.order === 0 || settings.derivedOrder ? orderRulesOf(entityKeys ?? []) : [];
   if (derivedOrderBy.length > 0) kinds?.requireConsistentOrder(settings.filter);
@@ -51,7 +51,6 @@ export async function createGroup(
   const { group } = reordered === undefined ? response : await store(reordered);
   const info = infoOf({ group });
   warnOfMissed(info, response.missedEvent);
-  warnOfUnusedKeys(group, options);
   if (derivedOrderBy.length === 0) return info;
   if (group?.settings?.derivedOrder === true)
     kinds?.checkOrder(name, orderRulesFromProto(group.settings.orderBy), group.settings.filter);
@@ -106,16 +105,4 @@ function warnOfMissed({ name, missed, missedGlobs }: GroupInfo, missedEvent: str
     `the filter of consumer group ${name} grew after its position had passed ${what}, which it now matches; ${remedy}`,
     `${name} ${missed === 0 ? missedEvent : remedy}`,
   );
-}
-
-/** Warns of each key in the caller's `orderBy` that seems to order no event of a consumer group or webhook. */
-export function warnOfUnusedKeys(group: proto.Group | undefined, { orderBy }: Pick<GroupOptions, 'orderBy'>): void {
-  if (orderBy === undefined || group?.settings === undefined || group.settings.derivedOrder) return;
-  const filter = patternsOf(group.settings.filter ?? {});
-  for (const rule of orderRulesFromProto(group.settings.orderBy)) {
-    const advice = orderAdviceFor(rule, filter);
-    const key = JSON.stringify(rule.tag === undefined ? rule.namespace : rule);
-    if (advice !== undefined)
-      warnOnce('FLOTILLA_ORDER_KEY', `orderBy: ${key} of ${group.name} is taken literally; ${advice}`);
-  }
 }

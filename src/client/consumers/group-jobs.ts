@@ -6,7 +6,6 @@ import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
-import { warnOnce } from '../options/warnings.js';
 import { countOf } from '../read/bounds.js';
 
 const GROUP = proto.GroupServiceDefinition;
@@ -62,9 +61,7 @@ export interface JobSelection extends CallOptions {
 }
 
 const checkJobsOptions = optionsCheck<JobsOptions>({ limit: 'any', signal: 'signal' });
-/** An ignored `dryRun` or `ifWaiting` would cancel a job that the caller meant to keep. */
-const checkCancelOptions = optionsCheck<CallOptions>({ signal: 'signal' }, { refused: /./ });
-const checkSelection = optionsCheck<JobSelection>({ ids: 'any', signal: 'signal' }, { refused: /^(?:event)?ids?$/i });
+const checkSelection = optionsCheck<JobSelection>({ ids: 'any', signal: 'signal' });
 
 export async function listJobs(context: ClientContext, name: string, options: JobsOptions): Promise<GroupJob[]> {
   const signal = signalOf(options, checkJobsOptions);
@@ -110,7 +107,7 @@ export async function cancelJob(
   checkText(id, 'id');
   parseEventId(id, 'id');
   const request = { stream: context.stream, name, id };
-  const signal = signalOf(options, checkCancelOptions);
+  const signal = signalOf(options);
   return stateOf((await callWithRetry(context, GROUP, 'cancelJob', request, { signal })).state);
 }
 
@@ -123,12 +120,7 @@ export async function changeJobs(
 ): Promise<number> {
   const signal = signalOf(selection, checkSelection);
   const { ids = [] } = selection;
-  if ('ids' in selection) {
-    if (selection.ids !== undefined || method === 'parkJobs' || context.emptySelections === 'refuse')
-      checkRestriction(selection.ids, 'ids');
-    else
-      warnOnce('FLOTILLA_EMPTY_SELECTION', 'ids: is undefined, so all jobs are retried; omit the key if you mean that');
-  }
+  if ('ids' in selection) checkRestriction(selection.ids, 'ids');
   for (const [at, id] of ids.entries()) parseEventId(id, `ids[${at}]`);
   const request = { stream: context.stream, name, ids: [...ids] };
   return (await callWithRetry(context, GROUP, method, request, { signal })).count;

@@ -8,15 +8,12 @@ import {
   SHARED_SETTING_NAMES,
 } from '../../base/index.js';
 import { orderRulesToProto, proto } from '../../codecs/index.js';
-import type { EmptySelections } from '../../event/index.js';
 import { checkedOrderRules, formatEventId, type OrderRule, parseEventId } from '../../event/index.js';
-import type { CallOptions } from '../connection/signals.js';
 import { wordOf } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
-import { warnOnce } from '../options/warnings.js';
 import { timeOf } from '../read/bounds.js';
-import { FILTER_KINDS, type FilterOptions, storedFilterOf } from '../read/filter-options.js';
-import { durationOf, wholeNumberOf } from './numbers.js';
+import { FILTER_KINDS, type FilterOptions, hasFilter, storedFilterOf } from '../read/filter-options.js';
+import { settingOf } from './numbers.js';
 
 /**
  * A consumer group's position: the first retained event, the end of the stream, after an event id, or the first event
@@ -84,6 +81,12 @@ export interface GroupOptions extends GroupChanges {
   readonly growFilter?: boolean | undefined;
   /** Stores the given settings if they differ, instead of failing with ALREADY_EXISTS. Requires `manage`. */
   readonly applySettings?: boolean | undefined;
+  /** The default for `run()` on this object. It is not stored, so it limits each worker and not the consumer group. */
+  readonly concurrency?: number | undefined;
+  /** The default for `deliveries()` on this object. */
+  readonly prefetch?: number | undefined;
+  /** The default for `run()` and `deliveries()` on this object. */
+  readonly consumerName?: string | undefined;
 }
 
 export const DELIVERY_KINDS = {
@@ -112,50 +115,34 @@ export const PROGRESS_KEYS = [
 
 const CREATION = { start: 'any', growFilter: 'boolean', applySettings: 'boolean' } as const;
 
-export const checkGroupOptions = optionsCheck<GroupOptions>(
-  { ...SETTINGS, ...CREATION },
-  { echoed: PROGRESS_KEYS, shared: ['concurrency', 'prefetch', 'consumerName'] },
-);
+const WORKER_DEFAULTS = { concurrency: 'number', prefetch: 'number', consumerName: 'string' } as const;
+const OPTIONS = { ...SETTINGS, ...CREATION, ...WORKER_DEFAULTS };
 
-export const GROUP_OPTION_KEYS = Object.keys({ ...SETTINGS, ...CREATION });
+export const checkGroupOptions = optionsCheck<GroupOptions>(OPTIONS, { echoed: PROGRESS_KEYS });
+
+export const GROUP_OPTION_KEYS = Object.keys(OPTIONS);
 
 export const checkGroupChanges = optionsCheck<GroupChanges>(SETTINGS, {
   echoed: [...PROGRESS_KEYS, 'growFilter', 'applySettings'],
 });
 
-/** An ignored `glob`, `limit` or `dryRun` would replay or drop more than the caller meant. */
-export const checkMissedOptions = optionsCheck<CallOptions>({ signal: 'signal' }, { refused: /./ });
-
 const checkOrderKey = optionsCheck<Exclude<OrderKey, string>>({ tag: 'string', namespace: 'string' });
 
-const checkRateLimit = optionsCheck<GroupRateLimit>({ max: 'any', perMs: 'any' }, { refused: /./ });
+const checkRateLimit = optionsCheck<GroupRateLimit>({ max: 'any', perMs: 'any' });
 
 const checkStart = optionsCheck<{ after: unknown; since: unknown }>({ after: 'string', since: 'any' });
-
-const FILTER = Object.keys(FILTER_KINDS) as (keyof FilterOptions)[];
 
 /**
  * Converts options to protocol settings. An omitted setting gets its default in a new consumer group, and is unchanged
  * in an existing one. The filter options together count as one setting. `entityKeys` are those of a typed client.
  */
-export function settingsOf(
-  options: GroupChanges,
-  emptySelections?: EmptySelections,
-  entityKeys?: readonly OrderKey[],
-): proto.GroupSettings {
-  // The protocol reads 0 as an absent setting.
-  for (const [name, value] of Object.entries(options))
-    if (value === 0 && name in SETTINGS)
-      warnOnce('FLOTILLA_IGNORED_OPTION', `${name}: 0 is ignored; the smallest value is 1`);
+export function settingsOf(options: GroupChanges, entityKeys?: readonly OrderKey[]): proto.GroupSettings {
   return {
-    filter: FILTER.some((name) => options[name] !== undefined) ? storedFilterOf(options, emptySelections) : undefined,
+    filter: hasFilter(options) ? storedFilterOf(options) : undefined,
     ...orderOf(options, entityKeys),
     rateLimit: rateLimitOf(options),
     holdOnPark: proto.HoldOnPark[options.holdOnPark === undefined ? 'UNSPECIFIED' : options.holdOnPark ? 'ON' : 'OFF'],
-    ...mapSettings(GROUP_SETTING_NAMES, (name, { kind }) => {
-      const { [name]: value = 0 } = options;
-      return kind === 'duration' ? durationOf(value, name) : wholeNumberOf(value, name);
-    }),
+    ...mapSettings(GROUP_SETTING_NAMES, (name, { kind }) => settingOf(options[name], name, kind)),
   };
 }
 

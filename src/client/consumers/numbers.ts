@@ -17,6 +17,14 @@ export function wholeNumberOf(value: number, field: string, min = 0): number {
   throw invalidArgument(`${field}: ${String(value)} is not a whole number from 1 to ${INT32_MAX}`);
 }
 
+/** Converts a setting whose minimum is 1. The protocol reads 0 as an omitted setting. */
+export function settingOf(value: number | undefined, field: string, kind: string): number {
+  if (value === undefined) return 0;
+  const number = kind === 'duration' ? durationOf(value, field) : wholeNumberOf(value, field);
+  if (number > 0) return number;
+  throw invalidArgument(`${field}: must be at least 1; omit the key to use the default or the stored value`);
+}
+
 /** Accepts numeric strings, such as environment variables, and bigints. */
 function numberOf(value: unknown): number {
   return ['number', 'string', 'bigint'].includes(typeof value) ? Number(value) : Number.NaN;

@@ -1,16 +1,15 @@
-import { FlotillaError } from '../../base/index.js';
+import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { eventFromProto, proto } from '../../codecs/index.js';
-import { checkRestriction, orSingle, requireValue } from '../../event/index.js';
+import { requireValue } from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { plainResponses, type Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
 import { type ResumableRead, resumableRead } from '../connection/resumable-read.js';
 import { optionsCheck } from '../options/option-check.js';
-import { warnOnce } from '../options/warnings.js';
 import { countOf } from '../read/bounds.js';
 import { type Event, plainEvent } from '../read/event.js';
-import { filterOf, WITHOUT_SUBTREE } from '../read/filter-options.js';
+import { filterOf } from '../read/filter-options.js';
 
 const GROUP = proto.GroupServiceDefinition;
 
@@ -18,15 +17,13 @@ const GROUP = proto.GroupServiceDefinition;
 export interface ParkedOptions {
   /** One or more globs, matched against the events' original namespaces. */
   readonly glob?: string | readonly string[] | undefined;
-  /** The maximum number of results. Omit it for no limit. 0 means the same, but a replay or drop then warns. */
+  /** The maximum number of results. Omit it for no limit. A replay or drop refuses 0. */
   readonly limit?: number | undefined;
   /** Aborts the call with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
 }
 
 export interface UnparkOptions extends ParkedOptions {
-  /** One or more globs. Omit the key to select all parked events; a drop refuses `undefined`. */
-  readonly glob?: string | readonly string[] | undefined;
   /** Only count the matching events. */
   readonly dryRun?: boolean | undefined;
 }
@@ -36,12 +33,15 @@ const checkParkedOptions = optionsCheck<ParkedOptions>(
   { echoed: ['dryRun'] },
 );
 
+/** A caller that passes one of these means to narrow the call, even if the value is missing. */
 const UNSUPPORTED_TERM = /^(?:(?:copy|event)?ids?|events?|reason|before|olderThan.*)$/i;
 
-const checkUnparkOptions = optionsCheck<UnparkOptions>(
-  { glob: 'any', limit: 'any', dryRun: 'boolean', signal: 'signal' },
-  { refused: UNSUPPORTED_TERM },
-);
+const checkUnparkOptions = optionsCheck<UnparkOptions>({
+  glob: 'any',
+  limit: 'any',
+  dryRun: 'boolean',
+  signal: 'signal',
+});
 
 /** An event that a consumer group failed to process. */
 export interface ParkedEvent {
@@ -76,23 +76,11 @@ export async function unpark(
   options: UnparkOptions,
 ): Promise<number> {
   checkUnparkOptions(options, 'options', context.stream);
-  for (const key of ['glob', ...Object.keys(options).filter((each) => UNSUPPORTED_TERM.test(each))]) {
-    if (!(key in options) || Reflect.get(options, key) !== undefined) continue;
-    if (method === 'dropParked' || context.emptySelections === 'refuse') requireValue(undefined, key);
-    warnOnce(
-      'FLOTILLA_EMPTY_SELECTION',
-      `${key}: is undefined, so it does not limit the replay; omit the key if you mean that`,
-    );
-  }
-  if (options.glob !== undefined) orSingle(checkRestriction)(options.glob, 'glob');
-  // A computed limit can reach 0. It cannot be refused, because released programs use it for "no limit".
+  for (const [key, value] of Object.entries(options)) if (UNSUPPORTED_TERM.test(key)) requireValue(value, key);
   if (options.limit === 0)
-    warnOnce(
-      'FLOTILLA_EMPTY_SELECTION',
-      'limit: 0 selects all matching parked events; omit the limit if you mean that',
-    );
+    throw invalidArgument('limit: must be at least 1; omit the key to select all matching parked events');
   const { dryRun = false, signal } = options;
-  const request = { stream: context.stream, group, ...selectionOf(context, options), dryRun };
+  const request = { stream: context.stream, group, ...selectionOf(options), dryRun };
   return (await callWithRetry(context, GROUP, method, request, { isRead: dryRun, signal })).count;
 }
 
@@ -106,7 +94,7 @@ class ParkedRead implements ResumableRead<proto.ListParkedResponse, readonly pro
     const { stream } = context;
     checkParkedOptions(options, 'options', stream);
     this.signal = options.signal;
-    this.rest = { stream, group, ...selectionOf(context, options), afterCopyId: '' };
+    this.rest = { stream, group, ...selectionOf(options), afterCopyId: '' };
   }
 
   open(attempt: ReadAttempt): Responses<proto.ListParkedResponse> {
@@ -133,10 +121,6 @@ class ParkedRead implements ResumableRead<proto.ListParkedResponse, readonly pro
   }
 }
 
-function selectionOf(
-  context: ClientContext,
-  { glob, limit }: ParkedOptions,
-): Pick<proto.ListParkedRequest, 'globs' | 'limit'> {
-  const { globs } = filterOf({ glob }, context.emptySelections, WITHOUT_SUBTREE);
-  return { globs, limit: countOf(limit, 'limit') };
+function selectionOf(options: ParkedOptions): Pick<proto.ListParkedRequest, 'globs' | 'limit'> {
+  return { globs: filterOf(options).globs, limit: countOf(options.limit, 'limit') };
 }

@@ -9,11 +9,12 @@ import { ImportWriter, Overtaken } from './import-writer.js';
 import { RowBuffer } from './row-buffer.js';
 import { checkImportName, checkSource, cursorOf, encodeRow, type ImportTarget, openSource, rowName } from './rows.js';
 
-const checkOptions = optionsCheck<ImportOptions>(
-  { dryRun: 'boolean', onProgress: 'function', onReceivers: 'function', signal: 'signal' },
-  // With an ignored option such as `verify`, the call would append what the caller only wanted to check.
-  { refused: /./ },
-);
+const checkOptions = optionsCheck<ImportOptions>({
+  dryRun: 'boolean',
+  onProgress: 'function',
+  onReceivers: 'function',
+  signal: 'signal',
+});
 
 /** A source that never waits would keep the event loop from sending the previous batch. */
 const BYTES_PER_TURN = 16 * 1024;

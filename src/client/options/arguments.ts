@@ -1,5 +1,4 @@
 import { findWord, invalidArgument, LIMITS } from '../../base/index.js';
-import { warnOnce } from './warnings.js';
 
 /** The allowed type of an option. Undefined is always allowed. */
 export type Kind = 'string' | 'number' | 'boolean' | 'function' | 'object' | 'signal';
@@ -24,8 +23,7 @@ export function checkOptions(options: unknown, kinds: Readonly<Record<string, Ki
 function rejectContainer(options: object, field: string): void {
   if (options instanceof Promise) throw invalidArgument(`${field}: is a Promise; await it first`);
   if (Symbol.iterator in options) throw invalidArgument(`${field}: must be a plain object, not an array or collection`);
-  if (isSignal(options))
-    warnOnce('FLOTILLA_IGNORED_OPTION', `${field}: an AbortSignal is ignored here; pass { signal }`);
+  if (isSignal(options)) throw invalidArgument(`${field}: is an AbortSignal; pass { signal }`);
 }
 
 /** Returns the entry of `words` that matches `value`, ignoring case, or throws INVALID_ARGUMENT. */

@@ -30,7 +30,7 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   expectNone: 'ifNone ifNoneMatch ifNotExists expect expectEmpty condition appendCondition unique',
   glob: 'namespace ns pattern prefix topic subject path match include filter',
   groups: 'consumerGroup subscription queue',
-  hosts: 'hostname port url uri address endpoint server node broker',
+  hosts: 'hostname port address endpoint server node broker',
   ignoreCase: 'caseInsensitive caseSensitive',
   lifetimeMs: 'ttl expires expiresIn expiresAt expiry expiration maxAge duration',
   limit: 'max count maxCount maxEvents maxResults take first top size pageSize',
@@ -65,12 +65,13 @@ const SYNONYMS: Readonly<Record<string, string>> = {
   types: 'eventType kind',
   until: 'endTime toTime',
   up: 'ancestor parent',
+  url: 'uri dsn connectionString connectionUrl connectionUri',
   user: 'username name login',
   where: 'condition query predicate metadata',
 };
 
 /** Normalizes a name by removing case, separators, plurals and time units. */
-export function stemOf(name: string): string {
+function stemOf(name: string): string {
   return name
     .replace(/(?:Ms|Millis|Secs?|Seconds|Minutes|Hours|Days|_ms)$/, '')
     .toLowerCase()
@@ -91,18 +92,4 @@ export function intendedOption(key: string, names: readonly string[]): string | 
 export function isNearParameter(key: string, name: string): boolean {
   const entityOf = (each: string): string => stemOf(each).replace(/(?<=.)(?:uuid|id|key|name|slug|code)$/, '');
   return isTypo(entityOf(key), entityOf(name)) || isTypo(stemOf(key), stemOf(name));
-}
-
-const RESTRICTIONS = new Set(
-  `glob namespace exclude type tag anyOf subtree where filter channel stream group limit last since until start
-  startAfter startAt after endBefore endAt expectNone expectLast ifNone condition expectedVersion idempotencyKey
-  dryRun permissions deny readOnly rateLimits lifetime expiresIn expiresAt ttl maxEvents maxBytes maxAge replicas
-  settings secret metadata parentId contentType durable nonDurable deliverAt delay occurredSince occurredUntil asOf`
-    .split(/\s+/)
-    .map(stemOf),
-);
-
-/** Whether a key names data, a filter, a limit, a condition or a permission. No call may silently ignore such a key. */
-export function isRestriction(key: string): boolean {
-  return RESTRICTIONS.has(stemOf(key));
 }

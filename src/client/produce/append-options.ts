@@ -3,6 +3,7 @@ import {
   type ConditionTerms,
   checkIdempotencyKey,
   checkNamespace,
+  checkPatterns,
   compileConditions,
   literalGlob,
   parseEventId,
@@ -12,7 +13,6 @@ import {
 import type { CallOptions } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
-import { warnOfTemplate } from '../options/template-warning.js';
 import type { QueryItem } from '../read/filter-options.js';
 import { ConditionNames } from './condition-names.js';
 import { EVENT_KEYS } from './event-input.js';
@@ -107,7 +107,7 @@ export function conditionsOf(options: AppendConditions, stream?: string): Condit
   // The conditions of an aggregate command correspond to no option.
   if (conditions.length > 0)
     compileConditions(conditions, CONDITION_TERMS in options ? undefined : new ConditionNames(expectNone, queries));
-  warnOfTemplate(expectNone, 'expectNone');
+  checkPatterns(expectNone, 'expectNone');
   return conditions;
 }
 

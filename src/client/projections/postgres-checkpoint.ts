@@ -20,10 +20,7 @@ export interface PostgresCheckpointOptions {
   readonly idleTimeoutMs?: number | undefined;
 }
 
-const checkKeys = optionsCheck<PostgresCheckpointOptions>(
-  { name: 'string', table: 'string', idleTimeoutMs: 'number' },
-  { refused: /schema|table/i },
-);
+const checkKeys = optionsCheck<PostgresCheckpointOptions>({ name: 'string', table: 'string', idleTimeoutMs: 'number' });
 
 /** SQLSTATE `undefined_table`. */
 const UNDEFINED_TABLE = '42P01';

@@ -7,8 +7,8 @@ import { resumableRead } from '../connection/resumable-read.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
-import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
-import type { ReadOptions } from '../read/read-options.js';
+import { type FilterInfo, filterInfoFrom, filterOfInfo } from '../read/filter-options.js';
+import { type ReadOptions, requestOf } from '../read/read-options.js';
 
 export const PROJECTION = proto.ProjectionServiceDefinition;
 
@@ -135,14 +135,8 @@ export async function findEvent(
     endId = started.endId ?? '';
   };
   const startAfter = position || undefined;
-  const read = new EventRead(context, {
-    startAfter,
-    limit: 1,
-    consistency: 'confirmed',
-    onStarted,
-    ...filter,
-    ...range,
-  });
+  const options = { startAfter, limit: 1, consistency: 'confirmed', onStarted, ...range } as const;
+  const read = new EventRead(context, options, { ...requestOf(context.stream, options), filter: filterOfInfo(filter) });
   for await (const [event] of resumableRead(context, () => read))
     return { event, firstCounter: read.firstCounter, endId };
   return { event: undefined, firstCounter: read.firstCounter, endId };

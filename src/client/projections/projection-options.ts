@@ -90,10 +90,7 @@ export interface RebuildOptions extends CallOptions {
   readonly history?: 'complete' | 'partial' | undefined;
 }
 
-export const checkProjectionOptions = optionsCheck<ProjectionOptions>(
-  { ...FILTER_KINDS, growFilter: 'boolean' },
-  { refused: /^(checkpoint|reset|batchSize|batchTimeoutMs|leaseMs|handler?|signal)$/ },
-);
+export const checkProjectionOptions = optionsCheck<ProjectionOptions>({ ...FILTER_KINDS, growFilter: 'boolean' });
 export const checkRebuildOptions = optionsCheck<RebuildOptions>({ history: 'any', signal: 'signal' });
 
 const checkWaitKeys = optionsCheck<ProjectionWaitOptions>({
@@ -103,23 +100,18 @@ const checkWaitKeys = optionsCheck<ProjectionWaitOptions>({
   signal: 'signal',
 });
 
-const checkRunKeys = optionsCheck<ProjectionRunOptions>(
-  {
-    checkpoint: 'object',
-    reset: 'function',
-    batchSize: 'number',
-    batchTimeoutMs: 'number',
-    leaseMs: 'number',
-    invalidEvents: 'any',
-    onActive: 'function',
-    onProgress: 'function',
-    onError: 'function',
-    signal: 'signal',
-  },
-  // Reject keys that look like a misplaced checkpoint store. Ignoring one would silently weaken the exactly-once
-  // guarantee.
-  { refused: /store|transaction|compareAndSet/i },
-);
+const checkRunKeys = optionsCheck<ProjectionRunOptions>({
+  checkpoint: 'object',
+  reset: 'function',
+  batchSize: 'number',
+  batchTimeoutMs: 'number',
+  leaseMs: 'number',
+  invalidEvents: 'any',
+  onActive: 'function',
+  onProgress: 'function',
+  onError: 'function',
+  signal: 'signal',
+});
 
 export function checkWaitOptions(options: ProjectionWaitOptions): void {
   checkWaitKeys(options);

@@ -4,10 +4,9 @@ import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.js';
 import type { FollowedDefinitions } from '../consumers/followed-definitions.js';
-import { checkMissedOptions } from '../consumers/group-options.js';
 import { checkText, wordOf } from '../options/arguments.js';
 import type { Event } from '../read/event.js';
-import { FILTER_KINDS, filterOf } from '../read/filter-options.js';
+import { filterOf, hasFilter } from '../read/filter-options.js';
 import type { Definition } from './epoch.js';
 import { Instance } from './instance.js';
 import { getStatus, infoOf, PROJECTION, type ProjectionInfo } from './projection-info.js';
@@ -40,10 +39,16 @@ export class Projection<Out = Event> {
     checkText(name, 'name');
     checkProjectionName(name, 'name');
     checkProjectionOptions(options, 'options', context.stream);
-    const hasFilter = Object.keys(FILTER_KINDS).some((key) => Reflect.get(options, key) !== undefined);
     this.name = name;
-    const filter = hasFilter ? filterOf(options, context.emptySelections) : undefined;
-    this.definition = { context, name, form, kinds, filter, growFilter: hasFilter && options.growFilter === true };
+    const filter = hasFilter(options) ? filterOf(options) : undefined;
+    this.definition = {
+      context,
+      name,
+      form,
+      kinds,
+      filter,
+      growFilter: filter !== undefined && options.growFilter === true,
+    };
   }
 
   /**
@@ -175,7 +180,7 @@ export class Projection<Out = Event> {
 
   private async resolveMissed(method: `${'replay' | 'drop'}ProjectionMissed`, options: CallOptions): Promise<void> {
     const { context, name } = this.definition;
-    const signal = signalOf(options, checkMissedOptions);
+    const signal = signalOf(options);
     await callWithRetry(context, PROJECTION, method, { stream: context.stream, name }, { signal });
   }
 

@@ -56,14 +56,9 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   /** If `request` is given, the read takes ownership of it, and uses only the signal and callbacks of `options`. */
   constructor(
-    {
-      stream,
-      incarnation,
-      tagReads,
-      emptySelections,
-    }: Pick<ClientContext, 'stream' | 'incarnation' | 'tagReads' | 'emptySelections'>,
+    { stream, incarnation, tagReads }: Pick<ClientContext, 'stream' | 'incarnation' | 'tagReads'>,
     options: ReadOptions,
-    request = requestOf(stream, options, emptySelections),
+    request = requestOf(stream, options),
   ) {
     this.options = options;
     this.onReconnect = options.onReconnect;

@@ -1,28 +1,24 @@
-import { invalidArgument } from '../../base/index.js';
 import { checkFilterToStore, compileFilter, filterToProto, type proto, withoutEmptyLists } from '../../codecs/index.js';
 import {
-  type EmptySelections,
-  emptyTermOf,
+  checkPatterns,
+  checkSelectingKeys,
+  orUnrestricted,
   queryItemsFrom,
-  refuseEmptyList,
   requiredTextsFrom,
-  type TermKeys,
+  UNRESTRICTED,
 } from '../../event/index.js';
 import { checkTexts } from '../options/arguments.js';
-import { emptySelectionsOf } from '../options/empty-selections.js';
 import type { KindsOf } from '../options/option-check.js';
-import { markReturned, wasReturned } from '../options/returned-lists.js';
-import { warnOfTemplate } from '../options/template-warning.js';
 import { warnOnce } from '../options/warnings.js';
 
 /**
  * An event matches if it is in one of the namespaces, has one of the types and has all of the tags. An item of a query
- * needs at least one of these keys, and its lists must not be empty.
+ * needs at least one of these keys. A key that is empty or `undefined` is refused, so omit it to select all.
  */
 export interface QueryItem {
   /** One or more namespace globs. Default: all namespaces except system namespaces. */
   readonly glob?: string | readonly string[] | undefined;
-  /** An alternative to `glob`: these namespaces and everything below them. An empty list is always refused. */
+  /** An alternative to `glob`: these namespaces and everything below them. */
   readonly subtree?: string | readonly string[] | undefined;
   /** An alternative to `glob` for up to 1,024 patterns in which every component is literal or `*`. */
   readonly templates?: readonly string[] | undefined;
@@ -65,14 +61,14 @@ export const FILTER_KINDS: KindsOf<FilterOptions> = {
 };
 
 /** The filter of a channel or consumer group. The optional keys are present only if they are not empty. */
-export interface FilterInfo extends Pick<FilterOptions, 'tags' | 'anyOf'> {
+export interface FilterInfo extends Pick<FilterOptions, 'types' | 'tags' | 'anyOf'> {
   /** If empty, matches all namespaces except system namespaces. */
   readonly glob: readonly string[];
   readonly subtree?: readonly string[];
   /** The patterns that a typed client derived from its definitions. */
   readonly templates?: readonly string[] | undefined;
   readonly exclude: readonly string[];
-  /** The `types` of the filter. If empty, matches all types. */
+  /** Repeats `types`, and is empty if the filter matches all types. */
   readonly type: readonly string[];
   readonly where: readonly string[];
   readonly ignoreCase: boolean;
@@ -80,14 +76,13 @@ export interface FilterInfo extends Pick<FilterOptions, 'tags' | 'anyOf'> {
 
 export function filterInfoFrom(filter: proto.Filter): FilterInfo {
   const { globs, exclude, types, where, ignoreCase, subtrees, templates, tags, anyOf } = filter;
-  markReturned(globs, types);
   return {
-    glob: globs,
+    glob: orUnrestricted(globs),
     exclude,
-    type: types,
+    type: orUnrestricted(types),
     where,
     ignoreCase,
-    ...withoutEmptyLists({ subtree: subtrees, templates, tags, anyOf: anyOf.map(itemInfoFrom) }),
+    ...withoutEmptyLists({ subtree: subtrees, templates, types, tags, anyOf: anyOf.map(itemInfoFrom) }),
   };
 }
 
@@ -95,18 +90,10 @@ function itemInfoFrom({ globs, subtrees, templates, types, tags }: proto.QueryIt
   return withoutEmptyLists({ glob: globs, subtree: subtrees, templates, types, tags });
 }
 
-/** For a call that has no `subtree` option, so that a warning does not recommend it. */
-export const WITHOUT_SUBTREE: TermKeys = { globs: 'glob', types: 'types' };
-const ALL_KEYS: TermKeys = { ...WITHOUT_SUBTREE, subtrees: 'subtree' };
-
-/**
- * Validates the options and converts them to a filter. Throws INVALID_ARGUMENT naming the invalid option. Pass the
- * client's `emptySelections` if the options come from the application.
- */
-export function filterOf(options: FilterOptions, emptySelections?: EmptySelections, keys?: TermKeys): proto.Filter {
-  const filter = termsOf(options, emptySelections, keys);
+/** Validates the options and converts them to a filter. Throws INVALID_ARGUMENT naming the invalid option. */
+export function filterOf(options: FilterOptions): proto.Filter {
+  const filter = termsOf(options);
   compileFilter(filter);
-  warnOfTemplates(filter);
   return filter;
 }
 
@@ -114,45 +101,33 @@ export function filterOf(options: FilterOptions, emptySelections?: EmptySelectio
  * Like {@link filterOf}, for a consumer group, channel or webhook. Some problems only emit a warning, because an
  * earlier release may have stored the same filter.
  */
-export function storedFilterOf(options: FilterOptions, emptySelections?: EmptySelections): proto.Filter {
-  const filter = termsOf(options, emptySelections);
+export function storedFilterOf(options: FilterOptions): proto.Filter {
+  const filter = termsOf(options);
   for (const problem of checkFilterToStore(filter)) warnOnce('FLOTILLA_OUTDATED_FILTER', problem);
-  warnOfTemplates(filter);
   return filter;
 }
 
-function warnOfTemplates({ globs: glob, subtrees: subtree, templates, exclude, anyOf }: proto.Filter): void {
-  warnOfTemplate({ exclude, glob, subtree, templates, anyOf }, 'filter');
+/** Whether options that may leave a stored filter as it is state one. A key that lacks its value is refused. */
+export function hasFilter(options: FilterOptions): boolean {
+  checkSelectingKeys(options);
+  return Object.keys(FILTER_KINDS).some((key) => Reflect.get(options, key) !== undefined);
 }
 
-/** `type` is only part of a filter that the API returned. */
-function termsOf(
-  options: FilterOptions & Partial<Pick<FilterInfo, 'type'>>,
-  emptySelections?: EmptySelections,
-  keys = ALL_KEYS,
-): proto.Filter {
-  const { glob, subtree, templates, exclude, type, types, tags, anyOf, where, ignoreCase } = options;
-  const ofType = textsOf(type, 'type');
-  if (ofType.length > 0 && types !== undefined)
-    throw invalidArgument('types: the filter already has a type; set type to undefined');
-  const globs = textsOf(glob, 'glob');
-  const isDoubtful = (list: unknown): boolean => Array.isArray(list) && list.length === 0 && !wasReturned(list);
-  if (isDoubtful(glob)) {
-    const empty = emptyTermOf(
-      { globs: glob, types: types ?? type, subtrees: subtree, templates, exclude, where, ignoreCase },
-      keys,
-    );
-    if (empty !== undefined) {
-      if (emptySelectionsOf(emptySelections) === 'refuse') refuseEmptyList(empty.key);
-      warnOnce('FLOTILLA_EMPTY_SELECTION', empty.warning);
-    }
-  }
+/** Converts a returned filter without the checks for new input, which an earlier release may not have applied. */
+export function filterOfInfo({ glob, subtree, anyOf, ...terms }: FilterInfo): proto.Filter {
+  return filterToProto({ ...terms, globs: glob, subtrees: subtree, anyOf: anyOf && queryItemsFrom(anyOf, 'anyOf') });
+}
+
+function termsOf(options: FilterOptions): proto.Filter {
+  const { glob, subtree, templates, exclude, types, tags, anyOf, where, ignoreCase } = options;
+  checkSelectingKeys(options);
+  checkPatterns({ glob, subtree, templates, exclude, anyOf });
   return filterToProto({
-    globs,
+    globs: textsOf(glob, 'glob'),
     subtrees: optionalTextsOf(subtree, 'subtree'),
     templates: optionalTextsOf(templates, 'templates'),
     exclude: textsOf(exclude, 'exclude'),
-    types: Array.isArray(types) && wasReturned(types) ? [...types] : (optionalTextsOf(types, 'types') ?? ofType),
+    types: optionalTextsOf(types, 'types'),
     tags: optionalTextsOf(tags, 'tags'),
     anyOf: anyOf === undefined ? undefined : queryItemsFrom(anyOf, 'anyOf'),
     where: textsOf(where, 'where'),
@@ -161,7 +136,7 @@ function termsOf(
 }
 
 function optionalTextsOf(value: unknown, field: string): string[] | undefined {
-  return value === undefined ? undefined : requiredTextsFrom(value, field);
+  return value === undefined || value === UNRESTRICTED ? undefined : requiredTextsFrom(value, field);
 }
 
 function textsOf(value: string | readonly string[] | undefined, field: string): string[] {

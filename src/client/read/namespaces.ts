@@ -1,12 +1,11 @@
 import { invalidArgument } from '../../base/index.js';
 import { proto } from '../../codecs/index.js';
-import { compileGlob } from '../../event/index.js';
+import { checkPatterns, compileGlob } from '../../event/index.js';
 import { plainResponses, type Responses } from '../connection/plain-calls.js';
 import type { ReadAttempt } from '../connection/read-transports.js';
 import type { ResumableRead } from '../connection/resumable-read.js';
 import { checkOptions } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
-import { warnOfTemplate } from '../options/template-warning.js';
 
 /** Statistics for one namespace. */
 export interface NamespaceSummary {
@@ -39,7 +38,7 @@ export class NamespaceRead implements ResumableRead<proto.ListNamespacesResponse
     checkOptions({ glob }, { glob: 'string' });
     checkNamespacesOptions(options, 'options', stream);
     if (glob !== undefined) compileGlob(glob, 'glob');
-    warnOfTemplate(glob, 'glob');
+    checkPatterns(glob, 'glob');
     const { after = '', limit = 0, signal } = options;
     this.signal = signal;
     if (!Number.isSafeInteger(limit) || limit < 0) {

@@ -1,6 +1,5 @@
 import type { FlotillaError } from '../../base/index.js';
 import { occurrenceRangeFrom, portableTerm, proto } from '../../codecs/index.js';
-import type { EmptySelections } from '../../event/index.js';
 import { checkChannelName } from '../../event/index.js';
 import { wordOf } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
@@ -118,11 +117,11 @@ const CONSISTENCIES = {
 } as const;
 
 /** Builds the read request. Throws INVALID_ARGUMENT naming the invalid option. The node validates combinations. */
-export function requestOf(stream: string, options: ReadOptions, emptySelections?: EmptySelections): proto.ReadRequest {
+export function requestOf(stream: string, options: ReadOptions): proto.ReadRequest {
   checkReadOptions(options, 'options', stream);
   const { channel } = options;
   const consistency = wordOf(options.consistency, ['confirmed', 'local'], 'consistency');
-  const filter = filterOf(options, emptySelections);
+  const filter = filterOf(options);
   if (channel !== undefined) checkChannelName(channel, 'channel');
   // In the protocol, 0 means no limit, so `until: 0` is sent as 1, which also matches nothing.
   const until = timeOf(options.until, 'until');

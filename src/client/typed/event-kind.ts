@@ -77,20 +77,16 @@ export interface EventDefinition<Template extends string = string, Schema = Stan
   readonly requiredMetadata?: readonly string[] | undefined;
 }
 
-const checkDefinition = optionsCheck<EventDefinition>(
-  {
-    data: 'any',
-    type: 'string',
-    tags: 'function',
-    orderBy: 'any',
-    requiredMetadata: 'any',
-    version: 'any',
-    upcast: 'any',
-    compatibleSince: 'any',
-  },
-  // Reject all unknown keys, because ignoring a misspelled key could drop data, tags or a version.
-  { refused: /./ },
-);
+const checkDefinition = optionsCheck<EventDefinition>({
+  data: 'any',
+  type: 'string',
+  tags: 'function',
+  orderBy: 'any',
+  requiredMetadata: 'any',
+  version: 'any',
+  upcast: 'any',
+  compatibleSince: 'any',
+});
 
 const NO_DATA: StandardSchema<undefined> = {
   '~standard': {

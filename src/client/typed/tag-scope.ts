@@ -21,7 +21,7 @@ export interface TagNames {
   readonly params?: readonly string[] | undefined;
 }
 
-const checkTagNames = optionsCheck<TagNames>({ tags: 'any', params: 'any' }, { refused: /./ });
+const checkTagNames = optionsCheck<TagNames>({ tags: 'any', params: 'any' });
 
 /** Builds the queries of a kind of aggregate that is selected by tags, and checks that they cover its commands. */
 export class TagScope implements NewEventsCheck {

@@ -1,5 +1,5 @@
 import { invalidArgument } from '../../base/index.js';
-import { escapeParameter, excerpt, GLOB_KEYS, literalGlob, SUBTREE_KEYS } from '../../event/index.js';
+import { escapeParameter, excerpt, GLOB_KEYS, literalGlob, UNRESTRICTED } from '../../event/index.js';
 import type { TagValues } from '../options/tag-types.js';
 import { unknownTag } from './derived-tags.js';
 import { parameterOf, parameterValue } from './namespace-template.js';
@@ -29,17 +29,6 @@ export function globOf(events: Vocabulary, pattern: string, params: object = {})
   return components.join('/');
 }
 
-/** For a subtree, which has no wildcards, and for a permission, which must not grant more than it spells out. */
-export function refuseTemplate(events: Vocabulary, text: unknown, field: string): void {
-  if (typeof text !== 'string' || !text.includes('{')) return;
-  const parameter = text.split('/').find((component) => events.parameters.has(parameterOf(component) ?? ''));
-  if (parameter === undefined) return;
-  throw invalidArgument(
-    `${field}: does not accept the template ${excerpt(text)}; ` +
-      `replace ${parameter} with a value, or use a glob with * for any value`,
-  );
-}
-
 /**
  * Converts the templates and tag values in the options of a filter or a condition to globs and tags. Invalid values are
  * passed through for the call to reject.
@@ -49,10 +38,8 @@ export function withPlainTerms<Options>(events: Vocabulary, options: unknown): O
   const convert = (term: unknown): unknown => {
     if (typeof term === 'string') return globOf(events, term);
     if (!Array.isArray(term)) return withPlainTerms(events, term);
-    // An empty list keeps its identity, which shows whether the client returned it.
-    return term.length === 0 ? term : term.map(convert);
+    return term === UNRESTRICTED ? term : term.map(convert);
   };
-  for (const key of SUBTREE_KEYS) for (const root of [options[key]].flat()) refuseTemplate(events, root, key);
   const changes: Record<string, unknown> = {};
   for (const key of GLOB_KEYS) if (options[key] !== undefined) changes[key] = convert(options[key]);
   if (isRecord(options['tags'])) changes['tags'] = selectedTags(events, options['tags']);

@@ -40,7 +40,7 @@ import { Migration } from './migration/migrate.js';
 import type { MigrateOptions, MigrationReport } from './migration/migration-report.js';
 import type { TagCoverage } from './migration/tag-coverage.js';
 import type { ParameterNames, Values } from './namespace-template.js';
-import { globOf, refuseTemplate } from './template-globs.js';
+import { globOf } from './template-globs.js';
 import { appendTyped } from './typed-append.js';
 import { TypedEvents } from './typed-events.js';
 import { knowledgeOf, type Selection, selectionOf, type TypedFilter } from './typed-filter.js';
@@ -80,7 +80,6 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   readonly event: EventDefinitions<Schemas>['event'];
   private readonly events: EventDefinitions<Schemas, IsStrict>;
   private readonly catalog: EventCatalog;
-  private ownAccess: Access | undefined;
   private readonly coverage: TagCoverage;
   private readonly target: CommandTarget<InputAt<Schemas>>;
 
@@ -102,11 +101,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
 
   /** See {@link FlotillaClient.access}. A permission refuses a template, which would grant every value. */
   get access(): Access {
-    if (this.ownAccess === undefined) {
-      this.ownAccess = new Access(this.context);
-      this.ownAccess.checkGlob = (glob, field) => refuseTemplate(this.catalog, glob, field);
-    }
-    return this.ownAccess;
+    return new Access(this.context);
   }
 
   /** Returns a typed client for another stream. Close it separately. See {@link FlotillaClient.forStream}. */
@@ -338,7 +333,6 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
         this.target,
         (given as AggregateDefinition<string, unknown>).modelOf(initial, this.catalog, this.coverage),
       );
-    refuseTemplate(this.catalog, given, 'aggregate');
     const of = this.catalog.plainTerms(given);
     const model = {
       of,

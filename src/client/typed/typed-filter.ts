@@ -1,4 +1,5 @@
 import { LIMITS } from '../../base/index.js';
+import { checkSelectingKeys } from '../../event/index.js';
 import type { NamedTagValues, TagNameOf } from '../options/tag-types.js';
 import type { TypedQuery } from '../produce/typed-query.js';
 import { type Event, plainMetadataOf } from '../read/event.js';
@@ -32,26 +33,21 @@ export interface Selection<Options> {
 
 /** Converts the options of a typed client to those of an untyped one. */
 export function selectionOf<Options extends FilterOptions>(events: EventCatalog, given: object): Selection<Options> {
+  checkSelectingKeys(given);
   const options = events.plainTerms(given) as Options;
   const kinds = selectedKinds(events, given);
   if (kinds === undefined) return { options, kinds };
   const globs = kinds.map(({ template }) => template.glob);
-  const terms = [globs, options.exclude, options.types ?? Reflect.get(options, 'type'), options.where]
-    .flat()
-    .filter((term) => term);
+  const terms = [globs, options.exclude, options.types, options.where].flat().filter((term) => term);
   // Globs are preferred, because existing consumer groups and projections have stored them.
   const fits = terms.length <= LIMITS.filterTerms && Buffer.byteLength(terms.join('')) <= LIMITS.filterBytes;
   const { glob: _, ...others } = options;
   return { options: Object.assign(others as Options, fits ? { glob: globs } : { templates: globs }), kinds };
 }
 
-const NAMESPACE_KEYS = ['glob', 'subtree', 'templates'];
-
-function selectedKinds(events: EventCatalog, given: FilterOptions): Selection<never>['kinds'] {
-  const { glob, subtree, templates } = given;
+function selectedKinds(events: EventCatalog, { glob, subtree, templates }: FilterOptions): Selection<never>['kinds'] {
   if (subtree !== undefined || templates !== undefined) return undefined;
-  // A key without a value is left for the call to refuse.
-  if (glob === undefined || glob === null) return NAMESPACE_KEYS.some((key) => key in given) ? undefined : events.kinds;
+  if (glob === undefined) return events.kinds;
   const patterns = [glob].flat();
   // A list without any parameter is a list of ordinary globs.
   const isDerived = patterns.every((each) => events.has(each)) && patterns.some((each) => each.includes('{'));

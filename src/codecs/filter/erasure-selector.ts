@@ -1,12 +1,12 @@
 import { checkRange, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import {
   checkList,
+  checkPatterns,
   checkRestriction,
   checkSelection,
   type EventId,
   isEmptyItem,
   itemsWith,
-  literalParameterOf,
   optionOfType,
   parseEventId,
   type QueryItem,
@@ -41,8 +41,7 @@ const FILTER_CHECKS: TermChecks<FilterTerms> = {
 /** Refuses a template, which would exclude nothing, so that the events it was meant to keep would be erased. */
 export function checkExclusions(value: unknown, field: string): void {
   checkList(value, field);
-  const problem = literalParameterOf(value, field);
-  if (problem !== undefined) throw invalidArgument(problem);
+  checkPatterns(value, field);
 }
 
 /** The keys that erasures in a stream and in a backup share, for `checkSelection`. */

@@ -4,18 +4,17 @@ import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type Sent
 import {
   type ConditionTerms,
   checkIdempotencyKey,
-  emptyTermOf,
   excerpt,
   formatEventId,
   parseEventId,
   requiredTextsFrom,
 } from '../../event/index.js';
 import { type BatchContent, firstSentAfter, type NewBatch, type Receipt, type Service } from '../../service/index.js';
-import { ANY_OF, SUBTREES, TAGS } from '../openapi/query-schemas.js';
+import { ANY_OF, checkSelecting, SUBTREES, TAGS } from '../openapi/query-schemas.js';
 import { PUBLISHED, RECEIPT } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { ValueOf } from '../openapi/schema.js';
-import { checkValue, type Schema, type Warn } from '../openapi/schema.js';
+import { checkValue, type Schema } from '../openapi/schema.js';
 import type { Request } from '../routes/route.js';
 import { created, type TypedResponse } from '../routes/typed-response.js';
 import { appendEach } from './append-each.js';
@@ -40,8 +39,7 @@ export const CONDITION = {
     subtrees: SUBTREES,
     after: { type: 'string', description: 'check only events after this one' },
   },
-  // Programs that mirror the gRPC message send both lists. A wider condition can only fail more often, and visibly.
-  emptyTermOf: (terms) => ('globs' in terms && 'types' in terms ? undefined : emptyTermOf(terms)),
+  checkTogether: checkSelecting,
 } as const satisfies Schema;
 
 export const CONDITIONS = { type: 'array', items: CONDITION } as const satisfies Schema;
@@ -58,7 +56,7 @@ export async function append(
   query: AppendQuery,
 ): Promise<TypedResponse<Json<typeof RECEIPT>> | Json<typeof PUBLISHED>> {
   const { events } = service;
-  const conditions = conditionsIn(request.headers, request.warn);
+  const conditions = conditionsIn(request.headers);
   const key = request.headers['idempotency-key'];
   if (query.atomic === false) {
     if (conditions.length > 0 || key !== undefined || isCloudEvent(request.headers))
@@ -142,7 +140,7 @@ export function receiptToJson(receipt: Receipt): Json<typeof RECEIPT> {
 }
 
 /** Parses the `Append-Condition` header. It is sent once per condition, and Node.js joins the values with commas. */
-export function conditionsIn(headers: IncomingHttpHeaders, warn?: Warn): ConditionTerms[] {
+export function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
   const text = headers['append-condition'];
   if (text === undefined) return [];
   if (text === '') throw invalidArgument('append-condition: is empty; omit it to append without a condition');
@@ -157,7 +155,7 @@ export function conditionsIn(headers: IncomingHttpHeaders, warn?: Warn): Conditi
   }
   const repeated = repeatedKey(list);
   if (repeated !== undefined) throw invalidArgument(`append-condition: duplicate key ${excerpt(repeated)}`);
-  return conditionsOf(checkValue(CONDITIONS, values, 'append-condition', warn), 'append-condition');
+  return conditionsOf(checkValue(CONDITIONS, values, 'append-condition'), 'append-condition');
 }
 
 export function conditionsOf(given: ValueOf<typeof CONDITIONS>, field: string): ConditionTerms[] {

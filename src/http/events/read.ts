@@ -8,12 +8,12 @@ import {
   parsePointInTime,
   queryItemsFromJson,
 } from '../../codecs/index.js';
-import { type Event, type EventId, formatEventId, type QueryItem } from '../../event/index.js';
+import { checkPatterns, type Event, type EventId, formatEventId, type QueryItem } from '../../event/index.js';
 import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.js';
 import type { ListenerDelivery } from '../../stream/index.js';
 import { EVENTS_END } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
-import { type QueryOf, templateWarning } from '../openapi/schema.js';
+import type { QueryOf } from '../openapi/schema.js';
 import type { Request, Send } from '../routes/route.js';
 import { type ListWriter, otherFormat, prefixed, streamedList, type TypedResponse } from '../routes/typed-response.js';
 import { preferred } from '../server/headers.js';
@@ -85,7 +85,7 @@ export function read(events: EventUseCases, request: Request, query: ReadQuery):
   if (format === EVENT_STREAM_TYPE) return eventStream(events, request, query);
   if (query.onGap === 'continue') throw invalidArgument(`onGap: continue requires "accept: ${EVENT_STREAM_TYPE}"`);
   const { caller, signal } = request;
-  const terms = { ...readOf(request.names, query, request.warn), limit: query.limit ?? LIMITS.httpPageEvents };
+  const terms = { ...readOf(request.names, query), limit: query.limit ?? LIMITS.httpPageEvents };
   if (format === CLOUD_EVENTS_TYPE)
     return otherFormat(CLOUD_EVENTS_TYPE, (send) => sendCloudEvents(events, request, terms, send));
   if (format !== NDJSON_TYPE)
@@ -104,9 +104,9 @@ export function read(events: EventUseCases, request: Request, query: ReadQuery):
 /** In a URL, `anyOf` is JSON text. */
 type ReadParameters = Omit<ReadQuery, 'anyOf'> & { readonly anyOf?: string | readonly QueryItem[] };
 
-export function readOf({ stream = '' }: Request['names'], query: ReadParameters, warn?: Request['warn']): ReadRequest {
+export function readOf({ stream = '' }: Request['names'], query: ReadParameters): ReadRequest {
   const anyOf = typeof query.anyOf === 'string' ? queryItemsFromJson(query.anyOf, 'anyOf') : query.anyOf;
-  warn?.(templateWarning(anyOf));
+  checkPatterns(anyOf);
   const { glob: globs = [], exclude, ignoreCase, type: types, where, since, until, channel = '' } = query;
   const { startAfter = '', endBefore = '', backwards = false, last = 0, fromNow = false, limit = 0 } = query;
   const occurred = occurrenceRangeFrom(query, Date.now());
@@ -230,7 +230,7 @@ async function sendCloudEvents(
 function eventStream(events: EventUseCases, request: Request, query: ReadQuery): TypedResponse<never> {
   const lastId = request.headers['last-event-id'];
   const isResumed = typeof lastId === 'string' && lastId !== '';
-  const begin = { ...readOf(request.names, query, request.warn), tail: true, nonDurable: true, checkpoints: true };
+  const begin = { ...readOf(request.names, query), tail: true, nonDurable: true, checkpoints: true };
   const terms = isResumed ? resumed(begin, lastId) : begin;
   let isInState = terms.latest === true;
   let isFromNow = terms.fromNow === true;

@@ -1,5 +1,5 @@
 import { findWord, invalidArgument, parseBoolean } from '../../base/index.js';
-import { type EmptyTerm, excerpt, literalParameterOf } from '../../event/index.js';
+import { checkPatterns, excerpt } from '../../event/index.js';
 
 type TypeName = 'string' | 'integer' | 'boolean' | 'array' | 'object' | 'null';
 
@@ -23,17 +23,7 @@ export interface Schema {
   readonly parse?: (value: unknown, field: string) => unknown;
   /** Checks how the keys of an object combine, after each has been validated. */
   readonly checkTogether?: (value: Readonly<Record<string, unknown>>, field: string) => void;
-  /** Describes a valid object that is probably a mistake. */
-  readonly warningOf?: (value: Readonly<Record<string, unknown>>) => string | undefined;
-  /** Finds an empty list that widens a selection, which a node warns of or refuses. */
-  readonly emptyTermOf?: (value: Readonly<Record<string, unknown>>) => EmptyTerm | undefined;
 }
-
-/**
- * Reports a warning, which must not quote the request, because each text is remembered. If it is about the list in
- * `emptyField`, a node that refuses empty selections throws INVALID_ARGUMENT instead.
- */
-export type Warn = (warning: string | undefined, emptyField?: string) => void;
 
 interface TypeOf {
   readonly string: string;
@@ -65,15 +55,15 @@ type ValuesOf<Schemas> = { readonly [Key in keyof Schemas]: ValueOf<Schemas[Key]
 export type RequiredOf<S> = S extends { readonly required: readonly (infer Name extends string)[] } ? Name : never;
 
 /** Validates a value against a schema. Throws INVALID_ARGUMENT with the path of the invalid part under `field`. */
-export function checkValue<S extends Schema>(schema: S, value: unknown, field: string, warn?: Warn): ValueOf<S> {
-  return check(schema, value, field, warn) as ValueOf<S>;
+export function checkValue<S extends Schema>(schema: S, value: unknown, field: string): ValueOf<S> {
+  return check(schema, value, field) as ValueOf<S>;
 }
 
 /**
  * Returns the value with enum strings normalized to their declared case. Arrays and objects are updated in place. The
  * recursion depth is limited by the schema, however deeply the value is nested.
  */
-function check(schema: Schema, value: unknown, field: string, warn?: Warn): unknown {
+function check(schema: Schema, value: unknown, field: string): unknown {
   if (schema.parse !== undefined) return schema.parse(value, field);
   const types = schema.type === undefined ? [] : [schema.type].flat();
   if (types.length > 0 && !types.some((type) => isOf(type, value)))
@@ -85,8 +75,8 @@ function check(schema: Schema, value: unknown, field: string, warn?: Warn): unkn
   }
   if (typeof value === 'number') checkRange(schema, value, field);
   else if (Array.isArray(value) && schema.items !== undefined)
-    for (const [at, item] of value.entries()) value[at] = check(schema.items, item, `${field}[${at}]`, warn);
-  else if (isObject(value)) checkKeys(schema, value, field, warn);
+    for (const [at, item] of value.entries()) value[at] = check(schema.items, item, `${field}[${at}]`);
+  else if (isObject(value)) checkKeys(schema, value, field);
   return word ?? value;
 }
 
@@ -95,7 +85,7 @@ function checkRange({ minimum = -Infinity, maximum = Infinity }: Schema, value: 
     throw invalidArgument(`${field}: ${value} is not a whole number from ${minimum} to ${maximum}`);
 }
 
-function checkKeys(schema: Schema, value: Record<string, unknown>, field: string, warn?: Warn): void {
+function checkKeys(schema: Schema, value: Record<string, unknown>, field: string): void {
   const { properties, required = [], additionalProperties } = schema;
   if (properties === undefined && additionalProperties === undefined) return;
   const missing = required.find((key) => !Object.hasOwn(value, key));
@@ -106,21 +96,10 @@ function checkKeys(schema: Schema, value: Record<string, unknown>, field: string
       throw invalidArgument(
         `${field}: ${excerpt(key)} is unknown; valid keys: ${Object.keys(properties ?? {}).join(', ')}`,
       );
-    value[key] = check(known, item, fieldPath(field, key), warn);
+    value[key] = check(known, item, fieldPath(field, key));
   }
   schema.checkTogether?.(value, field);
-  const empty = schema.emptyTermOf?.(value);
-  if (empty !== undefined) warn?.(empty.warning, fieldPath(field, empty.key));
-  warn?.(schema.warningOf?.(value));
-  if (properties !== undefined) warn?.(templateWarning(value));
-}
-
-/** The warning about a template in a pattern, or in the keys of a valid object that hold patterns. */
-export function templateWarning(terms: unknown): string | undefined {
-  return (
-    literalParameterOf(terms, '') &&
-    'a component such as {id} matches only that text; use a glob with * for any value, or with [{]id} for the text'
-  );
+  if (properties !== undefined) checkPatterns(value);
 }
 
 function fieldPath(field: string, key: string): string {
@@ -164,7 +143,7 @@ export type Parameters = Readonly<Record<string, Schema>>;
 export type QueryOf<P> = Partial<ValuesOf<P>>;
 
 /** Throws INVALID_ARGUMENT, naming the parameter, if one is unknown or invalid. */
-export function parseQuery<P extends Parameters>(parameters: P, query: URLSearchParams, warn?: Warn): QueryOf<P> {
+export function parseQuery<P extends Parameters>(parameters: P, query: URLSearchParams): QueryOf<P> {
   const values: Record<string, unknown> = {};
   for (const name of new Set(query.keys())) {
     const schema = Object.hasOwn(parameters, name) ? parameters[name] : undefined;
@@ -177,7 +156,7 @@ export function parseQuery<P extends Parameters>(parameters: P, query: URLSearch
     const value = schema.type === 'array' ? texts : converted(schema, texts[0] ?? '');
     values[name] = check(schema, value, name);
   }
-  warn?.(templateWarning(values));
+  checkPatterns(values);
   return values as QueryOf<P>;
 }
 

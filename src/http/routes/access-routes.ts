@@ -1,5 +1,5 @@
 import { ACTIONS_AND_ROLES, formatRateLimit, LIMITS, present } from '../../base/index.js';
-import { checkTokenLimits, emptyListWarning, grantsFrom } from '../../event/index.js';
+import { checkTokenLimits, grantsFrom } from '../../event/index.js';
 import { formatConnectionString, OPERATIONS, streamForKey } from '../../operations/index.js';
 import type { Revocation, Service } from '../../service/index.js';
 import type { ApiKey, User } from '../../state-machines/cluster/index.js';
@@ -116,7 +116,7 @@ export function keyRoutes({ access, clientEndpoint }: Service): Route[] {
         const { apiKey, secret } = await access.createApiKey(caller, request);
         const endpoint = present(clientEndpoint, 'the service has no client endpoint')(forwardedHost(headers));
         const url = formatConnectionString({ ...endpoint, secret, stream: streamForKey(apiKey.permissions) });
-        return created({ ...accountToJson(apiKey), secret, url }, emptyListWarning(permissions, 'account'));
+        return created({ ...accountToJson(apiKey), secret, url });
       },
     ),
     apiRoute(
@@ -161,7 +161,7 @@ export function userRoutes({ access }: Service): Route[] {
         const { permissions, rateLimits = [], ...user } = await body.json(NEW_USER);
         const request = { ...user, permissions: grantsFrom(permissions), rateLimits };
         const account = await access.createUser(caller, request);
-        return created(accountToJson(account), emptyListWarning(permissions, 'account'));
+        return created(accountToJson(account));
       },
     ),
     apiRoute(
@@ -217,7 +217,7 @@ export function tokenRoutes({ tokens }: Service): Route[] {
         const request = { ...requested, permissions: permissions && grantsFrom(permissions) };
         const { token, expiresMs } = await tokens.createToken(caller, request, address);
         const expires = new Date(expiresMs).toISOString();
-        return created({ token, expires }, emptyListWarning(permissions ?? [], 'token'));
+        return created({ token, expires });
       },
     ),
   ];

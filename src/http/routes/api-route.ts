@@ -35,7 +35,7 @@ export function apiRoute<
   const run: Route['run'] = async (request) => {
     if (isQueryOnly) await request.body.requireEmpty(Object.keys(parameters));
     else if (method === 'DELETE' && description.body === undefined) await request.body.refuseDryRun();
-    const query = parseQuery(parameters, request.query, request.warn);
+    const query = parseQuery(parameters, request.query);
     const result: unknown = await handle(request as Request<NamesIn<Path>>, query);
     return result instanceof TypedResponse ? result.encoded : json(200, result);
   };

@@ -1,7 +1,7 @@
 import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, LIMITS, mapSettings } from '../../base/index.js';
 import { decodeHeader, eventToJson } from '../../codecs/index.js';
 import type { ParkedEvent } from '../../event/index.js';
-import { emptyTermOf, formatEventId, orderAdviceFor, parseEventId, patternsOf } from '../../event/index.js';
+import { formatEventId, parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { JobResponse } from '../../service/index.js';
 import { backlogOf, type GroupInfo, type GroupStart, parkedLossOf, type Service } from '../../service/index.js';
@@ -10,7 +10,7 @@ import { receiptToJson } from '../events/append.js';
 import { asHeaderText, warningsIn } from '../events/definition-warnings.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { timeOf } from '../events/read.js';
-import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.js';
+import { ANY_OF, checkSelecting, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
@@ -18,7 +18,7 @@ import { apiRoute } from './api-route.js';
 import { ANSWERS, deliveryToJson, LONG_DELAY_WARNING, responseOf, settlementOf } from './deliveries.js';
 import type { Request, Route } from './route.js';
 import { linkedPage, listResponse, nextPath, PAGE_QUERY } from './stream-routes.js';
-import { created, withWarning } from './typed-response.js';
+import { created } from './typed-response.js';
 
 const TEXTS = { type: 'array', items: { type: 'string' } } as const;
 const COUNT = { type: 'integer', minimum: 1 } as const;
@@ -37,7 +37,7 @@ export const FILTER = {
     where: TEXTS,
     ignoreCase: { type: 'boolean' },
   },
-  emptyTermOf,
+  checkTogether: checkSelecting,
 } as const satisfies Schema;
 
 const NEW_CHANNEL = {
@@ -187,7 +187,7 @@ export function groupRoutes({ groups }: Service): Route[] {
         const { name, settings = {}, ...start } = await body.json(NEW_GROUP);
         const request = { ...names, name, settings, start: startOf(start) };
         const group = await groups.create(caller, request);
-        return created(groupToJson(group), orderWarningOf(group.settings));
+        return created(groupToJson(group));
       },
     ),
     apiRoute(
@@ -209,7 +209,7 @@ export function groupRoutes({ groups }: Service): Route[] {
       async ({ caller, names, body }) => {
         const settings = await body.json(GROUP_CHANGES);
         const group = await groups.change(caller, { ...names, settings });
-        return withWarning(groupToJson(group), orderWarningOf(group.settings));
+        return groupToJson(group);
       },
     ),
     apiRoute(
@@ -381,17 +381,6 @@ export function startOf({ startAfter, since, fromNow = false }: ValueOf<typeof R
   if (startAfter !== undefined) return { after: parseEventId(startAfter, 'startAfter') };
   if (sinceMs !== undefined) return { sinceMs };
   return fromNow ? 'end' : 'beginning';
-}
-
-export function orderWarningOf({
-  filter,
-  orderBy = [],
-  derivedOrder,
-}: Pick<GroupInfo['settings'], 'filter' | 'orderBy' | 'derivedOrder'>): string | undefined {
-  const advice = derivedOrder
-    ? undefined
-    : orderBy.map((rule) => orderAdviceFor(rule, patternsOf(filter))).find(Boolean);
-  return advice && `a key in orderBy is taken literally; ${advice}`;
 }
 
 function groupToJson(info: GroupInfo): Json<typeof responses.GROUP> {

@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { type Caller, type ErrorCode, stringifyJson } from '../../base/index.js';
 import type { OPERATIONS } from '../../operations/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
-import type { Parameters, Schema, Warn } from '../openapi/schema.js';
+import type { Parameters, Schema } from '../openapi/schema.js';
 import type { RequestBody } from '../server/request-body.js';
 import type { JsonSocket } from '../websocket/json-socket.js';
 
@@ -32,8 +32,8 @@ export interface Request<Name extends string = string> {
   readonly upgrade: Upgrade | undefined;
   /** A lower bound on the monotonic time at which the request was sent. */
   readonly sentAfterMs: number;
-  /** Writes to the log, and to the `Warning` header unless the response has started. */
-  readonly warn: Warn;
+  /** Writes to the log, and to the `Warning` header unless the response has started. It must not quote the request. */
+  readonly warn: (warning: string | undefined) => void;
 }
 
 export interface Send {
@@ -46,8 +46,6 @@ export interface Send {
 export interface RouteResponse {
   readonly status: number;
   readonly contentType: string;
-  /** For the `Warning` header and the log. It must not quote the request, because each text is remembered. */
-  readonly warning?: string | undefined;
   /** Additional headers. */
   readonly headers?: Readonly<Record<string, string>>;
   /** The whole text, or a function that streams it. The request can still be rejected until the first chunk is sent. */

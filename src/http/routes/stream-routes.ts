@@ -1,13 +1,13 @@
 import { invalidArgument, LIMITS, type PageRequest, pageOf, schemaNestingProblem } from '../../base/index.js';
 import { ancestorsIn } from '../../codecs/index.js';
-import { excerpt, formatEventId } from '../../event/index.js';
+import { checkPatterns, excerpt, formatEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { NamespaceSummary, Service, StreamInfo, StreamSummary } from '../../service/index.js';
 import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../state-machines/stream/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
-import { type Schema, templateWarning, type ValueOf } from '../openapi/schema.js';
+import type { Schema, ValueOf } from '../openapi/schema.js';
 import { apiRoute } from './api-route.js';
 import type { Route } from './route.js';
 import { created, streamedList, type TypedResponse } from './typed-response.js';
@@ -34,17 +34,13 @@ const CHANGES = {
       type: 'object',
       description: 'JSON Schemas by glob; null removes one',
       additionalProperties: {},
-      warningOf: schemasWarning,
+      checkTogether: checkSchemaGlobs,
     },
   },
 } as const satisfies Schema;
 
-function schemasWarning(schemas: Readonly<Record<string, unknown>>): string | undefined {
-  for (const [glob, schema] of Object.entries(schemas).slice(0, LIMITS.eventSchemas)) {
-    const warning = schema === null ? undefined : templateWarning(glob);
-    if (warning !== undefined) return warning;
-  }
-  return undefined;
+function checkSchemaGlobs(schemas: Readonly<Record<string, unknown>>): void {
+  for (const [glob, schema] of Object.entries(schemas)) if (schema !== null) checkPatterns(glob, 'schemas');
 }
 
 const NEW_STREAM = {

@@ -11,12 +11,8 @@ export class TypedResponse<Body> {
   }
 }
 
-export function created<const Body>(body: Body, warning?: string): TypedResponse<Body> {
-  return new TypedResponse({ warning, ...json(201, body) });
-}
-
-export function withWarning<const Body>(body: Body, warning: string | undefined): TypedResponse<Body> {
-  return new TypedResponse({ warning, ...json(200, body) });
+export function created<const Body>(body: Body): TypedResponse<Body> {
+  return new TypedResponse(json(201, body));
 }
 
 /** Streams one of the route's `otherResponses`, whose content the compiler cannot check. */

@@ -1,5 +1,4 @@
 import { GROUP_ORDERS, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
-import { checkWebhookGlobs } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { backlogOf, parkedLossOf, type Service, type WebhookInfo } from '../../service/index.js';
 import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../state-machines/stream/index.js';
@@ -8,16 +7,16 @@ import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema } from '../openapi/schema.js';
 import { apiRoute } from './api-route.js';
-import { FILTER, ORDER_BY, orderWarningOf, START, startOf } from './group-routes.js';
+import { FILTER, ORDER_BY, START, startOf } from './group-routes.js';
 import type { Route } from './route.js';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
-import { created, withWarning } from './typed-response.js';
+import { created } from './typed-response.js';
 
 const COUNT = { type: 'integer', minimum: 1 } as const;
 
 const SETTINGS = {
   url: { type: 'string', description: 'target URL (http or https)', examples: ['https://shop.example/hook'] },
-  filter: { ...FILTER, checkTogether: (terms: object, field: string) => checkWebhookGlobs(terms, `${field}.globs`) },
+  filter: FILTER,
   order: { type: 'string', enum: GROUP_ORDERS },
   orderBy: ORDER_BY,
   format: { type: 'string', enum: WEBHOOK_FORMATS },
@@ -101,10 +100,7 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
           refuseBacklog: (start.startAfter ?? start.since ?? start.fromNow) === undefined,
         };
         const result = await webhooks.create(caller, request);
-        return created(
-          { ...webhookToJson(result.webhook), secret: result.secret },
-          orderWarningOf(result.webhook.settings),
-        );
+        return created({ ...webhookToJson(result.webhook), secret: result.secret });
       },
     ),
     apiRoute(
@@ -126,7 +122,7 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
       async ({ caller, names, body }) => {
         const settings = await body.json(CHANGES);
         const webhook = await webhooks.change(caller, { ...names, settings });
-        return withWarning(webhookToJson(webhook), orderWarningOf(webhook.settings));
+        return webhookToJson(webhook);
       },
     ),
     apiRoute(

@@ -12,7 +12,7 @@ import {
   PendingText,
   ValueSplitter,
 } from '../events/json-texts.js';
-import { BODY, checkValue, type Schema, type ValueOf, type Warn } from '../openapi/schema.js';
+import { BODY, checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
 import type { BodyMemory, BodyShare } from './body-memory.js';
 import { decoded, isEncodingError } from './compression.js';
 
@@ -24,7 +24,6 @@ export interface RequestBodyOptions {
   readonly memory: BodyMemory;
   /** Time slicing shared by all bodies that are parsed into events, so that none blocks the event loop. */
   readonly slices: TimeSlicer;
-  readonly warn?: Warn;
 }
 
 type OnText = (text: JsonText) => Promise<void> | void;
@@ -73,7 +72,7 @@ export class RequestBody {
     const repeated = repeatedKey(text);
     if (repeated !== undefined) throw invalidArgument(`${BODY}: duplicate key ${excerpt(repeated)}`);
     if (typeof value === 'object') this.subject = { ...value };
-    return { value: checkValue(schema, value, BODY, this.options.warn), text };
+    return { value: checkValue(schema, value, BODY), text };
   }
 
   /** Rejects a body on a route that reads only these query parameters. An empty object is allowed. */

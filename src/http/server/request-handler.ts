@@ -11,7 +11,6 @@ import {
   UNAUTHENTICATED_CALLER,
 } from '../../base/index.js';
 import { cloudEventWarning } from '../../codecs/index.js';
-import { type EmptySelections, refuseEmptyList } from '../../event/index.js';
 import { type OnConnected, type TrustedProxies, UnsentResponses, whenExpired } from '../../grpc-transport/server.js';
 import type { Logger } from '../../raft-group/index.js';
 import type { Service } from '../../service/index.js';
@@ -30,7 +29,6 @@ import { decodeTarget, splitTarget } from './request-target.js';
 /** The service behind /v1, with its authentication and audit hooks. */
 export interface Api {
   readonly service: Service;
-  readonly emptySelections?: EmptySelections | undefined;
   /** Returns the caller for an `Authorization` header. Throws UNAUTHENTICATED if it is not valid. */
   readonly authenticate: (authorization: string | undefined) => Caller;
   /** Called with the outcome of each call, its gRPC method name and the resources that it names. */
@@ -159,13 +157,10 @@ export class RequestHandler {
       this.fail(error, reply, route.path);
       return;
     }
-    const warn: Request['warn'] = (warning, emptyField) => {
-      if (emptyField !== undefined && this.options.api?.emptySelections === 'refuse') refuseEmptyList(emptyField);
-      this.warn(warning, response);
-    };
+    const warn: Request['warn'] = (warning) => this.warn(warning, response);
     warn(cloudEventWarning(headers));
     const { signal } = reply;
-    const body = new RequestBody({ request, response, signal, memory: this.memory, slices: this.slices, warn });
+    const body = new RequestBody({ request, response, signal, memory: this.memory, slices: this.slices });
     const parts = { warn, headers, address, body, signal, sentAfterMs, ...decoded };
     if (route.operation === undefined)
       await this.options.connections.probe(socket, () =>
@@ -260,7 +255,6 @@ export class RequestHandler {
   private async run(route: Route, request: Request, reply: Reply): Promise<ErrorCode | 'OK'> {
     try {
       const answer = await route.run(request);
-      this.warn(answer?.warning, reply.response);
       if (answer !== undefined) await reply.send(answer);
       return 'OK';
     } catch (error) {

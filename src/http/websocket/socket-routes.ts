@@ -6,12 +6,12 @@ import { SocketSession } from './socket-session.js';
 
 /** The route for publishing and subscribing over a WebSocket. */
 export function socketRoutes(service: Service): Route[] {
-  const run: Route['run'] = async ({ names, query, caller, upgrade, warn }) => {
+  const run: Route['run'] = async ({ names, query, caller, upgrade }) => {
     if (upgrade === undefined) throw invalidArgument('upgrade: open this path as a websocket, with ws:// or wss://');
     const misplaced = [...Object.keys(READ_QUERY), 'group'].find((name) => query.has(name));
     if (misplaced !== undefined) throw invalidArgument(`${misplaced}: belongs in the subscribe message, not the URL`);
     const socket = await upgrade.accept();
-    await new SocketSession({ ...upgrade, service, socket, caller, warn, stream: names['stream'] ?? '' }).run();
+    await new SocketSession({ ...upgrade, service, socket, caller, stream: names['stream'] ?? '' }).run();
     return undefined;
   };
   const operation = {

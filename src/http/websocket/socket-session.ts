@@ -8,12 +8,11 @@ import {
   UNAUTHENTICATED_CALLER,
 } from '../../base/index.js';
 import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../codecs/index.js';
-import { emptyTermOf } from '../../event/index.js';
 import type { Service } from '../../service/index.js';
 import { contentOf } from '../events/append.js';
 import { READ_QUERY, readOf } from '../events/read.js';
-import { ANY_OF, TAGS } from '../openapi/query-schemas.js';
-import { checkValue, type Schema, type ValueOf, type Warn } from '../openapi/schema.js';
+import { ANY_OF, REQUIRED_TEXTS, TAGS } from '../openapi/query-schemas.js';
+import { checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
 import { ANSWERS, responseOf, settlementOf } from '../routes/deliveries.js';
 import type { CallName } from '../routes/route.js';
 import { isReportable } from '../server/problem.js';
@@ -30,6 +29,8 @@ export const MESSAGES = {
     type: 'object',
     properties: {
       ...READ_QUERY,
+      glob: { ...READ_QUERY.glob, parse: REQUIRED_TEXTS.parse },
+      type: { ...READ_QUERY.type, parse: REQUIRED_TEXTS.parse },
       tag: TAGS,
       tags: TAGS,
       anyOf: ANY_OF,
@@ -41,11 +42,6 @@ export const MESSAGES = {
       checkpoints: { type: 'boolean' },
     },
     required: ['id'],
-    emptyTermOf: ({ glob, type, ...terms }) =>
-      emptyTermOf(
-        { globs: glob, types: type, ...terms },
-        { globs: 'glob', types: 'type', subtrees: 'subtrees in anyOf' },
-      ),
   },
   unsubscribe: { type: 'object', properties: { op: TEXT, id: TEXT }, required: ['id'] },
   publish: {
@@ -74,7 +70,6 @@ export interface SocketSessionOptions {
   readonly authenticate: (credential: string) => Caller;
   /** Reports the outcome of each call, by its gRPC method name. */
   readonly onAnswered: (call: CallName, code: ErrorCode | 'OK') => void;
-  readonly warn: Warn;
 }
 
 /** Publishes to and subscribes to a stream over one WebSocket. Messages are handled sequentially. */
@@ -126,7 +121,7 @@ export class SocketSession {
 
   private async handleMessage(op: unknown, message: unknown, text: string): Promise<void> {
     const check = <Op extends keyof typeof MESSAGES>(name: Op): Message<Op> =>
-      checkValue(MESSAGES[name], message, name, this.options.warn) as Message<Op>;
+      checkValue(MESSAGES[name], message, name) as Message<Op>;
     if (op === 'authenticate') {
       const { credential } = check(op);
       this.caller = await this.audited('EventService/Socket', async () => this.options.authenticate(credential));

@@ -5,7 +5,6 @@ import type { ConfigInput, Resolution } from './server-config.js';
 export { VERSION } from '../version.js';
 export { type Address, formatAddress, parseAddress } from './addresses.js';
 export type { Context, ContextOption, Contexts } from './contexts.js';
-export { guestVariables } from './guest-variables.js';
 export {
   environmentName,
   OPTION_NAMES,

@@ -99,12 +99,6 @@ export const SERVER_OPTIONS = {
     group: 'Network',
     summary: 'allow browser requests from this origin, such as https://shop.example; repeatable',
   },
-  'empty-selections': {
-    argument: 'MODE',
-    group: 'Network',
-    summary: 'warn of or refuse an empty list of globs or types over HTTP; also set by FLOTILLA_EMPTY_SELECTIONS',
-    default: 'warn',
-  },
   'webhook-allow': {
     argument: 'NETWORK',
     repeatable: true,

@@ -1,13 +1,5 @@
 import { resolve } from 'node:path';
-import {
-  actorId,
-  containsSecret,
-  defaultSegmentBytes,
-  EMPTY_SELECTIONS_VARIABLE,
-  LIMITS,
-  maskSecrets,
-  messageOf,
-} from '../../base/index.js';
+import { actorId, containsSecret, defaultSegmentBytes, LIMITS, maskSecrets, messageOf } from '../../base/index.js';
 import { isTypo } from '../../codecs/index.js';
 import { isBackupKey, readBackupKey } from '../../object-store/index.js';
 import { ClusterKey } from '../../security/index.js';
@@ -32,7 +24,6 @@ import {
   count,
   duration,
   durationOrZero,
-  emptySelections,
   flag,
   host,
   limit,
@@ -76,7 +67,6 @@ const READERS = {
   'metrics-streams': count(0, LIMITS.streams),
   insecure: optional(flag),
   'cors-origin': origins,
-  'empty-selections': emptySelections,
   'webhook-allow': networks,
   'no-webhooks': optional(flag),
   'actor-id': optional(actor),
@@ -247,8 +237,7 @@ function openKeyFiles(files: readonly string[], { modeOf = () => 0 }: ConfigInpu
 function explicitSettings({ flags, env }: ConfigInput): Settings {
   const settings = new Map<OptionName, RawSetting>();
   for (const name of OPTION_NAMES) {
-    const own = environmentName(name);
-    const variable = name === 'empty-selections' && !env[own] ? EMPTY_SELECTIONS_VARIABLE : own;
+    const variable = environmentName(name);
     const [value, words = ''] = [flags[name], env[variable]];
     if (value !== undefined) settings.set(name, { source: `--${name}`, value });
     else if (words !== '')
@@ -285,8 +274,7 @@ function misspelledVariables(environment: Environment): string[] {
  * FLOTILLA_PORT to one for a service named flotilla.
  */
 function unprefixedWarnings(environment: Environment): string[] {
-  const prefixedOnly = OPTION_NAMES.filter((name) => name !== 'empty-selections');
-  return prefixedOnly.map(environmentName).flatMap((name) => {
+  return OPTION_NAMES.map(environmentName).flatMap((name) => {
     const short = name.replace('_SERVER', '');
     const value = environment[short];
     return value && !value.startsWith('tcp://') && !environment[name] ? [`${short} has no effect; use ${name}`] : [];
@@ -437,7 +425,6 @@ function configOf(values: Values, env: ConfigInput['env']): Omit<ServerConfig, '
     console: values['no-console'] !== true,
     metricsPublic: values['metrics-public'] ?? false,
     measuredStreams: values['metrics-streams'],
-    emptySelections: values['empty-selections'],
     corsOrigins: values['cors-origin'],
     webhooks: values['no-webhooks'] !== true,
     webhookNetworks: values['webhook-allow'],

@@ -50,8 +50,6 @@ export interface ServerConfig {
   readonly measuredStreams: number;
   /** Allowed CORS origins, such as https://shop.example. */
   readonly corsOrigins: readonly string[];
-  /** How HTTP and WebSocket requests with an empty list of globs or types are treated. Default: `warn`. */
-  readonly emptySelections?: 'warn' | 'refuse';
   /** Delivers the webhooks of the streams that this node leads. */
   readonly webhooks: boolean;
   /** Networks that webhooks may reach in addition to public addresses. */

@@ -13,7 +13,7 @@ import {
   SIZE_UNITS,
   type Units,
 } from '../../base/index.js';
-import { checkStreamName, DEFAULT_STREAM, EMPTY_SELECTIONS, type EmptySelections } from '../../event/index.js';
+import { checkStreamName, DEFAULT_STREAM } from '../../event/index.js';
 import { isObjectUrl, openObjectStore } from '../../object-store/index.js';
 import { LOG_LEVELS, LOG_MODULES, type LogLevel, type LogLevels, type LogModule } from '../../telemetry/index.js';
 import { type Network, parseNetwork } from '../../webhook/index.js';
@@ -200,8 +200,6 @@ export const logLevels: Reader<LogLevels> = commaList((values) => {
   }
   return { default: general, modules };
 }, LOG_MODULES.length * 4);
-
-export const emptySelections: Reader<EmptySelections> = scalar((word) => oneOf(EMPTY_SELECTIONS, word, 'mode'));
 
 function oneOf<Word extends string>(words: readonly Word[], text: string, what: string): Word {
   const found = findWord(words, text);

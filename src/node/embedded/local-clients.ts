@@ -1,36 +1,29 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { type ChannelSecurity, ROUTED_CHANNEL } from '../../grpc-transport/index.js';
-import { isConnectionString } from '../../operations/index.js';
 import { type ClientOptions, FlotillaClient } from './client-entry.js';
 
-const NETWORK_OPTIONS = ['hosts', 'ca', 'apiKey', 'token', 'identity'] as const;
+const NETWORK_OPTIONS = ['url', 'hosts', 'ca', 'apiKey', 'token', 'identity'] as const;
 
 /** The options of an in-process client, which needs no address or credentials. */
-export type ConnectOptions = Omit<ClientOptions, 'url' | (typeof NETWORK_OPTIONS)[number]>;
+export type ConnectOptions = Omit<ClientOptions, (typeof NETWORK_OPTIONS)[number]>;
 
 /** The open clients of a store or test cluster. */
 export class LocalClients {
   private readonly channel: ChannelSecurity;
-  private readonly emptySelections: ClientOptions['emptySelections'];
   private readonly clients = new Set<FlotillaClient>();
   private isClosed = false;
 
-  /** `emptySelections` is the setting of the nodes, which their clients inherit. */
-  constructor(channel: ChannelSecurity, emptySelections?: ClientOptions['emptySelections']) {
-    this.emptySelections = emptySelections;
+  constructor(channel: ChannelSecurity) {
     this.channel = channel;
   }
 
   connect(hosts: readonly string[], options: ConnectOptions = {}): FlotillaClient {
     if (this.isClosed) throw new FlotillaError('STORE_CLOSED', 'cannot create a client after close()');
     if (typeof options !== 'object' || options === null) throw invalidArgument('options: must be an object');
-    const misplaced = isConnectionString(Reflect.get(options, 'url'))
-      ? 'url'
-      : NETWORK_OPTIONS.find((name) => Reflect.get(options, name) !== undefined);
+    const misplaced = NETWORK_OPTIONS.find((name) => Reflect.get(options, name) !== undefined);
     if (misplaced !== undefined)
       throw invalidArgument(`${misplaced}: an in-process client takes no address or credentials; remove this option`);
-    const { emptySelections = this.emptySelections } = options;
-    const routed = { ...options, emptySelections, hosts, [ROUTED_CHANNEL]: this.channel };
+    const routed = { ...options, hosts, [ROUTED_CHANNEL]: this.channel };
     return this.track(new FlotillaClient(routed));
   }
 

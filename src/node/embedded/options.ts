@@ -3,7 +3,6 @@ import { invalidArgument } from '../../base/index.js';
 import { permissionsOf } from '../../platform/index.js';
 import {
   type Flags,
-  guestVariables,
   NO_BACKUP,
   OPTION_NAMES,
   type OptionName,
@@ -91,7 +90,7 @@ export async function guestConfig(
   const resolution = await resolveConfig({
     // The option parsers check the types, as they do for a configuration file.
     flags: { ...flags, ...fixed, log, 'watchdog-timeout': '0' } as Flags,
-    env: guestVariables(),
+    env: {},
     readFile: (path) => readFileSync(path, 'utf8'),
     modeOf: permissionsOf,
   });

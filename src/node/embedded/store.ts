@@ -94,13 +94,13 @@ export async function openIn(environment: NodeEnvironment, options: OpenOptions)
     await node.released;
     throw node.failure;
   }
-  return storeOf(node, bindsPort, config.emptySelections);
+  return storeOf(node, bindsPort);
 }
 
-function storeOf(node: GuestNode, bindsPort: boolean, emptySelections: ConnectOptions['emptySelections']): Store {
+function storeOf(node: GuestNode, bindsPort: boolean): Store {
   const { address } = node.supervisor;
   const longWorkers = new Set<() => Promise<void>>();
-  const clients = new LocalClients({ ...channelOf(node, bindsPort), longWorkers }, emptySelections);
+  const clients = new LocalClients({ ...channelOf(node, bindsPort), longWorkers });
   const connect = (options?: ConnectOptions): FlotillaClient => clients.connect([address], options);
   // A handler can outlast its client. Another leader would wait for its worker, and the store's next run would not.
   const returnLongJobs = (): Promise<unknown> => Promise.all([...longWorkers].map((returnJobs) => returnJobs()));

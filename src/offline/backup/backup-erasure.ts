@@ -9,7 +9,7 @@ import {
   type ErasureTerms,
   requireAtMost,
 } from '../../codecs/index.js';
-import { checkSelection, DEFAULT_STREAM, optionOfType, type TermChecks } from '../../event/index.js';
+import { checkPatterns, checkSelection, DEFAULT_STREAM, optionOfType, type TermChecks } from '../../event/index.js';
 import { isObjectUrl, type ObjectStore } from '../../object-store/index.js';
 import { storeAt } from '../restore/restore-histories.js';
 import { isNamed } from '../restore/restore-source.js';
@@ -53,6 +53,7 @@ export async function eraseInBackup(
 ): Promise<{ readonly events: number; readonly copies: number }> {
   checkSelection(options, OPTION_CHECKS, 'options', '');
   if (!options.directory) throw invalidArgument('directory: specify the path of a backup');
+  checkPatterns(options.filter);
   const selector = compileErasureSelector(options);
   const { directory: url, backupKey } = options;
   if (isObjectUrl(url)) return await eraseInBucket(storeAt({ url, backupKey }), selector, options);

@@ -1,4 +1,4 @@
-import { invalidArgument, processWarning } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.js';
 import { isObjectUrl } from '../../object-store/index.js';
 import type { RestoreSelection } from './restore-source.js';
 
@@ -10,22 +10,18 @@ const KNOWN: ReadonlySet<string> = new Set(
 
 const TIME_POINT = "{ kind: 'time', utcMs }";
 
-/** Flags of the command that have another form here. Ignoring one would restore something else than was asked for. */
+/** Flags of the command that have another form here. */
 const FLAGS: ReadonlyMap<string, string> = new Map([
   ['through', `pass point: ${TIME_POINT}`],
   ['noRetention', 'pass retention: false'],
   ['dryRun', 'call previewRestore'],
 ]);
 
-/** Other unknown keys cause only a warning, because released programs may pass them. */
 export function checkRestoreOptions(selection: RestoreSelection, isPreview = false): void {
   for (const [key, value] of Object.entries(selection)) {
-    if (KNOWN.has(key) || value === undefined || value === false || (isPreview && key === 'dryRun')) continue;
-    const remedy = FLAGS.get(key);
-    if (remedy !== undefined) throw invalidArgument(`${key}: is not an option of this call; ${remedy}`);
-    process.emitWarning(
-      ...processWarning('FLOTILLA_IGNORED_OPTION', `options: the key ${JSON.stringify(key)} is ignored by a restore`),
-    );
+    if (KNOWN.has(key) || value === undefined || (key === 'dryRun' && value === isPreview)) continue;
+    const remedy = FLAGS.get(key) ?? `valid keys: ${[...KNOWN].join(', ')}`;
+    throw invalidArgument(`${key}: is not an option of this call; ${remedy}`);
   }
   const { point } = selection;
   if (point !== undefined && point?.kind !== 'event' && Number.isNaN(Number(point?.utcMs)))

@@ -12,6 +12,7 @@ import { checkDefinitions, findNewKinds, type WorkerDefinitions, withKnown } fro
 import { derivedRules, textsToRemember } from './derived-order.js';
 import {
   changedSettings,
+  checkOrder,
   countedInfoOf,
   type GroupInfo,
   type GroupName,
@@ -59,6 +60,7 @@ export async function create(context: StreamContext, request: NewGroup): Promise
     );
   // An existing group ignores `start`, which retention may have removed by now.
   if (groups.get(name) === undefined) {
+    checkOrder(wanted);
     const derived = { orderBy: request.derivedOrderBy, derivedOrder: true } as const;
     await stream.consumers.change({
       action: 'create',

@@ -10,7 +10,14 @@ import {
   mapSettings,
 } from '../../base/index.js';
 import type { FilterTerms } from '../../codecs/index.js';
-import { areSameRules, checkedOrderRules, type EventId, globsOfPatterns, patternsOf } from '../../event/index.js';
+import {
+  areSameRules,
+  checkedOrderRules,
+  type EventId,
+  globsOfPatterns,
+  orderProblemOf,
+  patternsOf,
+} from '../../event/index.js';
 import {
   type ConsumerGroup,
   failingCountOf,
@@ -203,6 +210,15 @@ function orderingKeysOf(
   const rules = checkedOrderRules(orderBy);
   const same = areSameRules(rules, existing?.orderBy) ? existing : undefined;
   return { orderBy: same?.orderBy ?? rules, ...((derivedOrder ?? same?.derivedOrder) && { derivedOrder: true }) };
+}
+
+/** Refuses ordering keys that would order nothing. A problem of the stored settings does not stop other changes. */
+export function checkOrder(settings: GroupSettings, stored?: GroupSettings): void {
+  const problemOf = ({ orderBy = [], derivedOrder, filter }: GroupSettings): string | undefined =>
+    derivedOrder ? undefined : orderProblemOf(orderBy, patternsOf(filter));
+  if (stored !== undefined && settings.orderBy === stored.orderBy && problemOf(stored) !== undefined) return;
+  const problem = problemOf(settings);
+  if (problem !== undefined) throw invalidArgument(`orderBy: ${problem}`);
 }
 
 function isOrder(order: string): order is GroupOrder {

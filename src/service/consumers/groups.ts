@@ -20,6 +20,7 @@ import { type CreatedGroup, create, type NewGroup } from './group-creation.js';
 import {
   changedSettings,
   changePause,
+  checkOrder,
   countedInfoOf,
   type GroupInfo,
   type GroupName,
@@ -179,6 +180,7 @@ async function change(context: StreamContext, { name, settings }: GroupChanges):
     requireAccess(stream, name, context);
     const before = requireOpenGroup(stream, name);
     const wanted = changedSettings(before.settings, { ...settings, filter });
+    checkOrder(wanted, before.settings);
     // A restricted caller that resubmits the stored filter does not count as choosing it, so `limitedTo` is unchanged.
     const choosesFilter =
       filter !== undefined && (scope === undefined || !isDeepStrictEqual(wanted.filter, before.settings.filter));

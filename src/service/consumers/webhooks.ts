@@ -31,6 +31,7 @@ import { countOf } from '../read/read-request.js';
 import {
   changedSettings,
   changePause,
+  checkOrder,
   countedInfoOf,
   type GroupInfo,
   type GroupName,
@@ -181,6 +182,7 @@ async function create(
   };
   const { order = settings.orderBy?.length ? 'namespace' : 'all' } = settings;
   const groupSettings = settingsOf({ ...choicesOf(settings), order, ...OWN });
+  checkOrder(groupSettings);
   const { groups } = stream.state;
   if (groups.get(name) !== undefined)
     throw new FlotillaError(
@@ -214,8 +216,10 @@ async function change(
     const before = webhookOf(stream, name);
     const target = targetOf(before.webhook, settings);
     const account = target.url === before.webhook.url ? undefined : recordedAccount(context, isSecured);
+    const wanted = changedSettings(before.settings, choicesOf(settings));
+    checkOrder(wanted, before.settings);
     return {
-      settings: changedSettings(before.settings, choicesOf(settings)),
+      settings: wanted,
       webhook: { ...target, ...(account && { urlChangedBy: account }) },
     };
   });

@@ -4,7 +4,6 @@ import { inspect } from 'node:util';
 import { contextOf } from '../../../src/client/client-options.js';
 import { type ClientOptions, FlotillaClient, type FlotillaError } from '../../../src/client/index.js';
 import { formatConnectionString, parseConnectionString, streamForKey } from '../../../src/operations/index.js';
-import { captureWarnings } from '../../support/warnings.js';
 
 /** It has no recognizable form, so masking cannot hide it. */
 const SECRET = 'hunter2';
@@ -78,11 +77,9 @@ test('options override the parts of a string, and a printed client shows no secr
   assert.ok(!shown(client).includes(SECRET));
 });
 
-test('beside hosts, a url of another kind is still ignored', (context) => {
-  const warnings = captureWarnings(context);
-  for (const url of [undefined, 'https://shop.example'])
-    assert.deepEqual(contextOf({ hosts: 'one', url }).hosts.all, ['one:3000']);
-  assert.equal(warnings.length, 1);
+test('beside hosts, a url must be undefined', () => {
+  assert.deepEqual(contextOf({ hosts: 'one', url: undefined }).hosts.all, ['one:3000']);
+  assert.throws(() => contextOf({ hosts: 'one', url: 'https://shop.example' }), /url: cannot be combined with hosts/);
 });
 
 test("a key's string names only a stream that the key may use", () => {

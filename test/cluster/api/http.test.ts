@@ -115,7 +115,7 @@ test('a secured cluster enforces API keys and their permissions over HTTP', asyn
   await cluster.start();
   const { ca, identity } = cluster.key;
   const { access } = cluster.client({ ca, identity });
-  const permission = { actions: ['append'], streams: [], namespaces: ['/orders/**'] } as const;
+  const permission = { actions: ['append'], namespaces: ['/orders/**'] } as const;
   const { secret } = await access.createKey('shop', [permission]);
   const authority = `${cluster.key.path}.pem`;
   writeFileSync(authority, ca);

@@ -55,7 +55,7 @@ before(async () => {
   nginx = startNginx(folder, configuration());
   await cluster.start();
   const { access } = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity });
-  const { secret } = await access.createKey('shop', [{ actions: ['append', 'read'], streams: [], namespaces: [] }]);
+  const { secret } = await access.createKey('shop', [{ actions: ['append', 'read'] }]);
   authorization = `Bearer ${secret}`;
   await until('nginx listens', () => call('/flotilla/livez').catch(() => undefined), { state: () => nginx.stderr });
   browser = await launchChromium();

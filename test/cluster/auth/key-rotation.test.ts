@@ -14,9 +14,7 @@ test('the cluster key can be rotated while producers are writing', async (contex
   const after = cluster.newKey('new.key');
   const ca = before.ca + after.ca;
   const admin = cluster.client({ ca, identity: before.identity });
-  const { secret: apiKey } = await admin.access.createKey('writer', [
-    { actions: ['append', 'read'], streams: [], namespaces: [] },
-  ]);
+  const { secret: apiKey } = await admin.access.createKey('writer', [{ actions: ['append', 'read'] }]);
   const client = cluster.client({ ca, apiKey });
   const producers = new RecordedProducers((event) => client.produce(event), {
     workers: 4,
@@ -42,7 +40,7 @@ test('the cluster key can be rotated while producers are writing', async (contex
   });
 });
 
-const WRITER = [{ actions: ['append', 'read'], streams: [], namespaces: [] }] as const;
+const WRITER = [{ actions: ['append', 'read'] }] as const;
 
 async function statusWith(cluster: Cluster, actor: number, credential: string): Promise<number> {
   const url = `https://127.0.0.1:${cluster.node(actor).port + 1000}/v1/streams/default/events?limit=1`;

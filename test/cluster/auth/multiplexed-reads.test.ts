@@ -16,7 +16,7 @@ test(
     const admin = cluster.client({ ca, identity });
     const { firstId, lastId } = await admin.append([{ namespace: '/public' }, { namespace: '/private' }]);
     const keyWith = async (name: string, permission: Partial<Permission> = {}, rateLimits: string[] = []) => {
-      const permissions = [{ actions: ['read'], streams: [], namespaces: [], ...permission }] as const;
+      const permissions = [{ actions: ['read'], ...permission }] as const;
       return { ca, apiKey: (await admin.access.createKey(name, permissions, { rateLimits })).secret };
     };
 

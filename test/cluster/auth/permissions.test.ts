@@ -78,7 +78,7 @@ test('every call is allowed only to callers with the required permission', async
     return refusals;
   };
   const keyWith = async (name: string, permission: Partial<Grant>): Promise<string> => {
-    const whole = { actions: ACTIONS, streams: [], namespaces: [], ...permission };
+    const whole = { actions: ACTIONS, ...permission };
     return (await access.createKey(name, [whole])).secret;
   };
   const deniedWhere = (isDenied: (needed: string, method: string) => boolean): Record<string, string> =>
@@ -97,7 +97,7 @@ test('every call is allowed only to callers with the required permission', async
       await access.revokeKey('gone');
       const expired = await tokenOf(await keyWith('here', {}), { lifetimeMs: 1 });
       const user = { user: 'ann', password: 'a long password' };
-      await access.createUser(user.user, user.password, [{ actions: ACTIONS, streams: [], namespaces: [] }]);
+      await access.createUser(user.user, user.password, [{ actions: ACTIONS }]);
       const { token: ofNobody } = await access.createToken(user);
       await access.deleteUser(user.user);
       const all = Object.fromEntries([...methods, ...STANDARD].map((method) => [method, 'UNAUTHENTICATED']));
@@ -133,7 +133,7 @@ test('every call is allowed only to callers with the required permission', async
         (needed) => needed !== 'any' && !(roles[action] ?? [action]).some((each) => needed.includes(each)),
       );
       assert.deepEqual(await refusalsTo(await keyWith(action, { actions: [action] })), denied);
-      const narrowed = [{ actions: [action], streams: [], namespaces: [] }];
+      const narrowed = [{ actions: [action] }];
       assert.deepEqual(await refusalsTo(await tokenOf(everything, { permissions: narrowed })), denied);
     });
 

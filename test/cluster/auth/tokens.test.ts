@@ -4,18 +4,17 @@ import { writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { test } from 'node:test';
-import { ACTIONS, type Action, type Permission } from '../../../src/base/index.js';
-import type { ClientOptions, FlotillaClient } from '../../../src/client/index.js';
+import { ACTIONS, type Action } from '../../../src/base/index.js';
+import type { ClientOptions, FlotillaClient, Grant } from '../../../src/client/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 import { until } from '../../support/until.js';
 
 const PASSWORD = 'a long password';
 
-const permission = (actions: readonly Action[], namespaces: readonly string[] = []): Permission => ({
+const permission = (actions: readonly Action[], namespaces?: readonly string[]): Grant => ({
   actions,
-  streams: [],
-  namespaces,
+  ...(namespaces && { namespaces }),
 });
 
 test('users and tokens work on every node of a secured cluster', async (context) => {

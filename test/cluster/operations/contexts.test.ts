@@ -14,7 +14,7 @@ test('a contexts file selects the cluster that commands connect to', async (cont
   const { port } = cluster.node(1);
   const admin = cluster.client({ ca, identity });
   await admin.createStream('orders');
-  const { secret } = await admin.access.createKey('ann', [{ actions: ACTIONS, streams: [], namespaces: [] }]);
+  const { secret } = await admin.access.createKey('ann', [{ actions: ACTIONS }]);
   const home = join(cluster.dataDir, 'home');
   const folder = join(home, 'flotilla');
   const file = join(folder, 'config.yaml');

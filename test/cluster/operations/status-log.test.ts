@@ -11,10 +11,10 @@ test('the status log records client and node activity, but no secrets', async (c
   const { ca, identity } = cluster.key;
   const admin = cluster.client({ ca, identity });
   const password = 'a long password';
-  await admin.access.createUser('ann', password, [{ actions: ['read'], streams: [], namespaces: [] }]);
+  await admin.access.createUser('ann', password, [{ actions: ['read'] }]);
   const { token } = await admin.access.createToken({ user: 'ann', password });
   const { secret: apiKey } = await admin.access.createKey('part', [
-    { actions: ['read', 'consume'], streams: ['default'], namespaces: [] },
+    { actions: ['read', 'consume'], streams: ['default'] },
   ]);
   await assert.rejects(admin.access.createToken({ user: 'ann', password: 'a wrong password' }));
   const part = cluster.client({ ca, apiKey });

@@ -50,7 +50,7 @@ test('non-durable events reach only their subscribers, in order and on any node'
   const admin = cluster.client({ ca, identity });
   await admin.produce({ namespace: '/a', data: 'stored' });
   const { secret: apiKey } = await admin.access.createKey('part', [
-    { actions: ['read', 'append'], streams: [], namespaces: ['/a/**'] },
+    { actions: ['read', 'append'], namespaces: ['/a/**'] },
   ]);
   const [follower] = await cluster.followers();
   const publisher = cluster.client({ hosts: follower?.address, ca, identity });

@@ -47,7 +47,6 @@ test(
     const permission = {
       actions: ['append', 'read'],
       streams: ['busy', 'deleted', 'missing', 'default'],
-      namespaces: [],
     } as const;
     const root = cluster.client({ ca, apiKey: (await admin.access.createKey('app', [permission])).secret });
     await using forbidden = root.forStream('forbidden');

@@ -15,6 +15,12 @@ interface Known<Of> {
 const isRefused = ({ after: { error, stored } }: Difference<unknown>): boolean =>
   error === 'INVALID_ARGUMENT' && Array.isArray(stored) && stored.length === HISTORY_EVENTS;
 
+function hasBlankTerm(selector: Readonly<Record<string, unknown>>): boolean {
+  const isBlank = (key: string): boolean => [selector[key] ?? []].flat().length === 0;
+  const namespaceKeys = isBlank('glob') && isBlank('subtree') ? ['glob', 'subtree'] : [];
+  return [...namespaceKeys, 'types', 'tags', 'anyOf'].some((key) => key in selector && isBlank(key));
+}
+
 const KNOWN: { readonly [Of in Program as Of['family']]?: readonly Known<Of>[] } = {
   rule: [
     {
@@ -51,6 +57,11 @@ const KNOWN: { readonly [Of in Program as Of['family']]?: readonly Known<Of>[] }
     },
   ],
   selector: [
+    {
+      reason: 'A selecting key that is empty or undefined is refused, because it selected everything',
+      keys: ['error'],
+      applies: (difference) => hasBlankTerm(difference.program.selector) && isRefused(difference),
+    },
     {
       reason: 'The filter key `type` was removed. It is refused, because ignoring it would select more',
       keys: ['error'],

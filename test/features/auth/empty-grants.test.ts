@@ -4,11 +4,16 @@ import { inspect } from 'node:util';
 import type { Grant } from '../../../src/client/index.js';
 import { HttpApis } from '../../support/clients/http-api.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { captureWarnings } from '../../support/warnings.js';
 
 const INVALID = { code: 'INVALID_ARGUMENT' };
 const actions = ['read'] as const;
 const LISTS = ['namespaces', 'streams', 'groups'];
+const BESIDE_OTHERS = [
+  { streams: ['default'], namespaces: [] },
+  { streams: [], namespaces: ['/a'] },
+  { streams: [], namespaces: [] },
+  { streams: ['default'], namespaces: ['/a'], groups: [] },
+];
 
 test(
   'a grant',
@@ -19,7 +24,12 @@ test(
 
     await context.test('is refused if a limit has no value', async () => {
       const slips = LISTS.flatMap((key) => [[], undefined, null, ['']].map((value) => ({ [key]: value })));
-      for (const slip of [...slips, { streams: ['default'], namespaces: undefined }, { tenant: 'a' }]) {
+      for (const slip of [
+        ...slips,
+        ...BESIDE_OTHERS,
+        { streams: ['default'], namespaces: undefined },
+        { tenant: 'a' },
+      ]) {
         const permissions = [{ actions, ...slip } as Grant];
         await assert.rejects(access.createToken({ permissions }), INVALID, inspect(slip));
         await assert.rejects(access.createKey('k', permissions), INVALID, inspect(slip));
@@ -43,35 +53,23 @@ test(
         await assert.rejects(access.createToken(options as object), INVALID, inspect(options));
     });
 
-    await context.test('can be a permission that the API returned, also after JSON', async (inner) => {
-      const warnings = captureWarnings(inner);
+    await context.test('can be a permission that the client returned, but not a list computed from one', async () => {
       const limits = [{}, { streams: ['default'] }, { namespaces: ['/a'] }, { groups: ['g'] }];
       const grants = limits.map((limit) => ({ actions, ...limit }));
       const { permissions } = await access.createKey('original', grants);
-      const copies = [
-        permissions,
-        permissions.map(({ streams, namespaces, groups }) => ({ actions, streams, namespaces, groups })),
-      ];
+      const copies = [permissions, permissions.map((permission) => ({ ...permission, actions }))];
       for (const [at, copy] of copies.entries())
         assert.deepEqual((await access.createKey(`copy${at}`, copy)).permissions, permissions);
       await access.createToken({ permissions });
       await access.createToken({ permissions: permissions.map(({ namespaces }) => ({ actions, namespaces })) });
-      assert.deepEqual(warnings, []);
-      // After JSON, a returned permission cannot be told from a computed one.
-      const parsed = JSON.parse(JSON.stringify(permissions));
-      assert.deepEqual((await access.createKey('parsed', parsed)).permissions, permissions);
-      assert.match(String(warnings), /account covers all namespaces/);
-      await access.createToken({ permissions: [{ actions, streams: ['default'], namespaces: [] }] });
-      assert.match(String(warnings), /token covers all namespaces/);
-      await access.createKey('worker', [{ actions, streams: ['default'], namespaces: ['/a'], groups: [] }]);
-      assert.match(String(warnings), /covers all groups/);
-      await access.createToken({ permissions: [{ actions, streams: [], namespaces: ['/a'] }] });
-      assert.match(String(warnings), /token covers all streams/);
+      assert.deepEqual(permissions[0], { actions, streams: [], namespaces: [] });
+      const computed = permissions.map((each) => ({ ...each, namespaces: each.namespaces.filter(Boolean) }));
+      await assert.rejects(access.createKey('computed', computed), /namespaces: must not be empty.*omit the key/);
     });
   }),
 );
 
-test('HTTP refuses a grant with an empty list, unless it has the form that the API returns', async (context) => {
+test('HTTP refuses a grant with an empty list', async (context) => {
   const apis = new HttpApis();
   context.after(() => apis.close());
   const address = await apis.serve({ tokens: { createToken: async () => ({ token: 't', expiresMs: 0 }) } });
@@ -80,25 +78,11 @@ test('HTTP refuses a grant with an empty list, unless it has the form that the A
     return (await fetch(`http://${address}/v1/${path}`, request)).status;
   };
   for (const [path, rest] of Object.entries({ tokens: {}, keys: { name: 'k' }, users: { name: 'u', password: 'p' } }))
-    for (const permissions of LISTS.map((key) => [{ actions, [key]: [] }]))
+    for (const permissions of [...LISTS.map((key) => ({ [key]: [] })), ...BESIDE_OTHERS].map((each) => [
+      { actions, ...each },
+    ]))
       assert.equal(await statusOf(path, { permissions, ...rest }), 400, inspect([path, permissions]));
   assert.equal(await statusOf('tokens', { permissions: [] }), 400);
   assert.equal(await statusOf('tokens', { user: '', password: '' }), 400);
-  assert.equal(await statusOf('tokens', { permissions: [{ actions, streams: [], namespaces: [], groups: [] }] }), 201);
-});
-
-test('HTTP warns if a token has an empty list beside another limit', async (context) => {
-  const apis = new HttpApis();
-  context.after(() => apis.close());
-  const address = await apis.serve({ tokens: { createToken: async () => ({ token: 't', expiresMs: 0 }) } });
-  const warningFor = async (namespaces: string[], streams = ['default']): Promise<string | null> => {
-    const body = JSON.stringify({ permissions: [{ actions, streams, namespaces }] });
-    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body };
-    return (await fetch(`http://${address}/v1/tokens`, request)).headers.get('warning');
-  };
-  assert.match(String(await warningFor([])), /covers all namespaces/);
-  assert.equal(await warningFor(['/t/a/**']), null);
-  await warningFor([]);
-  assert.equal(apis.warnings.length, 1);
-  assert.match(String(await warningFor(['/t/a/**'], [])), /covers all streams/);
+  assert.equal(await statusOf('tokens', { permissions: [{ actions, streams: ['default'] }] }), 201);
 });

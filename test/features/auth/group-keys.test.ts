@@ -83,8 +83,8 @@ describe('a permission that names consumer groups', () => {
   it('applies over HTTP and to relayed calls, with separate namespaces per group', async () => {
     const root = await keyWith({ actions: ['admin'] });
     const permissions = [
-      { actions: ['read', 'consume', 'manage'], streams: [], namespaces: [], groups: ['billing'] },
-      { actions: ['read'], streams: [], namespaces: ['/parcels/**'], groups: ['other'] },
+      { actions: ['read', 'consume', 'manage'], groups: ['billing'] },
+      { actions: ['read'], namespaces: ['/parcels/**'], groups: ['other'] },
     ];
     const created = JSON.parse((await http(1, root.secret, 'keys', { name: 'web', permissions })).text);
     assert.deepEqual([created.permissions, (await admin.access.key('web')).permissions], [permissions, permissions]);

@@ -6,7 +6,7 @@ import { FUTURE_ID, firstBatchId } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
 
-const LIMITED = { actions: ['read', 'consume', 'append'], streams: [], namespaces: ['/a/**'] } as const;
+const LIMITED = { actions: ['read', 'consume', 'append'], namespaces: ['/a/**'] } as const;
 
 /** The event in each stream that the caller must not see. */
 const HIDDEN: Readonly<Record<string, EventInput>> = {

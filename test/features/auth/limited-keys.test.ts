@@ -1,7 +1,8 @@
 /** Tests what the holder of a restricted API key can and cannot do. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Action, FlotillaError, type Permission } from '../../../src/base/index.js';
+import { type Action, FlotillaError } from '../../../src/base/index.js';
+import type { Grant } from '../../../src/client/index.js';
 import { failureToProto, proto } from '../../../src/codecs/index.js';
 import { channelSecurity, RpcClient } from '../../../src/grpc-transport/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
@@ -16,12 +17,11 @@ test('a restricted API key stays within its permissions', async (context) => {
   const admin = cluster.client({ ca, identity });
   await admin.createStream('jobs');
   const jobs = cluster.client({ ca, identity, stream: 'jobs' });
-  const keyWith = async (name: string, ...permissions: readonly Permission[]): Promise<string> =>
+  const keyWith = async (name: string, ...permissions: readonly Grant[]): Promise<string> =>
     (await admin.access.createKey(name, permissions)).secret;
-  const on = (stream: string, ...actions: readonly Action[]): Permission => ({
+  const on = (stream: string, ...actions: readonly Action[]): Grant => ({
     actions,
     streams: [stream],
-    namespaces: [],
   });
 
   await context.test('cannot discover other streams by producing to them', async () => {

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { request } from 'node:https';
 import { test } from 'node:test';
 import { ACTIONS } from '../../../src/base/index.js';
-import type { ClientOptions, FlotillaClient, Permission } from '../../../src/client/index.js';
+import type { ClientOptions, FlotillaClient, Grant } from '../../../src/client/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
 
-const EVERYTHING: Permission = { actions: ACTIONS, streams: [], namespaces: [] };
+const EVERYTHING: Grant = { actions: ACTIONS };
 
 const events = (count: number): { readonly namespace: string }[] =>
   Array.from({ length: count }, () => ({ namespace: '/a' }));

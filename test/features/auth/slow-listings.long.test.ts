@@ -13,7 +13,7 @@ test('a key that pauses in listings which exceed the buffers does not block othe
   for (let at = 0; at < names.length; at += 1000)
     await admin.append(names.slice(at, at + 1000).map((namespace) => ({ namespace })));
   await admin.produce({ namespace: '/b' });
-  const { secret } = await admin.access.createKey('slow', [{ actions: ['read'], streams: [], namespaces: ['/a/**'] }]);
+  const { secret } = await admin.access.createKey('slow', [{ actions: ['read'], namespaces: ['/a/**'] }]);
   const slow = cluster.client({ ca, apiKey: secret });
   const listings = Array.from({ length: LIMITS.namespaceLists }, () =>
     slow.namespaces('/a/**')[Symbol.asyncIterator](),

@@ -60,7 +60,7 @@ test(
     await context.test('buf curl needs a valid API key to append or read', async () => {
       const file = join(cluster.dataDir, '..', 'ca.pem');
       writeFileSync(file, ca);
-      const permission = { actions: ['append', 'read'], streams: [], namespaces: [] } as const;
+      const permission = { actions: ['append', 'read'] } as const;
       const { secret } = await cluster.client({ ca, identity }).access.createKey('buf', [permission]);
       const call = async (method: string, request: object, apiKey = secret): Promise<string> => {
         const header = `authorization: Bearer ${apiKey}`;

@@ -117,25 +117,3 @@ test('an untyped projection gives way at an event that only another release sele
   await Promise.all(running);
   assert.deepEqual(handled, ['old /orders/1/placed', 'next /orders/1/paid']);
 });
-
-test('an ordering key in another notation causes a warning with the right form', async (context) => {
-  const { client, name, warnings } = await setUp(context);
-  const group = client.group(name, { glob: '/orders/**', orderBy: ['/orders/{id}', '/orders', { tag: 'order:' }] });
-  await group.create();
-  await client.group('relative', { glob: 'orders/**', orderBy: 'orders/{id}' }).create();
-  assert.equal(warnings.join(), '');
-  const keys = [
-    '/orders/:id',
-    'orders/{id}',
-    'order:',
-    'data.orderId',
-    '/order/{id}',
-    { tag: 'order:*' },
-    { tag: 'order:{id}' },
-  ];
-  for (const [at, orderBy] of keys.entries()) {
-    await client.group(`${name}-${at}`, { glob: '/orders/**', orderBy }).create();
-    await group.set({ orderBy });
-    assert.equal(warnings.splice(0).filter((text) => /taken literally.* as in /.test(text)).length, 2);
-  }
-});

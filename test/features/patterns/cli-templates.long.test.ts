@@ -1,4 +1,4 @@
-/** Each flag that takes a pattern reports a template. */
+/** Each flag that takes a pattern refuses a template. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -57,11 +57,11 @@ function valueFor(flag: string): string {
 }
 
 for (const [command, flags] of await commandOptions())
-  test(`flotilla ${command} reports a template`, async () => {
+  test(`flotilla ${command} refuses a template`, async () => {
     for (const flag of flags) {
       const words = `${command} ${ARGUMENTS[command] ?? ''} ${flag}`.replace('NAME', `n${++names}`).trim().split(/ +/);
       const line = [...words, valueFor(flag), '--ca', ca, '--api-key', secret];
       const { code, stderr } = await cluster.command(cluster.node(1), line, { input: 'a long password' });
-      assert.deepEqual([code, stderr.match(/use a glob with \*/g)?.length], [0, 1], `${flag}: ${stderr}`);
+      assert.deepEqual([code, stderr.match(/use a glob with \*/g)?.length], [2, 1], `${flag}: ${stderr}`);
     }
   });

@@ -1,4 +1,4 @@
-/** Each option of the client that takes a pattern translates, refuses or reports a template. */
+/** Each option of the client that takes a pattern translates or refuses a template. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { defineEvents, type FlotillaClient } from '../../../src/client/index.js';
@@ -7,7 +7,6 @@ import { Receiver } from '../../support/clients/receiver.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
 import { clientOptions, optionsWith } from './pattern-options.js';
 
 const args = ['--webhook-allow', '127.0.0.1'];
@@ -62,7 +61,7 @@ const CALLS: Record<string, (client: FlotillaClient, options) => Promise<unknown
     const { glob = [], anyOf } = inOrders(options);
     const note = { glob: NOTE.namespace };
     return idsOf(
-      client.tail({ ...options, glob: [glob, note.glob].flat(), anyOf: anyOf && [...anyOf, note], limit: 2 }),
+      client.tail({ ...options, glob: [glob, note.glob].flat(), ...(anyOf && { anyOf: [...anyOf, note] }), limit: 2 }),
     );
   },
   'FlotillaClient.scheduled': (client, options) => idsOf(client.scheduled(options)),
@@ -116,35 +115,27 @@ test('every call and filter option that takes a pattern is tested', () => {
   assert.deepEqual(Object.keys(CALLS).sort(), [...OPTIONS.keys()].sort());
   const tested = OPTIONS.get('FlotillaClient.read').map(([key]) => key);
   const others = Object.keys(FILTER_KINDS).filter((key) => !tested.includes(key));
-  assert.deepEqual(others.sort(), ['ignoreCase', 'tags', 'type', 'types', 'where']);
+  assert.deepEqual(others.sort(), ['ignoreCase', 'tags', 'types', 'where']);
 });
 
 for (const [name, paths] of OPTIONS) {
   const run = async (client, path, pattern: string) => await CALLS[name](client, optionsWith(path, pattern));
 
-  test(`a typed ${name} translates or refuses a template`, async (context) => {
-    const warnings = captureWarnings(context);
+  test(`a typed ${name} translates or refuses a template`, async () => {
     for (const path of paths) {
       const result = run(typed, path, '/orders/{id}/paid');
       if (path.includes('subtree') || path.includes('namespaces'))
-        await assert.rejects(result, /does not accept the template "\/orders\/\{id\}\/paid"/, path.join());
+        await assert.rejects(result, /would match only the text/, path.join());
       else assert.deepEqual(await result, await run(plain, path, '/orders/*/paid'), path.join());
     }
-    assert.doesNotMatch(warnings.join(), /matches only/);
   });
 
-  test(`an untyped ${name} reports a template`, async (context) => {
-    const warnings = captureWarnings(context);
-    for (const path of paths) {
-      const parameter = `{${newName()}}`;
-      const result = run(plain, path, `/orders/${parameter}/paid`);
-      if (name === 'FlotillaClient.erase' && path[0] === 'exclude') await assert.rejects(result, /exclude: \{n/);
-      else {
-        await result;
-        const own = warnings.filter((each) => each.includes(`the text ${parameter}; use a glob with *`));
-        assert.equal(own.length, 1, path.join());
+  test(`an untyped ${name} refuses a template, and a wildcard in a subtree`, async () => {
+    for (const path of paths)
+      for (const component of /subtree/.test(path.join()) ? ['{id}', '*', '**'] : ['{id}']) {
+        const refusal = { code: 'INVALID_ARGUMENT', message: /would match only the text .*; use a glob with \*/ };
+        await assert.rejects(run(plain, path, `/orders/${component}/paid`), refusal, path.join());
       }
-    }
   });
 }
 
@@ -157,20 +148,25 @@ test('a typed webhook does not send the events that a template excludes', async 
   await assert.rejects(typed.webhook('partner').set({ exclude: '/orders/{order}/paid' }), /parameter \{order\}/);
 });
 
-test('a typed aggregate refuses a template as its namespace', () => {
-  assert.throws(() => typed.aggregate('/orders/{id}', 0, () => 0), /does not accept the template/);
+test('an aggregate refuses a template or a wildcard as its namespace', () => {
+  for (const namespace of ['/orders/{id}', '/orders/*', '/orders/**'])
+    assert.throws(() => plain.aggregate(namespace, 0, () => 0), /would match only the text/);
+  assert.doesNotThrow(() => plain.aggregate('/orders/5*3', 0, () => 0));
+  assert.throws(() => typed.aggregate('/orders/{id}', 0, () => 0), /would match only the text/);
 });
 
-test('values in braces stay selectable, without a warning if they are escaped or cannot be a name', async (context) => {
-  const warnings = captureWarnings(context);
+test('values in braces stay selectable if they are escaped or cannot be a name', async () => {
   const Note = shop.aggregate('/notes/{id}', { initial: () => 0, evolve: { '/notes/{id}': (count) => count + 1 } });
   const key = { id: '{id}' };
   await typed.aggregate(Note, key).change(() => [shop.event('/notes/{id}', key)]);
   assert.equal(await typed.aggregate(Note, key).read(), 1);
+  await typed.aggregate(Note, { id: '*' }).change(() => [shop.event('/notes/{id}', { id: '*' })]);
+  assert.equal(await typed.aggregate(Note, { id: '*' }).read(), 1);
+  const taken = { expectLast: { namespace: '/notes/{id}', id: null } };
+  await assert.rejects(plain.append([NOTE], taken), { code: 'CONDITION_FAILED' });
   const guid = '/notes/{AF2504E0-4F89-11D3-9A0C-0305E82C3301}';
   await plain.append([{ namespace: guid }, { namespace: '/notes/a{id}' }]);
   for (const glob of [shop.glob('/notes/{id}', key), '/notes/[{]id}', guid, '/notes/a{id}'])
     for (const client of [plain, typed]) assert.equal((await idsOf(client.read({ glob }))).length, 1, glob);
-  assert.deepEqual(warnings, []);
-  assert.equal((await plain.erase({ glob: '/notes/{id}' })).events, 1);
+  assert.equal((await plain.erase({ glob: '/notes/[{]id}' })).events, 1);
 });

@@ -1,4 +1,4 @@
-/** Each HTTP parameter that takes a pattern reports a template. */
+/** Each HTTP parameter that takes a pattern refuses a template. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { CONDITION } from '../../../src/http/events/append.js';
@@ -12,9 +12,10 @@ const apis = new HttpApis();
 after(() => apis.close());
 const address = await apis.serve({});
 
-async function assertReported(name: string, warningsOf: (pattern: string) => Promise<string> | string) {
-  assert.match(await warningsOf('/orders/{id}'), /use a glob with \*/, name);
-  assert.equal(await warningsOf('/orders/7'), '', name);
+async function assertRefused(name: string, refusalOf: (pattern: string) => Promise<string> | string) {
+  assert.match(await refusalOf('/orders/{id}'), /use a glob with \*/, name);
+  for (const pattern of ['/orders/7', '/orders/eu-{id}'])
+    assert.doesNotMatch(await refusalOf(pattern), /use a glob/, name);
 }
 
 for (const { method, path, operation } of documentedRoutes()) {
@@ -32,30 +33,33 @@ for (const { method, path, operation } of documentedRoutes()) {
       headers: { ...(schema && { 'content-type': 'application/json' }), ...headers },
       body: schema && JSON.stringify({ ...minimalBody(schema), ...body }),
     });
-    await response.text();
-    return response.headers.get('warning') ?? '';
+    const text = await response.text();
+    return response.status === 400 ? text : '';
   };
 
-  test(`${method} ${path} reports a template`, async () => {
+  test(`${method} ${path} refuses a template`, async () => {
     for (const [name] of inQuery)
-      await assertReported(name, (glob) =>
+      await assertRefused(name, (glob) =>
         send({ query: { [name]: name === 'anyOf' ? JSON.stringify([{ glob }]) : glob } }),
       );
-    for (const keys of inBody) await assertReported(keys.join(), (glob) => send({ body: optionsWith(keys, glob) }));
+    for (const keys of inBody) await assertRefused(keys.join(), (glob) => send({ body: optionsWith(keys, glob) }));
     for (const keys of inHeader)
-      await assertReported(keys.join(), (glob) =>
+      await assertRefused(keys.join(), (glob) =>
         send({ headers: { 'append-condition': JSON.stringify(optionsWith(keys, glob)) } }),
       );
   });
 }
 
-test('a WebSocket message reports a template', async () => {
+test('a WebSocket message refuses a template', async () => {
   assert.notDeepEqual(httpOptions(MESSAGES.subscribe), []);
   for (const [op, schema] of Object.entries(MESSAGES))
     for (const keys of httpOptions(schema))
-      await assertReported(keys.join(), (glob) => {
-        const warnings: unknown[] = [];
-        checkValue(schema, { ...minimalBody(schema), ...optionsWith(keys, glob) }, op, (each) => warnings.push(each));
-        return warnings.join('');
+      await assertRefused(keys.join(), (glob) => {
+        try {
+          checkValue(schema, { ...minimalBody(schema), ...optionsWith(keys, glob) }, op);
+          return '';
+        } catch (error) {
+          return String(error);
+        }
       });
 });

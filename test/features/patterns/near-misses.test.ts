@@ -28,7 +28,7 @@ test('an erasure refuses a template as an exclusion, and accepts escaped braces'
   const exclude = ['/users/{id}/invoiced'];
   await assert.rejects(client.erase({ subtree: '/users/1', exclude }), { code: 'INVALID_ARGUMENT' });
   const { status, text } = await call('POST', '/erasures', { filter: { subtrees: ['/users/1'], exclude } });
-  assert.deepEqual([status, text.includes('filter.exclude: {id}')], [400, true]);
+  assert.deepEqual([status, text.includes('exclude: {id}')], [400, true]);
   assert.equal((await client.erase({ subtree: '/users', exclude: '/users/[{]id}/invoiced' })).events, 2);
 });
 

@@ -57,9 +57,9 @@ test(
       await assert.rejects(textsOf(client.read({ tags })), invalid(message));
     }
     for (const [anyOf, message, appendMessage = message] of [
-      [[], /at least one/],
+      [[], /must not be empty/, /at least one/],
       [[{ tags: ['a'] }, {}], /\[1\]: an item needs a glob, types or tags/],
-      [[{ tags: undefined }], /\[0\]: an item needs a glob, types or tags/],
+      [[{ tags: undefined }], /\[0\]\.tags: has no value/],
       [[{ tags: [], types: ['a'] }], /\[0\]\.tags: must not be empty/],
       [[{ tags: ['a'], types: [] }], /\[0\]\.types: must not be empty/],
       [[{ tags: ['a'], glob: [] }], /\[0\]\.glob: must not be empty/],

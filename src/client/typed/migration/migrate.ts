@@ -20,11 +20,13 @@ import { outdatedProjectionCheck } from './outdated-projections.js';
 import { endIdOf, eventsAfter, forEachKind, sampleAfter } from './stored-events.js';
 import { typeProblems } from './type-consumers.js';
 
-const checkMigrateOptions = optionsCheck<MigrateOptions>(
-  { dryRun: 'boolean', validate: 'any', accept: 'any', onProgress: 'function', signal: 'signal' },
-  // Refuse every unknown option, so that a misspelled `dryRun` cannot change the stream.
-  { refused: /(?:)/ },
-);
+const checkMigrateOptions = optionsCheck<MigrateOptions>({
+  dryRun: 'boolean',
+  validate: 'any',
+  accept: 'any',
+  onProgress: 'function',
+  signal: 'signal',
+});
 
 const EVENTS_PER_CALL = 4000;
 /** An interrupted migration reads the events of at most this many calls again. */

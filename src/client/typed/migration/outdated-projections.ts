@@ -2,7 +2,7 @@ import { canonicalTags, compileQuery, matchesQuery } from '../../../event/index.
 import { warnOnce } from '../../options/warnings.js';
 import type { ProjectionInfo } from '../../projections/projection-info.js';
 import type { Event } from '../../read/event.js';
-import { filterOf } from '../../read/filter-options.js';
+import { filterOfInfo } from '../../read/filter-options.js';
 
 /** Returns a function that warns if added tags make a projection select an event that it has already passed. */
 export function outdatedProjectionCheck(
@@ -10,7 +10,7 @@ export function outdatedProjectionCheck(
   stream: string,
 ): (event: Event, added: readonly string[]) => void {
   const byTags = projections.filter(({ tags, anyOf }) => tags !== undefined || anyOf !== undefined);
-  const unwarned = new Map(byTags.map((projection) => [projection, compileQuery(filterOf(projection))]));
+  const unwarned = new Map(byTags.map((projection) => [projection, compileQuery(filterOfInfo(projection))]));
   return (event, added) => {
     for (const [projection, query] of unwarned) {
       const { name, checkpoint = '', instance } = projection;
