@@ -147,7 +147,7 @@ test('a cluster is restored to a time with its accounts, deleted streams and lat
   const output = await restore('--through', through);
   assert.match(output, /accounts are newer than the restore point.*: newer\n/);
   assert.match(output, /default: events 1 to 2 \(1 readable\)/);
-  const restored = await runNode(t, dataDir);
+  const restored = await runNode(t, dataDir, { insecure: true });
   for (const stream of names) assert.deepEqual(await textsOf(restored.client({ stream })), ['good'], stream);
   assert.deepEqual(await textsOf(restored.client({ stream: 'junk' })), []);
   assert.equal((await restored.client().streams()).length, 5);
@@ -283,7 +283,7 @@ test('the command and doctor list the remaining steps, and each ends when it is 
   await client.access.createKey('app', [{ actions: ['read'] }]);
   await backUp(node, backup);
   assert.match(await restore(), /revocations.*projection rebuild totals.*webhook resume hook.*scheduled backups/s);
-  const restored = await runNode(t, dataDir);
+  const restored = await runNode(t, dataDir, { insecure: true });
   const steps = async () =>
     (await restored.client().diagnose()).flatMap(({ check, command }) => (check === 'restore' ? command : []));
   await write(restored.client(), 'a');

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, cpSync, existsSync, readFileSync, rmSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { releases } from '../../scripts/compat/records.js';
 import type { ClientOptions, FlotillaClient, FlotillaError } from '../../src/client/index.js';
@@ -332,7 +332,8 @@ async function crash(context: TestContext, fixture: Unpacked): Promise<void> {
   const copy = await copyOf(context, fixture.folder);
   await fixture.stop();
   rmSync(fixture.folder, { recursive: true });
-  cpSync(copy, fixture.folder, { recursive: true });
+  // The directories get new inodes, so their origin files would mark them as copies.
+  cpSync(copy, fixture.folder, { recursive: true, filter: (path) => basename(path) !== 'origin' });
 }
 
 function addNode(fixture: Unpacked, { port, args }: ExpectedNode): void {
