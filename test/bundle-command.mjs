@@ -74,7 +74,7 @@ export async function scriptOf(root) {
     platform: 'node',
     target: 'node20.19',
     supported: { 'dynamic-import': false },
-    external: ['classic-level', '@node-rs/crc32', 'koffi', 'msgpackr', 'snappy', 'tinypool'],
+    external: ['@aws-sdk/*', '@smithy/*', 'classic-level', '@node-rs/crc32', 'koffi', 'msgpackr', 'snappy', 'tinypool'],
     define: { 'import.meta.url': 'mainUrl' },
     plugins: [originalDirectories(realpathSync(root))],
   });

@@ -35,6 +35,7 @@ for (const name of Object.keys(process.env)) {
   if (name.startsWith('FLOTILLA_') || name === 'NODE_TEST_CONTEXT') Reflect.deleteProperty(process.env, name);
 }
 process.env['XDG_CONFIG_HOME'] = join(ROOT, '.setup/no-configuration');
+process.env['AWS_EC2_METADATA_DISABLED'] = 'true';
 process.env['COMPILED_TESTS'] = compiledPath('');
 
 const stop = new AbortController();

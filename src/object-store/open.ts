@@ -1,8 +1,7 @@
 import { DirectoryStore } from './directory-store.js';
 import { withEncryption } from './encryption.js';
 import { parseLocation } from './location.js';
-import type { S3Options } from './s3/s3-requests.js';
-import { S3Store } from './s3/s3-store.js';
+import { type S3Options, S3Store } from './s3/s3-store.js';
 import type { ObjectStore } from './store.js';
 
 export interface ObjectStoreOptions extends S3Options {

@@ -70,8 +70,8 @@ test('no class exposes a field before it is assigned', () => none(lateFields(ROO
 
 test('npm scripts use no shell syntax beyond &&', () => none(shellSyntax(manifest.scripts)));
 
-/** The dependencies whose internals are used. See ADR 26. */
-const PINNED = ['@bufbuild/protobuf', '@grpc/grpc-js', 'ajv', 'classic-level'];
+/** The dependencies whose internals are used (ADR 26), and the AWS SDK, whose later versions need Node.js 22. */
+const PINNED = ['@aws-sdk/client-s3', '@smithy/core', '@bufbuild/protobuf', '@grpc/grpc-js', 'ajv', 'classic-level'];
 
 test('dependencies use caret ranges unless their internals are used, and development tools are pinned', () => {
   const all = Object.entries({ ...manifest.dependencies, ...manifest.devDependencies, ...manifest.overrides });

@@ -8,8 +8,7 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { openObjectStore } from '../../src/object-store/index.js';
-import { bucketUrlOf } from '../../src/object-store/s3/endpoint.js';
-import { loopbackVariables } from '../support/s3-servers.js';
+import { loopbackVariables, variableSetter } from '../support/s3-servers.js';
 
 const NO_KEY = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' };
 const UNAVAILABLE = { code: 'BACKUP_UNAVAILABLE' };
@@ -25,6 +24,8 @@ const page = (key, token) =>
   ok(`<ListBucketResult><Contents><Key>shop/${key}</Key></Contents><IsTruncated>${token !== undefined}</IsTruncated>
     <NextContinuationToken>${token}</NextContinuationToken></ListBucketResult>`);
 
+const setters = new WeakMap();
+
 /** The last step repeats. */
 async function scripted(context, steps) {
   const requests = [];
@@ -39,8 +40,12 @@ async function scripted(context, steps) {
   await once(server.listen(0, '127.0.0.1'), 'listening');
   context.after(() => server.close().closeAllConnections());
   const env = loopbackVariables(server.address().port);
-  const open = (variables = {}, options = {}) =>
-    openObjectStore('s3://b/shop', { env: { ...env, ...variables }, timing: { backoffMs: 1 }, ...options });
+  const setVariables = setters.get(context) ?? variableSetter(context);
+  setters.set(context, setVariables);
+  const open = (variables = {}, options = {}) => {
+    setVariables({ ...env, ...variables });
+    return openObjectStore('s3://b/shop', options);
+  };
   return { requests, open, origin: env.AWS_ENDPOINT_URL };
 }
 
@@ -49,12 +54,12 @@ test('throttling and lost responses are retried, with a signed checksum and sess
   const { requests, open } = await scripted(context, steps);
   await open({ AWS_SESSION_TOKEN: 'session\n' }).put('a', Buffer.from('abc'));
   assert.deepEqual(
-    requests.map(({ url, body }) => `${url} ${body}`),
+    requests.map(({ url, body }) => `${url.split('?')[0]} ${body}`),
     new Array(4).fill('/b/shop/a abc'),
   );
   const { headers } = requests[3];
   assert.deepEqual([headers['content-md5'], headers['x-amz-security-token']], ['kAFQmDzST7DWlj99KOF/cg==', 'session']);
-  assert.match(headers.authorization, /SignedHeaders=content-md5;.*x-amz-security-token/);
+  assert.match(headers.authorization, /SignedHeaders=.*content-md5;.*x-amz-security-token/);
 });
 
 test('a truncated download is repeated, a silent server times out, and a signal cancels', async (context) => {
@@ -63,7 +68,7 @@ test('a truncated download is repeated, a silent server times out, and a signal 
   const { open } = await scripted(context, [cut, ok('whole'), () => cancel.abort(new Error('stopped'))]);
   assert.equal(String(await open().get('a')), 'whole');
   await assert.rejects(open({}, { signal: cancel.signal }).get('a'), /stopped/);
-  await assert.rejects(open({}, { timing: { backoffMs: 1, idleMs: 10 } }).get('a'), /no response within 80 ms/);
+  await assert.rejects(open({}, { timing: { idleMs: 10 } }).get('a'), /no response within 80 ms/);
 });
 
 test('a refusal names its remedy after one request, and only NoSuchKey means a missing object', async (context) => {
@@ -85,7 +90,7 @@ test('a listing follows every page, and is never silently incomplete', async (co
     (await open().list('')).map(({ key }) => key),
     ['007', '1e3'],
   );
-  assert.match(requests[1].url, /continuation-token=a%26%2B$/);
+  assert.match(requests[1].url, /continuation-token=a%26%2B&/);
   for (const step of [page('a', ''), page('a', 'again'), ok('<html/>'), ok('<ListBucketResult>')])
     await assert.rejects((await scripted(context, [step])).open().list(''), UNAVAILABLE);
 });
@@ -96,20 +101,21 @@ test('without credentials, no request is sent', async (context) => {
   assert.deepEqual(requests, []);
 });
 
-const role = (Token, Expiration) => ok(JSON.stringify({ AccessKeyId: 'id', SecretAccessKey: 's', Token, Expiration }));
+const Expiration = '2999-01-01T00:00:00Z';
+const role = (Token) => ok(JSON.stringify({ AccessKeyId: Token, SecretAccessKey: 's', Token, Expiration }));
 const tokensOf = (requests) => requests.flatMap(({ headers }) => headers['x-amz-security-token'] ?? []);
 
-test("a container's credentials are cached, and renewed when they expire or are rejected", async (context) => {
-  const steps = [role('1', '2000-01-01'), ok(), role('2', '2999-01-01'), ok(), error(400, 'ExpiredToken')];
-  const { requests, open, origin } = await scripted(context, [...steps, role('3', '2999-01-01'), ok()]);
+test("a container's credentials are cached, and renewed when they are rejected", async (context) => {
+  const steps = [role('1'), ok(), ok(), error(400, 'ExpiredToken')];
+  const { requests, open, origin } = await scripted(context, [...steps, role('2'), ok()]);
   const store = open({ ...NO_KEY, AWS_CONTAINER_CREDENTIALS_FULL_URI: origin, AWS_CONTAINER_AUTHORIZATION_TOKEN: 't' });
   for (let call = 0; call < 3; call++) await store.get('a');
-  assert.deepEqual([requests[0].headers.authorization, tokensOf(requests)], ['t', ['1', '2', '2', '3']]);
+  assert.deepEqual([requests[0].headers.authorization, tokensOf(requests)], ['t', ['1', '1', '1', '2']]);
 });
 
 test("an instance's role is fetched from the configured endpoint", async (context) => {
-  const { requests, open, origin } = await scripted(context, [ok('t'), ok('uploads'), role('1', '2999-01-01'), ok()]);
-  await open({ ...NO_KEY, AWS_EC2_METADATA_SERVICE_ENDPOINT: origin }).get('a');
+  const { requests, open, origin } = await scripted(context, [ok('t'), ok('uploads'), role('1'), ok()]);
+  await open({ ...NO_KEY, AWS_EC2_METADATA_DISABLED: 'false', AWS_EC2_METADATA_SERVICE_ENDPOINT: origin }).get('a');
   assert.match(requests[2].url, /security-credentials\/uploads$/);
   assert.deepEqual([requests[2].headers['x-aws-ec2-metadata-token'], tokensOf(requests)], ['t', ['1']]);
 });
@@ -117,21 +123,33 @@ test("an instance's role is fetched from the configured endpoint", async (contex
 test('a web identity is exchanged for credentials', async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-identity-'));
   context.after(() => rmSync(folder, { recursive: true }));
-  writeFileSync(join(folder, 'token'), 'identity\n');
-  const assumed = ok(`<Response><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>id</AccessKeyId>
-    <SecretAccessKey>s</SecretAccessKey><SessionToken>1</SessionToken><Expiration>2999-01-01</Expiration>
-    </Credentials></AssumeRoleWithWebIdentityResult></Response>`);
+  writeFileSync(join(folder, 'token'), 'identity');
+  const assumed =
+    ok(`<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>id</AccessKeyId>
+    <SecretAccessKey>s</SecretAccessKey><SessionToken>1</SessionToken><Expiration>${Expiration}</Expiration>
+    </Credentials></AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>`);
   const { requests, open } = await scripted(context, [assumed, ok()]);
   await open({ ...NO_KEY, AWS_WEB_IDENTITY_TOKEN_FILE: join(folder, 'token'), AWS_ROLE_ARN: 'role' }).get('a');
-  assert.match(requests[0].body, /RoleArn=role&.*WebIdentityToken=identity$/);
+  assert.match(requests[0].body, /RoleArn=role&.*WebIdentityToken=identity/);
   assert.deepEqual(tokensOf(requests), ['1']);
 });
 
-test('the bucket is part of the host name only at AWS, and only without dots', () => {
-  assert.equal(bucketUrlOf({ AWS_REGION: 'eu-west-1' }, 'b'), 'https://b.s3.eu-west-1.amazonaws.com');
-  assert.equal(bucketUrlOf({}, 'a.b'), 'https://s3.us-east-1.amazonaws.com/a.b');
-  assert.equal(bucketUrlOf({ AWS_ENDPOINT_URL: 'https://s3.example/' }, 'b'), 'https://s3.example/b');
-  assert.throws(() => bucketUrlOf({ AWS_ENDPOINT_URL: 'localhost:9000' }, 'b'), /AWS_ENDPOINT_URL is not/);
+test('a profile supplies the credentials, the region and the endpoint', async (context) => {
+  const { requests, open, origin } = await scripted(context, [ok()]);
+  const folder = mkdtempSync(join(tmpdir(), 'flotilla-profile-'));
+  context.after(() => rmSync(folder, { recursive: true }));
+  const file = join(folder, 'config');
+  const endpoint = origin.replace('127.0.0.1', 'localhost');
+  const settings = ['aws_access_key_id=ann', 'aws_secret_access_key=s', 'region=eu-west-1', `endpoint_url=${endpoint}`];
+  writeFileSync(file, ['[profile shop]', ...settings].join('\n'));
+  await open({ ...NO_KEY, AWS_REGION: '', AWS_ENDPOINT_URL: '', AWS_PROFILE: 'shop', AWS_CONFIG_FILE: file }).get('a');
+  assert.match(requests[0].url, /^\/b\/shop\/a/);
+  assert.match(requests[0].headers.authorization, /Credential=ann\/\d+\/eu-west-1\//);
+});
+
+test('an endpoint without a scheme is refused', async (context) => {
+  const { open } = await scripted(context, [ok()]);
+  await assert.rejects(open({ AWS_ENDPOINT_URL: 'localhost:9000' }).get('a'), /AWS_ENDPOINT_URL is not/);
 });
 
 const denied = (message) => (response) =>
@@ -146,8 +164,8 @@ test('a temporary redirect, an error with status 200 and a garbled listing are r
     await open().delete('a');
     assert.equal(requests.length, 6);
   }
-  const { open } = await scripted(context, [ok('<ListBucketResult>'), page('a')]);
-  assert.equal((await open().list('')).length, 1);
+  const { open } = await scripted(context, [page('a', 'next'), ok('<ListBucketResult>'), page('b')]);
+  assert.equal((await open({}, { retryForMs: 600_000, timing: { outagePauseMs: 0 } }).list('')).length, 2);
 });
 
 test("a refusal names the object and the server's reason, without credentials", async (context) => {
@@ -172,7 +190,7 @@ test('a listing marks archived objects, and reading one names the cause', async 
   const entries = ['DEEP_ARCHIVE', 'GLACIER', 'GLACIER_IR', 'STANDARD'].map(
     (name) => `<Contents><Key>shop/${name}</Key><StorageClass>${name}</StorageClass></Contents>`,
   );
-  const listing = ok(`<ListBucketResult>${entries.join('')}</ListBucketResult>`);
+  const listing = ok(`<ListBucketResult>${entries.join('')}<IsTruncated>false</IsTruncated></ListBucketResult>`);
   const { open } = await scripted(context, [listing, error(403, 'InvalidObjectState')]);
   assert.deepEqual(
     (await open().list('')).flatMap(({ key, isArchived }) => (isArchived ? key : [])),
@@ -194,14 +212,14 @@ test('a bucket that keeps deleted versions causes one warning', async (context) 
 
 test('the wait for a response grows with the size of an upload, and after each timeout', async (context) => {
   const { open } = await scripted(context, [() => undefined]);
-  const store = open({}, { timing: { backoffMs: 1, idleMs: 4 } });
+  const store = open({}, { timing: { idleMs: 4 } });
   await assert.rejects(store.put('a', Buffer.alloc(3 * 1024 ** 2)), /no response within 100 ms/);
   await assert.rejects(store.list(''), /no response within 4 ms/);
 });
 
 test('with a retry period, an outage is reported and outlasted, but a wrong address is not', async (context) => {
   const warnings = [];
-  const options = { retryForMs: 600_000, timing: { backoffMs: 0 }, onWarning: (text) => warnings.push(text) };
+  const options = { retryForMs: 600_000, timing: { outagePauseMs: 0 }, onWarning: (text) => warnings.push(text) };
   const reset = (response) => response.destroy();
   const outage = [...new Array(6).fill(error(503, 'SlowDown')), reset];
   const { open } = await scripted(context, [...outage, ok('whole'), reset]);

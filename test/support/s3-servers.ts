@@ -2,9 +2,9 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
-import { tmpdir } from 'node:os';
+import { devNull, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { AwsClient } from 'aws4fetch';
+import type { TestContext } from 'node:test';
 import { freePortRange } from './processes/free-ports.js';
 import { until } from './until.js';
 
@@ -29,6 +29,24 @@ export function loopbackVariables(port: number): Record<string, string> {
     AWS_REGION: 'us-east-1',
     AWS_ENDPOINT_URL: `http://127.0.0.1:${port}`,
     AWS_ENDPOINT_URL_S3: '',
+    AWS_EC2_METADATA_DISABLED: 'true',
+    AWS_PROFILE: '',
+    AWS_CONFIG_FILE: devNull,
+    AWS_SHARED_CREDENTIALS_FILE: devNull,
+    AWS_WEB_IDENTITY_TOKEN_FILE: '',
+    AWS_CONTAINER_CREDENTIALS_FULL_URI: '',
+    AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: '',
+  };
+}
+
+/** Returns a function that sets variables of this process until the test ends. */
+export function variableSetter(context: TestContext): (variables: Readonly<Record<string, string>>) => void {
+  const original = process.env;
+  context.after(() => {
+    process.env = original;
+  });
+  return (variables) => {
+    process.env = { ...original, ...variables };
   };
 }
 
@@ -72,9 +90,18 @@ export async function startS3(
 
 async function createBucket(port: number): Promise<boolean> {
   const credentials = { accessKeyId: ACCESS_KEY, secretAccessKey: SECRET_KEY };
-  const client = new AwsClient({ ...credentials, service: 's3', region: 'us-east-1', retries: 0 });
-  await client.fetch(`http://127.0.0.1:${port}/backups`, { method: 'PUT' });
-  return (await client.fetch(`http://127.0.0.1:${port}/backups/ready`, { method: 'PUT', body: 'ready' })).ok;
+  process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] = 'true';
+  const { S3 } = await import('@aws-sdk/client-s3');
+  const endpoint = `http://127.0.0.1:${port}`;
+  const client = new S3({ credentials, endpoint, forcePathStyle: true, region: 'us-east-1', maxAttempts: 1 });
+  try {
+    // A kept folder already has the bucket.
+    await client.createBucket({ Bucket: 'backups' }).catch(() => undefined);
+    await client.putObject({ Bucket: 'backups', Key: 'ready', Body: 'ready' });
+    return true;
+  } finally {
+    client.destroy();
+  }
 }
 
 function rcloneArguments(port: number): string[] {

@@ -2,12 +2,12 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { nameLookups } from '../../blocking-io/index.js';
 
 export interface HttpRequest {
-  readonly method: 'GET' | 'PUT' | 'POST' | 'DELETE';
-  readonly headers?: Readonly<Record<string, string>>;
-  readonly body?: Buffer | undefined;
-  readonly signal?: AbortSignal | undefined;
+  readonly method: string;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: Buffer | string | undefined;
+  readonly signal: AbortSignal | undefined;
   /** How long the connection may be silent. A slow transfer has no deadline, because a retry would not be faster. */
-  readonly idleMs?: number | undefined;
+  readonly idleMs: number;
 }
 
 export interface HttpResponse {
@@ -16,12 +16,11 @@ export interface HttpResponse {
   readonly body: Buffer;
 }
 
-export const IDLE_MS = 10_000;
 const RESPONSE_BYTES_MAX = 1024 ** 3;
 
 /** Sends one request. Unlike `fetch`, it does not copy the body, and it can time out on silence. */
 export async function exchange(url: URL, options: HttpRequest): Promise<HttpResponse> {
-  const { method, headers, body, signal, idleMs = IDLE_MS } = options;
+  const { method, headers, body, signal, idleMs } = options;
   const { request } = url.protocol === 'https:' ? await import('node:https') : await import('node:http');
   signal?.throwIfAborted();
   const ended = new AbortController();

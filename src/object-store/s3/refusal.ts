@@ -1,16 +1,17 @@
-import type { Credentials } from './credentials.js';
-import type { HttpResponse } from './http-exchange.js';
-import { rootOf, textOf } from './xml.js';
+import type { S3, S3ServiceException } from '@aws-sdk/client-s3';
+import { ignoreFailure, messageOf } from '../../base/index.js';
 
 /** Why a request failed. */
 export interface Refusal {
   /** The S3 error code, or empty. */
   readonly code: string;
   readonly isTransient: boolean;
-  readonly retryAfterMs: number;
+  readonly hasResponse: boolean;
   /** The cause and its remedy. */
   readonly explanation: string;
 }
+
+export const NOT_S3 = 'the response is not that of an S3 server; check AWS_ENDPOINT_URL';
 
 const REMEDIES: ReadonlyMap<string, string> = new Map([
   ['NoSuchBucket', 'the bucket does not exist; create it or correct the URL'],
@@ -18,7 +19,6 @@ const REMEDIES: ReadonlyMap<string, string> = new Map([
   ['SignatureDoesNotMatch', 'the credentials were rejected; check AWS_SECRET_ACCESS_KEY'],
   ['ExpiredToken', 'the credentials have expired; renew AWS_SESSION_TOKEN, or use a role'],
   ['InvalidToken', 'the credentials were rejected; check AWS_SESSION_TOKEN'],
-  ['RequestTimeTooSkewed', "this machine's clock differs from the server's; correct it"],
   ['AuthorizationHeaderMalformed', 'the signature was rejected; check AWS_REGION and AWS_ACCESS_KEY_ID'],
   [
     'InvalidObjectState',
@@ -26,40 +26,38 @@ const REMEDIES: ReadonlyMap<string, string> = new Map([
   ],
 ]);
 
-const TRANSIENT_CODES = ['RequestTimeout', 'BadDigest', 'IncompleteBody', 'OperationAborted', 'ExpiredToken'];
-const TRANSIENT_STATUSES = [200, 307, 408, 429];
+const TRANSIENT_CODES = ['RequestTimeout', 'BadDigest', 'IncompleteBody', 'OperationAborted'];
 const REASON_LENGTH_MAX = 500;
 
-export function transientFailure(explanation: string): Refusal {
-  return { code: '', isTransient: true, retryAfterMs: 0, explanation };
-}
-
-/** A server that fails after it has sent status 200 puts the error in the body. No backup object is XML. */
-export function isSuccess({ status, body }: HttpResponse): boolean {
-  return (
-    (status === 200 || status === 204) && !/^\s*(<\?xml[^>]*>\s*)?<Error[\s>]/.test(body.toString('utf8', 0, 1024))
-  );
-}
-
-export async function refusalOf(response: HttpResponse, region: string, credentials: Credentials): Promise<Refusal> {
-  const { status, headers, body } = response;
-  const root = await rootOf(body);
-  const code = /^[\w.]{1,64}$/.exec(textOf(root, 'Code'))?.[0] ?? '';
-  const isTransient = status >= 500 || TRANSIENT_STATUSES.includes(status) || TRANSIENT_CODES.includes(code);
-  const actualRegion = headers['x-amz-bucket-region'] || region;
-  const reason = REMEDIES.has(code) ? '' : reasonOf(textOf(root, 'Message'), credentials);
+/** Explains an error of the SDK. */
+export async function refusalOf(error: unknown, client: S3 | undefined): Promise<Refusal> {
+  const { name, message, $response, $fault } = error as S3ServiceException;
+  const status = $response?.statusCode ?? 0;
+  if (name === 'CredentialsProviderError' || $response === undefined || client === undefined) {
+    const advice = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or use a role';
+    const explanation =
+      name === 'CredentialsProviderError' ? `no credentials (${message}); ${advice}` : messageOf(error);
+    return { code: '', isTransient: true, hasResponse: false, explanation };
+  }
+  const code = $fault !== undefined && /^(?!Unknown|NotFound)[\w.]{1,64}$/.test(name) ? name : '';
+  if (status < 300) return { code, isTransient: true, hasResponse: false, explanation: NOT_S3 };
+  const isTransient = status >= 500 || status === 408 || status === 429 || TRANSIENT_CODES.includes(code);
+  const region = await client.config.region();
+  const actualRegion = $response.headers['x-amz-bucket-region'] || region;
+  const reason = code === '' || REMEDIES.has(code) ? '' : await reasonOf(message, client);
   const remedy =
     actualRegion !== region && status <= 400
       ? `the bucket is in another region; set AWS_REGION=${actualRegion}`
       : (REMEDIES.get(code) ?? remedyOfStatus(status, isTransient, reason));
-  const retryAfterMs = 1000 * Number(headers['retry-after']) || 0;
   const explanation = `${remedy} (HTTP ${status}${code && ` ${code}`}${reason && `: ${reason}`})`;
-  return { code, isTransient, retryAfterMs, explanation };
+  return { code, isTransient, hasResponse: true, explanation };
 }
 
 /** A server's message can quote the credentials or the signature. Returns an empty string if it adds nothing. */
-function reasonOf(message: string, { accessKeyId, secretAccessKey, sessionToken }: Credentials): string {
-  if (/^(access ?denied|forbidden)\.?$/i.test(message)) return '';
+async function reasonOf(message: string, client: S3): Promise<string> {
+  const credentials = await client.config.credentials().catch(ignoreFailure);
+  if (credentials === undefined || /^(access ?denied|forbidden|UnknownError)\.?$/i.test(message)) return '';
+  const { accessKeyId, secretAccessKey, sessionToken = '' } = credentials;
   return [sessionToken, secretAccessKey, accessKeyId]
     .flatMap((secret) => (secret === '' ? [] : [secret, encodeURIComponent(secret)]))
     .reduce((text, secret) => text.replaceAll(secret, '[hidden]'), message)

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { XmlElement } from '@rgrove/parse-xml';
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import type { ListObjectsV2Output, S3 } from '@aws-sdk/client-s3';
 import { ignoreFailure } from '../../base/index.js';
 import type { BucketLocation } from '../location.js';
 import {
@@ -12,11 +12,21 @@ import {
   sortedByKey,
   unavailable,
 } from '../store.js';
-import type { HttpResponse } from './http-exchange.js';
-import type { Refusal } from './refusal.js';
-import { type S3Options, S3Requests } from './s3-requests.js';
-import { childrenOf, rootOf, textOf } from './xml.js';
+import { NOT_S3, type Refusal, refusalOf } from './refusal.js';
+import { openS3 } from './s3-client.js';
 
+export interface S3Options {
+  /** Cancels the requests in flight and all later ones. */
+  readonly signal?: AbortSignal | undefined;
+  /** How long to retry a request beyond the usual attempts, for a caller that would otherwise lose its work. */
+  readonly retryForMs?: number;
+  /** Called when such retries begin, and once if the bucket keeps deleted objects. */
+  readonly onWarning?: (message: string) => void;
+  /** Tests shorten the waits. */
+  readonly timing?: { readonly idleMs?: number; readonly outagePauseMs?: number };
+}
+
+const OUTAGE_PAUSE_MS = 2000;
 const ARCHIVE_CLASSES = ['GLACIER', 'DEEP_ARCHIVE'];
 /** About half a millisecond of hashing. */
 const HASH_SLICE_BYTES = 256 * 1024;
@@ -25,28 +35,33 @@ const HASH_SLICE_BYTES = 256 * 1024;
 export class S3Store implements ObjectStore {
   readonly url: string;
   private readonly location: BucketLocation;
-  private readonly requests: S3Requests;
-  /** Cleared after its first call. */
-  private warnOfVersions: S3Options['onWarning'];
+  private readonly options: S3Options;
+  private client: Promise<S3> | undefined;
+  /** Until the server has responded, a failure is more likely a wrong setting than an outage. */
+  private hasResponded = false;
+  private hasWarnedOfVersions = false;
 
   constructor(location: BucketLocation, options: S3Options) {
     this.url = `s3://${location.bucket}/${location.prefix}`.slice(0, -1);
     this.location = location;
-    this.requests = new S3Requests(location.bucket, options);
-    this.warnOfVersions = options.onWarning;
+    this.options = options;
   }
 
   async put(key: string, body: Buffer): Promise<void> {
-    // Some servers ignore the SHA-256 headers, but all check this one. The signature covers it.
-    const headers = { 'content-md5': await md5Of(body), 'content-type': 'application/octet-stream' };
-    const outcome = await this.requests.send({ method: 'PUT', target: this.pathOf(key), headers, body, parse: whole });
+    // Some servers ignore the SHA-256 headers, but all check the MD5.
+    const input = { ...this.objectOf(key), Body: body, ContentMD5: await md5Of(body) };
+    const outcome = await this.send((s3) => s3.putObject(input));
     // Each write has a new name, which would make one lasting problem look like many.
     if (!('result' in outcome)) throw unavailable(`cannot write to ${this.url}: ${outcome.explanation}`);
   }
 
   async get(key: string): Promise<Buffer | undefined> {
-    const outcome = await this.requests.send({ method: 'GET', target: this.pathOf(key), parse: whole });
-    if ('result' in outcome) return outcome.result.body;
+    const input = this.objectOf(key);
+    const outcome = await this.send(async (s3) => (await s3.getObject(input)).Body?.transformToByteArray());
+    if ('result' in outcome) {
+      const { buffer, byteOffset, byteLength } = outcome.result ?? new Uint8Array(0);
+      return Buffer.from(buffer, byteOffset, byteLength);
+    }
     if (isMissing(outcome)) return undefined;
     // If the permission to list is limited to a prefix, S3 denies access to a missing object.
     if (outcome.code === 'AccessDenied' && (await this.isListed(key).catch(ignoreFailure)) === false) return undefined;
@@ -54,84 +69,99 @@ export class S3Store implements ObjectStore {
   }
 
   async delete(key: string): Promise<void> {
-    const outcome = await this.requests.send({ method: 'DELETE', target: this.pathOf(key), parse: whole });
+    const input = this.objectOf(key);
+    const outcome = await this.send((s3) => s3.deleteObject(input));
     if (!('result' in outcome)) {
       if (isMissing(outcome)) return;
       throw unavailable(`cannot delete ${this.url}/${key}: ${outcome.explanation}`);
     }
-    if (outcome.result.headers['x-amz-delete-marker'] !== 'true') return;
-    this.warnOfVersions?.(
+    if (outcome.result.DeleteMarker !== true || this.hasWarnedOfVersions) return;
+    this.hasWarnedOfVersions = true;
+    this.options.onWarning?.(
       `${this.url} keeps deleted objects as old versions, so erased events stay in it after their purge. ` +
         'Make sure that a lifecycle rule expires noncurrent versions, or use a bucket without versioning',
     );
-    this.warnOfVersions = undefined;
   }
 
   async list(prefix: string): Promise<ObjectInfo[]> {
     const objects = new Map<string, ObjectInfo>();
     for await (const page of this.pages(checkedPrefix(prefix)))
-      for (const entry of childrenOf(page, 'Contents')) {
-        const key = textOf(entry, 'Key').slice(this.location.prefix.length);
-        const modifiedAt = Date.parse(textOf(entry, 'LastModified'));
-        const isArchived = ARCHIVE_CLASSES.includes(textOf(entry, 'StorageClass'));
-        if (isKey(key)) objects.set(key, { key, bytes: Number(textOf(entry, 'Size')), modifiedAt, isArchived });
+      for (const entry of page.Contents ?? []) {
+        const key = entry.Key?.slice(this.location.prefix.length) ?? '';
+        const isArchived = ARCHIVE_CLASSES.includes(entry.StorageClass ?? '');
+        if (isKey(key))
+          objects.set(key, { key, bytes: entry.Size ?? 0, modifiedAt: Number(entry.LastModified), isArchived });
       }
     return sortedByKey([...objects.values()]);
   }
 
   async folders(prefix: string): Promise<string[]> {
     const names = new Set<string>();
-    for await (const page of this.pages(checkedPrefix(prefix), '&delimiter=%2F'))
-      for (const entry of childrenOf(page, 'CommonPrefixes'))
-        names.add(/([^/]*)\/?$/.exec(textOf(entry, 'Prefix'))?.[1] ?? '');
+    for await (const page of this.pages(checkedPrefix(prefix), '/'))
+      for (const { Prefix = '' } of page.CommonPrefixes ?? []) names.add(/([^/]*)\/?$/.exec(Prefix)?.[1] ?? '');
     return [...names].filter(isKey).sort();
   }
 
   private async isListed(key: string): Promise<boolean> {
     for await (const page of this.pages(key))
-      if (childrenOf(page, 'Contents').some((entry) => textOf(entry, 'Key') === this.location.prefix + key))
-        return true;
+      if (page.Contents?.some(({ Key }) => Key === this.location.prefix + key)) return true;
     return false;
   }
 
-  /** Rejects instead of ending early, because a caller would take the unlisted objects for deleted. */
-  private async *pages(prefix: string, parameters = ''): AsyncGenerator<XmlElement> {
-    const query = `?list-type=2&prefix=${encoded(this.location.prefix + prefix)}${parameters}`;
-    const seen = new Set<string>();
-    for (let token = ''; !seen.has(token); ) {
+  /** Unlike the SDK's paginator, it rejects if it ends early: a caller would take the unlisted objects for deleted. */
+  private async *pages(prefix: string, delimiter?: string): AsyncGenerator<ListObjectsV2Output> {
+    const query = { Bucket: this.location.bucket, Prefix: this.location.prefix + prefix, Delimiter: delimiter };
+    const seen = new Set<string | undefined>();
+    for (let token: string | undefined; !seen.has(token); ) {
       seen.add(token);
-      const target = query + (token && `&continuation-token=${encoded(token)}`);
-      const outcome = await this.requests.send({ method: 'GET', target, parse: pageOf });
+      const input = { ...query, ContinuationToken: token };
+      const outcome = await this.send(async (s3) => {
+        const page = await s3.listObjectsV2(input);
+        if (page.IsTruncated === undefined) throw new Error(NOT_S3);
+        return page;
+      });
       if (!('result' in outcome)) throw unavailable(`cannot list ${this.url}: ${outcome.explanation}`);
-      const page = outcome.result;
-      yield page;
-      if (textOf(page, 'IsTruncated') !== 'true') return;
-      token = textOf(page, 'NextContinuationToken');
+      yield outcome.result;
+      if (!outcome.result.IsTruncated) return;
+      token = outcome.result.NextContinuationToken || undefined;
     }
     throw unavailable(`cannot list ${this.url}: the response is not a complete S3 listing; check AWS_ENDPOINT_URL`);
   }
 
-  private pathOf(key: string): string {
-    return `/${(this.location.prefix + checkedKey(key)).split('/').map(encoded).join('/')}`;
+  private objectOf(key: string): { Bucket: string; Key: string } {
+    return { Bucket: this.location.bucket, Key: this.location.prefix + checkedKey(key) };
   }
-}
 
-function whole(response: HttpResponse): HttpResponse {
-  return response;
-}
-
-async function pageOf({ body }: HttpResponse): Promise<XmlElement | undefined> {
-  const root = await rootOf(body);
-  return root?.name === 'ListBucketResult' ? root : undefined;
+  /** The SDK retries brief failures. This outlasts an outage, if the options ask for that. */
+  private async send<Result>(call: (s3: S3) => Promise<Result>): Promise<{ readonly result: Result } | Refusal> {
+    const { signal, timing, retryForMs = 0, onWarning } = this.options;
+    for (let deadlineMs: number | undefined; ; ) {
+      let client: S3 | undefined;
+      try {
+        this.client ??= openS3(signal, timing?.idleMs);
+        client = await this.client;
+        const result = await call(client);
+        this.hasResponded = true;
+        return { result };
+      } catch (error) {
+        signal?.throwIfAborted();
+        const refusal = await refusalOf(error, client);
+        this.hasResponded ||= refusal.hasResponse;
+        if (!refusal.isTransient || !this.hasResponded || retryForMs === 0) return refusal;
+        if (deadlineMs === undefined)
+          onWarning?.(`${this.url}: ${refusal.explanation}. Retrying for up to ${retryForMs / 60_000} minutes`);
+        deadlineMs ??= performance.now() + retryForMs;
+        if (performance.now() >= deadlineMs) return refusal;
+      }
+      await sleep(timing?.outagePauseMs ?? OUTAGE_PAUSE_MS, undefined, { signal }).catch(() =>
+        signal?.throwIfAborted(),
+      );
+    }
+  }
 }
 
 function isMissing({ code, isTransient }: Refusal): boolean {
   return code === 'NoSuchKey' && !isTransient;
-}
-
-/** Escapes as the signature does, which is stricter than `encodeURIComponent`. */
-function encoded(text: string): string {
-  return encodeURIComponent(text).replace(/[!'()*]/g, (each) => `%${each.charCodeAt(0).toString(16).toUpperCase()}`);
 }
 
 async function md5Of(body: Buffer): Promise<string> {

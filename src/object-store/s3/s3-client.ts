@@ -1,0 +1,91 @@
+/** Configures the AWS SDK, which signs and retries requests and finds the credentials. */
+import { Readable } from 'node:stream';
+import type { S3 } from '@aws-sdk/client-s3';
+import type { HttpRequest as SdkRequest } from '@smithy/core/protocols';
+import { messageOf } from '../../base/index.js';
+import { exchange, type HttpResponse } from './http-exchange.js';
+
+const ATTEMPTS = 4;
+const IDLE_MS = 10_000;
+/** The slowest link that a first attempt allows for, which is about 0.8 Mbit/s. */
+const BYTES_PER_IDLE_PERIOD = 1024 ** 2;
+
+/** An empty variable counts as unset. A value from a Kubernetes Secret often ends in a line break. */
+function variable(name: string): string | undefined {
+  return process.env[`AWS_${name}`]?.trim() || undefined;
+}
+
+/** Loads the SDK, which takes about 20 MB. `signal` cancels all requests. */
+export async function openS3(signal: AbortSignal | undefined, idleMs = IDLE_MS): Promise<S3> {
+  // Its warning announces that later versions need Node.js 22, but ours is pinned.
+  process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
+  const [sdk, { loadConfig }] = await Promise.all([import('@aws-sdk/client-s3'), import('@smithy/core/config')]);
+  const setting = (value: string | undefined, key: string): Promise<string> =>
+    loadConfig({ environmentVariableSelector: () => value, configFileSelector: (found) => found[key], default: '' })();
+  const endpoint = await setting(variable('ENDPOINT_URL_S3') ?? variable('ENDPOINT_URL'), 'endpoint_url');
+  if (endpoint !== '' && !/^https?:\/\/[^@?#]+$/i.test(endpoint))
+    throw new Error('AWS_ENDPOINT_URL is not a valid endpoint; use a form such as https://s3.example.com');
+  const accessKeyId = variable('ACCESS_KEY_ID');
+  const secretAccessKey = variable('SECRET_ACCESS_KEY');
+  const sessionToken = variable('SESSION_TOKEN') ?? '';
+  const client = new sdk.S3({
+    // Without a region, the SDK would ask the EC2 metadata service.
+    region: (await setting(variable('REGION') ?? variable('DEFAULT_REGION'), 'region')) || 'us-east-1',
+    ...(endpoint && { endpoint, forcePathStyle: true }),
+    ...(accessKeyId && secretAccessKey && { credentials: { accessKeyId, secretAccessKey, sessionToken } }),
+    maxAttempts: ATTEMPTS,
+    // Many servers lack these newer parts of the protocol.
+    requestChecksumCalculation: 'WHEN_REQUIRED',
+    responseChecksumValidation: 'WHEN_REQUIRED',
+    expectContinueHeader: false,
+    requestHandler: { handle: (request: SdkRequest) => send(request, signal, idleMs) },
+  });
+  // Hashing a large body in one piece would block the event loop. The signature covers its MD5 instead.
+  client.middlewareStack.add(
+    (next) => (call) => {
+      (call.request as SdkRequest).headers['x-amz-content-sha256'] = 'UNSIGNED-PAYLOAD';
+      return next(call);
+    },
+    { step: 'build' },
+  );
+  return client;
+}
+
+/** Replaces the SDK's transport, whose name lookups and timeouts cannot be set for each request. */
+async function send(
+  request: SdkRequest,
+  signal: AbortSignal | undefined,
+  baseMs: number,
+): Promise<{ response: object }> {
+  const { buildQueryString, HttpResponse: SdkResponse } = await import('@smithy/core/protocols');
+  const { protocol, hostname, port, path, query, method, headers, body } = request;
+  const url = new URL(`${protocol}//${hostname}${port ? `:${port}` : ''}${path}?${buildQueryString(query)}`);
+  try {
+    const response = await exchange(url, { method, headers, body, signal, idleMs: idleMsOf(request, baseMs) });
+    const fields = { headers: response.headers as Record<string, string>, body: Readable.from([response.body]) };
+    return { response: new SdkResponse({ statusCode: statusOf(response), ...fields }) };
+  } catch (error) {
+    signal?.throwIfAborted();
+    const cause = messageOf(error instanceof AggregateError ? error.errors[0] : error);
+    const message = `${url.origin} is unreachable (${cause}); check the network and AWS_ENDPOINT_URL`;
+    throw Object.assign(new Error(message), { $retryable: {} });
+  }
+}
+
+/** A server that fails after it has sent status 200 puts the error in the body. No backup object is XML. */
+function statusOf({ status, body }: HttpResponse): number {
+  const isLateError = status === 200 && /^\s*(<\?xml[^>]*>\s*)?<Error[\s>]/.test(body.toString('utf8', 0, 1024));
+  // A new bucket redirects until its name has propagated.
+  return isLateError || status === 307 ? 503 : status;
+}
+
+/**
+ * A buffering proxy is silent while it transfers an object. Small writes and listings keep the short timeout, so that
+ * another node soon takes over from one that is cut off.
+ */
+function idleMsOf({ method, query, headers, body }: SdkRequest, baseMs: number): number {
+  const attempt = Number(/attempt=(\d+)/.exec(headers['amz-sdk-request'] ?? '')?.[1] ?? 1);
+  const factor = 2 ** (attempt - 1);
+  if (method === 'GET' && query['list-type'] === undefined) return baseMs * factor;
+  return Math.round(baseMs * (1 + (factor * (body?.length ?? 0)) / BYTES_PER_IDLE_PERIOD));
+}
