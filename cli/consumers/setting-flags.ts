@@ -2,6 +2,7 @@
 import type { Command } from 'commander';
 import {
   DURATION_UNITS,
+  exactQuantity,
   GROUP_SETTINGS,
   type GroupSettingDefinition,
   type GroupSettingName,
@@ -17,7 +18,8 @@ export function addSettingFlags(
   for (const name of names) {
     const { kind, flag, summary, webhook, default: value }: GroupSettingDefinition = GROUP_SETTINGS[name];
     const help = owner === 'webhook' && typeof webhook === 'string' ? webhook : summary;
-    const [placeholder, shown] = kind === 'duration' ? ['duration', durationText(value)] : ['n', value];
+    const [placeholder, shown] =
+      kind === 'duration' ? ['duration', exactQuantity(value, DURATION_UNITS)] : ['n', value];
     command.option(`--${flag} <${placeholder}>`, `${help} (default: ${shown})`);
   }
   return command;
@@ -37,7 +39,3 @@ export function readSettingFlags<Name extends GroupSettingName>(
 }
 
 /** Uses the largest unit that gives a whole number. */
-function durationText(ms: number): string {
-  const [unit, factor] = DURATION_UNITS.printed.findLast(([, each]) => ms % each === 0) ?? ['ms', 1];
-  return `${ms / factor}${unit}`;
-}

@@ -5,6 +5,7 @@ import { promisify } from 'node:util';
 import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../src/base/index.js';
 import { asUtf8 } from '../../src/codecs/text/index.js';
 import { statusOf } from '../../src/platform/index.js';
+import { LineBuffer } from './line-buffer.js';
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;
@@ -62,34 +63,27 @@ export async function* linesOf(
   chunks: AsyncIterable<Uint8Array>,
   maxBytes: number,
 ): AsyncGenerator<Uint8Array[], void, undefined> {
-  let parts: Uint8Array[] = [];
-  let partBytes = 0;
+  const buffer = new LineBuffer(maxBytes);
   let lineNumber = 1;
   for await (const chunk of chunks) {
-    const lines: Uint8Array[] = [];
-    let start = 0;
-    for (let end = chunk.indexOf(LINE_FEED); end >= 0; end = chunk.indexOf(LINE_FEED, start)) {
-      const rest = chunk.subarray(start, end);
-      lines.push(withoutCarriageReturn(parts.length === 0 ? rest : Buffer.concat([...parts, rest])));
-      parts = [];
-      partBytes = 0;
-      lineNumber++;
-      start = end + 1;
-    }
-    if (start < chunk.byteLength) {
-      parts.push(chunk.subarray(start));
-      partBytes += chunk.byteLength - start;
-    }
+    const lines = split(buffer.take(chunk, '\n'));
     if (lines.length > 0) yield lines;
-    // The last byte may be the `\r` of a line end.
-    if (partBytes > maxBytes + 1)
-      throw new FlotillaError('MESSAGE_TOO_LARGE', `line ${lineNumber} is longer than ${maxBytes} bytes`);
+    lineNumber += lines.length;
+    buffer.checkLength(lineNumber);
   }
-  if (parts.length > 0) yield [withoutCarriageReturn(Buffer.concat(parts))];
+  const last = buffer.end();
+  if (last !== undefined) yield split(last);
 }
 
-function withoutCarriageReturn(line: Uint8Array): Uint8Array {
-  return line.at(-1) === CARRIAGE_RETURN ? line.subarray(0, -1) : line;
+function split(block: Buffer | undefined): Uint8Array[] {
+  const lines: Uint8Array[] = [];
+  for (let start = 0; block !== undefined && start <= block.length; ) {
+    const found = block.indexOf(LINE_FEED, start);
+    const end = found < 0 ? block.length : found;
+    lines.push(block.subarray(start, block[end - 1] === CARRIAGE_RETURN ? end - 1 : end));
+    start = end + 1;
+  }
+  return lines;
 }
 
 /** A value parsed from one line. */

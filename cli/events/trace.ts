@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { DURATION_UNITS, oneLine } from '../../src/base/index.js';
+import { DURATION_UNITS, oneLine, roundedQuantity } from '../../src/base/index.js';
 import type { Trace, TracedEvent } from '../../src/client/index.js';
 import { parseEventId } from '../../src/event/index.js';
 import { clientCommand, Settings, withReader } from '../io/options.js';
@@ -82,7 +82,5 @@ function lineOf({ id, namespace, type }: TracedEvent, time: string, end: string,
 /** Formats the time from the root to an event, such as `+1.5 s`. It can be negative, since clocks may go back. */
 function elapsed(event: TracedEvent, root: TracedEvent): string {
   const ms = event.timestamp.getTime() - root.timestamp.getTime();
-  const length = Math.abs(ms);
-  const [unit, factor] = DURATION_UNITS.printed.findLast(([, each]) => length >= each) ?? ['ms', 1];
-  return `${ms < 0 ? '-' : '+'}${factor === 1 ? length : (length / factor).toFixed(1)} ${unit}`;
+  return `${ms < 0 ? '-' : '+'}${roundedQuantity(Math.abs(ms), DURATION_UNITS)}`;
 }

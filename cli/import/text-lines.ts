@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
-import { FlotillaError, invalidArgument } from '../../src/base/index.js';
+import { invalidArgument } from '../../src/base/index.js';
 import { asUtf8, hasByteOrderMark } from '../../src/codecs/text/index.js';
+import { LineBuffer } from '../events/line-buffer.js';
 import { JSON_LINE_BYTES } from '../events/lines.js';
 import type { InputOptions } from './input.js';
 
@@ -29,27 +30,20 @@ export async function* textLinesOf(
   chunks: AsyncIterable<Uint8Array>,
   { encoding, format }: InputOptions,
 ): AsyncGenerator<Lines> {
-  let parts: Buffer[] = [];
-  let partBytes = 0;
+  const buffer = new LineBuffer(JSON_LINE_BYTES);
   let firstLine = 1;
   let lineBreak = format === 'ascii' ? ASCII_SEPARATORS.row : undefined;
   for await (const chunk of asUtf8(encoding === undefined ? chunks : converted(chunks, encoding), 'input')) {
     for (let at = 0; at < chunk.length; at += BLOCK_BYTES) {
       const block = Buffer.from(chunk.buffer, chunk.byteOffset + at, Math.min(BLOCK_BYTES, chunk.length - at));
       lineBreak ??= lineBreakOf(block.toString('latin1'), format);
-      const end = block.lastIndexOf(lineBreak);
-      if (end >= 0) {
-        firstLine += yield* decoded(Buffer.concat([...parts, block.subarray(0, end)]), lineBreak, firstLine, true);
-        [parts, partBytes] = [[], 0];
-      }
-      parts.push(block.subarray(end + 1));
-      partBytes += block.length - end - 1;
-      if (partBytes > JSON_LINE_BYTES + 1)
-        throw new FlotillaError('MESSAGE_TOO_LARGE', `line ${firstLine} is longer than ${JSON_LINE_BYTES} bytes`);
+      const lines = buffer.take(block, lineBreak);
+      if (lines !== undefined) firstLine += yield* decoded(lines, lineBreak, firstLine, true);
+      buffer.checkLength(firstLine);
     }
   }
-  if (partBytes > 0)
-    yield* decoded(Buffer.concat(parts), format === 'ascii' ? ASCII_SEPARATORS.row : '\n', firstLine, false);
+  const last = buffer.end();
+  if (last !== undefined) yield* decoded(last, format === 'ascii' ? ASCII_SEPARATORS.row : '\n', firstLine, false);
 }
 
 /** Excel's "CSV (Macintosh)" ends lines with CR alone. In JSON, that is only white space. */

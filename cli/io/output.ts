@@ -6,6 +6,7 @@ import {
   maskSecrets,
   messageOf,
   oneLine,
+  roundedQuantity,
   SIZE_UNITS,
   stringifyJson,
 } from '../../src/base/index.js';
@@ -146,8 +147,7 @@ const CLEARED_LINE = '\r\x1b[K';
 
 /** Formats a human-readable size, such as `1.5 GiB`. */
 export function sizeText(bytes: number): string {
-  const [unit, factor] = SIZE_UNITS.printed.findLast(([, each]) => bytes >= each) ?? ['B', 1];
-  return factor === 1 ? `${bytes} B` : `${(bytes / factor).toFixed(1)} ${unit}`;
+  return roundedQuantity(bytes, SIZE_UNITS);
 }
 
 /** Like {@link alignedLines}, but returns one string of newline-terminated lines. */

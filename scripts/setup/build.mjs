@@ -199,6 +199,8 @@ async function bundleNode(root, made) {
     bundle: true,
     packages: 'external',
     external: [join(made, 'client.cjs')],
+    // This package is only an ES module, so a path makes it part of the bundle.
+    alias: { tinyqueue: './node_modules/tinyqueue/index.js' },
     supported: { 'dynamic-import': false },
     // Worker threads are found relative to the module, and their files are in bin.
     define: { 'import.meta.url': 'moduleUrl' },

@@ -20,25 +20,17 @@ export function writeUint64(view: DataView, offset: number, value: number): void
   view.setUint32(offset + 4, Math.floor(value / TWO_POW_32), true);
 }
 
-/** The inverse of {@link writeUint64}; above 2^53 the result is not exact and fails `Number.isSafeInteger`. */
-export function readUint64(view: DataView, offset: number): number {
-  const low = view.getUint32(offset, true);
-  const high = view.getUint32(offset + 4, true);
-  // Avoid floating-point arithmetic for small values. It would make V8 allocate the result on the heap, along with
-  // every number derived from it.
-  return high === 0 ? low : low + high * TWO_POW_32;
-}
-
 /** Reads a little-endian uint32. For a few fields, this is cheaper than creating a DataView. */
 export function uint32At(bytes: Uint8Array, at: number): number {
   const low = (bytes[at] ?? 0) | ((bytes[at + 1] ?? 0) << 8) | ((bytes[at + 2] ?? 0) << 16);
   return (low | ((bytes[at + 3] ?? 0) << 24)) >>> 0;
 }
 
-/** Like {@link readUint64}, without a DataView. */
+/** The inverse of {@link writeUint64}; above 2^53 the result is not exact and fails `Number.isSafeInteger`. */
 export function uint64At(bytes: Uint8Array, at: number): number {
   const low = uint32At(bytes, at);
   const high = uint32At(bytes, at + 4);
+  // Floating-point arithmetic would make V8 allocate the result on the heap, along with every number derived from it.
   return high === 0 ? low : low + high * TWO_POW_32;
 }
 

@@ -21,7 +21,6 @@ export * from './group-settings.js';
 export * from './host-address.js';
 export * from './identifiers.js';
 export * from './limits.js';
-export * from './min-heap.js';
 export * from './nested-json.js';
 export * from './package-version.js';
 export * from './page.js';

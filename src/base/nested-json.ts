@@ -1,6 +1,11 @@
 import { isError } from './errors.js';
 import { LIMITS } from './limits.js';
 
+/** Whether a JSON value is an object, and neither an array nor null. */
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null && !Array.isArray(value);
+}
+
 /** Whether arrays and objects are nested more than `levels` deep. Recurses no deeper than that. */
 export function isDeeperThan(levels: number, value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false;

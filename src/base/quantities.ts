@@ -89,6 +89,19 @@ export function parseQuantity(written: string, units: Units): number | undefined
   return total;
 }
 
+/** Formats a quantity so that it can be parsed again, such as `90s` or `64MiB`. */
+export function exactQuantity(value: number, { printed }: Units): string {
+  const [unit = '', factor = 1] =
+    printed.findLast(([, each]) => value >= each && value % each === 0) ?? printed[0] ?? [];
+  return `${value / factor}${unit}`;
+}
+
+/** Formats a quantity for people, such as `1.5 GiB`. */
+export function roundedQuantity(value: number, { printed }: Units): string {
+  const [unit = '', factor = 1] = printed.findLast(([, each]) => value >= each) ?? printed[0] ?? [];
+  return `${factor === 1 ? Math.round(value) : (value / factor).toFixed(1)} ${unit}`;
+}
+
 /** Explains why {@link parseQuantity} rejected an ambiguous text, as a suffix for an error message. May be empty. */
 export function quantityHint(text: string, { ambiguous }: Units): string {
   if (ambiguous?.[0].test(text.trim())) return `; ${ambiguous[1]}`;

@@ -6,10 +6,6 @@ export type Dialect = 'draft-07' | '2019-09' | '2020-12' | 'undeclared';
 
 export type SchemaObject = Readonly<Record<string, unknown>>;
 
-export function isObject(value: unknown): value is SchemaObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
 const DIALECT = /^https?:\/\/json-schema\.org\/(?:(draft-07)|draft\/(2019-09|2020-12))\/schema#?$/;
 
 /** Throws {@link SchemaError} if the schema declares an unsupported dialect. */

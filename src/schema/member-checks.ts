@@ -2,7 +2,8 @@
  * Implements `contains`, `unevaluatedItems` and `unevaluatedProperties`. Ajv gives wrong results for them, because it
  * tracks evaluated items as a count and ignores an `if` without branches.
  */
-import { isObject, type SchemaObject } from './dialects.js';
+import { isRecord } from '../base/index.js';
+import type { SchemaObject } from './dialects.js';
 import { type Effort, KEY_STEPS } from './effort.js';
 import type { Patterns } from './patterns.js';
 import { type Applied, appliedBy, type Subschema } from './subschemas.js';
@@ -41,7 +42,7 @@ function unevaluated(schema: Subschema, rest: Applied, evaluator: Evaluator): Ch
   const isItems = rest.keyword === 'unevaluatedItems';
   const reason = `is not allowed by ${rest.keyword}`;
   return (value) => {
-    if (!(isItems ? Array.isArray(value) : isObject(value))) return undefined;
+    if (!(isItems ? Array.isArray(value) : isRecord(value))) return undefined;
     const members = value as SchemaObject;
     const keys = new Set(Object.keys(members));
     evaluator.effort.spend(2 * KEY_STEPS * (1 + keys.size));
@@ -103,7 +104,7 @@ function satisfiedInPlace(parent: Subschema, applied: Applied, { members, evalua
     case 'if':
       return holds() ? [applied, ...appliedBy(parent, 'then')] : appliedBy(parent, 'else');
     case 'dependencies':
-      return isObject(members) && Object.hasOwn(members, applied.name) ? [applied] : [];
+      return isRecord(members) && Object.hasOwn(members, applied.name) ? [applied] : [];
     default:
       return [];
   }

@@ -1,6 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
+import { isRecord } from '../base/index.js';
 import { excerpt } from '../event/index.js';
-import { below, type Dialect, dialectOf, isObject, LISTED, NAMED, type SchemaObject, SINGLE } from './dialects.js';
+import { below, type Dialect, dialectOf, LISTED, NAMED, type SchemaObject, SINGLE } from './dialects.js';
 import { SchemaError } from './schema-error.js';
 
 /** The root, or a subschema with an `$id`. References inside it are relative to it. */
@@ -69,12 +70,12 @@ export class References {
 
   private index(found: Located): Located {
     const { value } = found;
-    if (!isObject(value)) return found;
+    if (!isRecord(value)) return found;
     const located = this.identify(found, value);
     this.subschemas.set(value, located);
     for (const [keyword, content] of Object.entries(value)) {
       const isList = Array.isArray(content) && (LISTED.has(keyword) || keyword === 'items');
-      if (isList || (DEFINITIONS.has(keyword) && isObject(content))) {
+      if (isList || (DEFINITIONS.has(keyword) && isRecord(content))) {
         const container = this.child(located, keyword);
         for (const key of Object.keys(content)) this.index(this.child(container, key));
       } else if (SINGLE.has(keyword)) this.index(this.child(located, keyword));

@@ -1,5 +1,5 @@
-import { LIMITS } from '../base/index.js';
-import { ASSERTIONS, type Dialect, isObject, LISTED, meaningOf, NAMED, SINGLE } from './dialects.js';
+import { isRecord, LIMITS } from '../base/index.js';
+import { ASSERTIONS, type Dialect, LISTED, meaningOf, NAMED, SINGLE } from './dialects.js';
 import { type Located, References } from './references.js';
 import { SchemaError } from './schema-error.js';
 
@@ -49,15 +49,15 @@ export class Subschemas {
     this.count();
     const known = this.known.get(value);
     if (known !== undefined) return known;
-    if (typeof value !== 'boolean' && !isObject(value)) {
+    if (typeof value !== 'boolean' && !isRecord(value)) {
       const advice = Array.isArray(value) && place.endsWith('/items') ? '; in 2020-12, a tuple uses "prefixItems"' : '';
       throw new SchemaError(place, `a schema must be an object, true or false${advice}`);
     }
-    const verdict = isObject(value) ? Object.keys(value).length === 0 || undefined : value;
+    const verdict = isRecord(value) ? Object.keys(value).length === 0 || undefined : value;
     const schema: Subschema = { place, dialect, verdict, assertions: {}, applied: [] };
     this.known.set(value, schema);
     this.all.push(schema);
-    if (!isObject(value)) return schema;
+    if (!isRecord(value)) return schema;
     for (const written of Object.keys(value)) {
       const keyword = meaningOf(written, value, dialect);
       if (keyword !== undefined) this.readKeyword(schema, keyword, this.references.child(located, written));
@@ -108,7 +108,7 @@ function namesIn(keyword: string, { value, place }: Located): string[] {
     throw new SchemaError(place, 'must be an array of at least one schema');
   }
   if (!NAMED.has(keyword)) return [];
-  if (isObject(value)) return Object.keys(value);
+  if (isRecord(value)) return Object.keys(value);
   throw new SchemaError(place, 'must be object');
 }
 

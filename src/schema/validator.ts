@@ -1,7 +1,7 @@
 import type { Ajv, ValidateFunction } from 'ajv';
-import { messageOf, type Work } from '../base/index.js';
+import { isRecord, messageOf, type Work } from '../base/index.js';
 import { compilerWith } from './ajv.js';
-import { isObject, NAMED, type SchemaObject } from './dialects.js';
+import { NAMED, type SchemaObject } from './dialects.js';
 import { Effort, KEY_STEPS } from './effort.js';
 import { type Evaluator, memberChecks } from './member-checks.js';
 import { Patterns } from './patterns.js';
@@ -134,7 +134,7 @@ function chargeBySize(steps: Readonly<Record<'item' | 'key' | 'character', numbe
   return (value) => {
     if (typeof value === 'string') effort.spend(steps.character * value.length);
     else if (Array.isArray(value)) effort.spend(steps.item * value.length);
-    else if (steps.key > 0 && isObject(value))
+    else if (steps.key > 0 && isRecord(value))
       for (const key of Object.keys(value)) effort.spend(steps.key + key.length / 4);
     return undefined;
   };

@@ -2,7 +2,8 @@
  * Replacements for some of Ajv's assertions. Ajv divides in binary floating point, compares array items pairwise, and
  * calls the `valueOf` property of the objects that it compares.
  */
-import { isObject, type SchemaObject } from './dialects.js';
+import { isRecord } from '../base/index.js';
+import type { SchemaObject } from './dialects.js';
 import type { Effort } from './effort.js';
 import { type Check, withDetail } from './violation.js';
 
@@ -43,7 +44,7 @@ function among(allowed: readonly unknown[], reason: string, effort: Effort): Che
 function canonicalText(value: unknown, effort?: Effort): string {
   let text: string;
   if (Array.isArray(value)) text = `[${value.map((item) => canonicalText(item, effort))}]`;
-  else if (isObject(value)) {
+  else if (isRecord(value)) {
     const keys = Object.keys(value).sort();
     text = `{${keys.map((key) => `${JSON.stringify(key)}:${canonicalText(value[key], effort)}`)}}`;
   } else text = typeof value === 'string' ? JSON.stringify(value) : String(value);

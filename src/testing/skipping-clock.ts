@@ -1,4 +1,4 @@
-import { MinHeap } from '../base/index.js';
+import TinyQueue from 'tinyqueue';
 import { type Clock, systemClock, type Timer } from '../raft-group/index.js';
 
 interface Alarm {
@@ -22,7 +22,7 @@ export class SkippingClock implements Clock {
   readonly isExact = true;
   readonly streamClock: Clock | undefined;
   private readonly options: SkippingClockOptions;
-  private readonly alarms = new MinHeap<Alarm>((one, other) => one.dueMs - other.dueMs);
+  private readonly alarms = new TinyQueue<Alarm>([], (one, other) => one.dueMs - other.dueMs);
   private readonly originMs = Date.now() - performance.now();
   /** The real time of the last reading. Adding only the time since then keeps the clock monotonic despite rounding. */
   private realMs = performance.now();
@@ -54,7 +54,7 @@ export class SkippingClock implements Clock {
   after(delayMs: number, run: () => void): Timer {
     const alarm: Alarm = { dueMs: this.nowMs() + Math.max(1, delayMs), run };
     this.alarms.push(alarm);
-    if (this.alarms.min === alarm) this.arm();
+    if (this.alarms.peek() === alarm) this.arm();
     return {
       cancel: () => {
         alarm.run = undefined;
@@ -80,8 +80,8 @@ export class SkippingClock implements Clock {
 
   private get nextMs(): number {
     const { alarms } = this;
-    while (alarms.min !== undefined && alarms.min.run === undefined) alarms.pop();
-    return alarms.min?.dueMs ?? Number.POSITIVE_INFINITY;
+    while (alarms.length > 0 && alarms.peek()?.run === undefined) alarms.pop();
+    return alarms.peek()?.dueMs ?? Number.POSITIVE_INFINITY;
   }
 
   private arm(): void {

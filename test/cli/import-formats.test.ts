@@ -280,3 +280,17 @@ test('a first row that resembles --columns is refused', async () => {
   ])
     assert.deepEqual(warnings, []);
 });
+
+test('JSON and CSV in UTF-32 or unmarked UTF-16 are refused', async () => {
+  const utf16 = (text: string) => Buffer.from(text, 'utf16le');
+  const utf32 = (text: string) => Buffer.from(Uint32Array.from(text, (each) => each.charCodeAt(0)).buffer);
+  for (const text of ['id,note\n1,a\n', '{"id":1,"note":"a"}\n'])
+    for (const bytes of [utf16(text), utf32(text), utf32(`\ufeff${text}`)].flatMap((le) => [
+      le,
+      Buffer.from(le).swap16(),
+    ])) {
+      const { events, error } = await outcomeOf(bytes, ['namespace=/{id}', 'data.note={note}']);
+      assert.deepEqual(events, []);
+      assert.match(error, /^FlotillaError: /);
+    }
+});

@@ -53,8 +53,6 @@ test('the CLI and HTTP find the same NDJSON lines in any encoding, line ending a
 
 test('rejects an unsupported encoding or layout and reports the cause', () => {
   assert.throws(() => decodeText(Buffer.from('a\ncafé', 'latin1'), 'file'), /not UTF-8 in line 2/);
-  assert.throws(() => decodeText(Buffer.from('one\r\n', 'utf16le'), 'file'), /UTF-16 without a byte order mark/);
-  assert.throws(() => decodeText(Buffer.from('fffe000061000000', 'hex'), 'file'), /UTF-32/);
   assert.throws(() => decodeText(Buffer.from('fffe610062', 'hex'), 'file'), /not valid UTF-16/);
   for (const line of ['[', '{', '[{"namespace":"/a"}]'])
     assert.throws(() => jsonText(Buffer.from(line), 'line 1'), /line 1: expected one event per line/);

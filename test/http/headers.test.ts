@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { newEventFromHeaders } from '../../src/codecs/index.js';
 import { conditionsIn } from '../../src/http/events/append.js';
-import { forwardedPrefix, preferred, weightsIn } from '../../src/http/server/headers.js';
+import { forwardedPrefix, preferredType } from '../../src/http/server/headers.js';
 import { decodeTarget } from '../../src/http/server/request-target.js';
 import { credentialIn } from '../../src/http/websocket/json-socket.js';
 import { fc } from '../support/fast-check.js';
@@ -32,19 +32,17 @@ function unlessRefused<Result>(parse: () => Result): Result | undefined {
   }
 }
 
-test('parses q-values regardless of case, spacing and quoted parameters', () => {
-  const item = fc.record({ name: token, weight: fc.nat(4).map((quarters) => quarters / 4), gap: space, note: noise });
-  fc.assert(
-    fc.property(fc.uniqueArray(item, { selector: ({ name }) => name }), (items) => {
-      const header = items
-        .map(({ name, weight, gap, note }) => `${gap}${name.toUpperCase()};x=${quoted(note)}${gap};${gap}Q=${weight}`)
-        .join(',');
-      const weights = new Map(items.map(({ name, weight }) => [name, weight]));
-      assert.deepEqual(weightsIn(header), weights);
-      const [best] = items.filter(({ weight }) => weight > 0).sort((left, right) => right.weight - left.weight);
-      assert.equal(preferred(header, [...weights.keys()]), best?.name);
-    }),
-  );
+test('Accept selects a type by its weight, regardless of case and parameters, but not by a wildcard', () => {
+  const offers = ['text/event-stream', 'application/json'];
+  for (const [accept, type] of [
+    ['Text/Event-Stream; charset=utf-8', offers[0]],
+    ['text/event-stream;note="a,b";q=0.5, application/json', offers[1]],
+    ['*/*, text/event-stream;q=0.1', offers[0]],
+    ['text/event-stream;q=0', undefined],
+    ['*/*', undefined],
+    [undefined, undefined],
+  ])
+    assert.equal(preferredType({ accept }, offers), type, accept);
 });
 
 test('append conditions round-trip through their header', () => {
@@ -109,7 +107,7 @@ test('malformed values are rejected instead of being dropped or altered', () => 
         unlessRefused(() => credentialIn(header)),
         'flotilla',
       );
-      assert.ok([...weightsIn(header).values()].every((weight) => weight >= 0));
+      assert.equal(preferredType({ accept: header }, ['text/plain']), undefined);
       const link = `${unlessRefused(() => forwardedPrefix({ 'x-forwarded-prefix': `/${header}` })) ?? ''}/v1`;
       assert.equal(new URL(link, 'http://localhost').href, `http://localhost${link}`);
     }),

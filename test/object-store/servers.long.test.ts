@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { openObjectStore } from '../../src/object-store/index.js';
-import { scratchDirectory } from '../';
+import { scratchDirectory } from '../storage/fixture.js';
 import { S3_SERVERS, startS3, variableSetter } from '../support/s3-servers.js';
 import { checkStore } from './store-contract.js';
 
@@ -30,7 +30,7 @@ for (const kind of S3_SERVERS)
     assert.deepEqual(await store.folders('many/'), ['0', '1', '2']);
 
     const { AWS_ACCESS_KEY_ID: AccessKeyId, AWS_SECRET_ACCESS_KEY: SecretAccessKey } = env;
-    const file = join(scratchDirectory(context), 'credentials');
+    const file = join(await scratchDirectory(context), 'credentials');
     writeFileSync(file, `[shop]\naws_access_key_id=${AccessKeyId}\naws_secret_access_key=${SecretAccessKey}\n`);
     const role = JSON.stringify({ AccessKeyId, SecretAccessKey, Token: '', Expiration: '2999-01-01T00:00:00Z' });
     const container = createServer((_, response) => response.end(role));
@@ -51,8 +51,8 @@ for (const kind of S3_SERVERS)
     }
   });
 
-test('a node loads no AWS code unless it has a bucket', (context) => {
-  const folder = scratchDirectory(context);
+test('a node loads no AWS code unless it has a bucket', async (context) => {
+  const folder = await scratchDirectory(context);
   const program = `(async () => {
     const { pathToFileURL } = require('node:url');
     const backupUrl = pathToFileURL(process.argv[2]).href;

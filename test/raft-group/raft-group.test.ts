@@ -12,7 +12,7 @@ import {
   LIMITS,
   type LogIndex,
   logIndex,
-  readUint64,
+  uint64At,
   viewOf,
   writeUint64,
 } from '../../src/base/index.js';
@@ -58,7 +58,7 @@ class Sum implements StateMachine {
 
   apply({ kind, index, payload }: CommittedRecord): void {
     invariant(index === this.appliedIndex + 1, 'records are applied in order');
-    if (kind === 'settings') this.total += readUint64(viewOf(payload), 0);
+    if (kind === 'settings') this.total += uint64At(payload, 0);
     this.appliedIndex = index;
   }
 
@@ -92,7 +92,7 @@ class SumAdmission implements Admission<Add, Sum> {
 const SUM_KIND: MachineKind<Add, Sum> = {
   name: 'sum',
   initial: () => new Sum(logIndex(0), 0),
-  decode: (bytes) => new Sum(logIndex(readUint64(viewOf(bytes), 0)), readUint64(viewOf(bytes), 8)),
+  decode: (bytes) => new Sum(logIndex(uint64At(bytes, 0)), uint64At(bytes, 8)),
   admission: () => new SumAdmission(),
   write: (payload, [command]) => writeUint64(viewOf(payload), 0, command?.amount ?? 0),
 };

@@ -2,9 +2,10 @@
  * Replaces this process's timers and clocks with ones that skip to the next timer whenever nothing else can run. Nodes
  * and clients keep their real timeouts, waiting costs nothing, and a busy machine cannot cause a missed deadline.
  */
+
 import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers/promises';
-import { MinHeap } from '../../../src/base/index.js';
+import TinyQueue from 'tinyqueue';
 
 /** Turns of the event loop and readings of the clock take time, so that a loop that waits for the clock ends. */
 const TURN_MS = 0.02;
@@ -16,7 +17,7 @@ const ORIGIN_MS = Date.UTC(2026, 0, 1);
 type Callback = (...args: unknown[]) => void;
 
 const realImmediate = setImmediate;
-const tasks = new MinHeap<Task>((one, other) => one.dueMs - other.dueMs || one.order - other.order);
+const tasks = new TinyQueue<Task>([], (one, other) => one.dueMs - other.dueMs || one.order - other.order);
 let nowMs = 0;
 let created = 0;
 

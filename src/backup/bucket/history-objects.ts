@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import { LRUCache } from 'lru-cache';
 import { runSliced, TimeSlicer } from '../../async/index.js';
 import { FlotillaError, ignoreFailure, LIMITS, type Work } from '../../base/index.js';
 import { type Checkpoint, decodeCheckpoint, type LogRecord } from '../../codecs/index.js';
@@ -31,9 +32,11 @@ export class HistoryObjects {
   readonly unreadable = new Set<string>();
   private readonly bucket: Bucket;
   private readonly slices = new TimeSlicer();
-  /** The bodies of objects that several streams share, least recently used first. */
-  private readonly cache = new Map<string, Buffer>();
-  private cachedBytes = 0;
+  /** The bodies of objects that several streams share. */
+  private readonly cache = new LRUCache<string, Buffer>({
+    maxSize: LIMITS.backupCacheBytes,
+    sizeCalculation: ({ buffer }) => buffer.byteLength + 1,
+  });
 
   constructor(bucket: Bucket, id: string) {
     this.bucket = bucket;
@@ -90,7 +93,7 @@ export class HistoryObjects {
         const bytes = await this.bucket.store.get(key);
         if (bytes === undefined) throw this.missingError(name);
         const content = await decodeObject(key, this.urlOf(name), bytes);
-        this.remember(name, content.body);
+        if (isKind(name, 'delta') || isKind(name, 'shared')) this.cache.set(name, content.body);
         return content as ObjectContent<Header>;
       } catch (error) {
         if (!(error instanceof FlotillaError) || !['DATA_LOSS', 'BACKUP_KEY_MISMATCH'].includes(error.code))
@@ -103,7 +106,6 @@ export class HistoryObjects {
 
   async read({ object, offset, bytes }: Extent): Promise<Buffer> {
     const body = this.cache.get(object) ?? (await this.get(object)).body;
-    this.remember(object, body);
     return body.subarray(offset, offset + bytes);
   }
 
@@ -118,21 +120,5 @@ export class HistoryObjects {
   /** Runs long work without blocking the node's event loop. */
   sliced<Result>(work: Work<Result>): Result | Promise<Result> {
     return runSliced(this.slices, work);
-  }
-
-  private remember(name: string, body: Buffer): void {
-    if (!isKind(name, 'delta') && !isKind(name, 'shared')) return;
-    this.forget(name);
-    this.cachedBytes += body.buffer.byteLength;
-    for (const oldest of this.cache.keys()) {
-      if (this.cachedBytes <= LIMITS.backupCacheBytes) break;
-      this.forget(oldest);
-    }
-    this.cache.set(name, body);
-  }
-
-  private forget(name: string): void {
-    this.cachedBytes -= this.cache.get(name)?.buffer.byteLength ?? 0;
-    this.cache.delete(name);
   }
 }

@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import { memoryOf } from './copied-event.js';
 import type { History } from './history.js';
 
@@ -20,15 +21,18 @@ export interface CachedHistory {
 /** The events of recently used aggregates. The least recently used ones are evicted first. */
 export class HistoryCache {
   readonly limitBytes: number;
-  private readonly entries = new Map<string, CachedHistory>();
-  private bytes = 0;
+  private readonly entries: LRUCache<string, CachedHistory>;
 
   constructor(limitBytes: number) {
     this.limitBytes = limitBytes;
+    this.entries = new LRUCache({
+      maxSize: Math.max(1, limitBytes),
+      sizeCalculation: ({ eventBytes }, key) => ENTRY_OVERHEAD_BYTES + 2 * key.length + eventBytes,
+    });
   }
 
   get(key: string): CachedHistory | undefined {
-    return this.entries.get(key);
+    return this.entries.peek(key);
   }
 
   /**
@@ -36,7 +40,7 @@ export class HistoryCache {
    * which other writers must have appended. It is undefined if there was no read.
    */
   put(key: string, history: History, found?: 'nothing' | 'events'): void {
-    const earlier = this.entries.get(key);
+    const earlier = this.entries.peek(key);
     const isComparable = earlier !== undefined && earlier.history.erasureGeneration === history.erasureGeneration;
     // A concurrent call has stored a newer history.
     if (isComparable && earlier.history.endId > history.endId) return;
@@ -46,24 +50,10 @@ export class HistoryCache {
       ? (earlier?.eventBytes ?? 0) + memoryOf(history.events.slice(known.length))
       : memoryOf(history.events);
     const pending = Math.max(0, (earlier?.readsFirst ?? 0) - Number(found === 'nothing'));
-    this.delete(key);
-    if (sizeOf(key, eventBytes) > this.limitBytes) return;
     this.entries.set(key, { history, eventBytes, readsFirst: found === 'events' ? QUIET_USES : pending });
-    this.bytes += sizeOf(key, eventBytes);
-    for (const oldest of this.bytes > this.limitBytes ? this.entries.keys() : []) {
-      this.delete(oldest);
-      if (this.bytes <= this.limitBytes) break;
-    }
   }
 
   delete(key: string): void {
-    const entry = this.entries.get(key);
-    if (entry === undefined) return;
     this.entries.delete(key);
-    this.bytes -= sizeOf(key, entry.eventBytes);
   }
-}
-
-function sizeOf(key: string, eventBytes: number): number {
-  return ENTRY_OVERHEAD_BYTES + 2 * key.length + eventBytes;
 }

@@ -5,8 +5,8 @@ import {
   finish,
   LIMITS,
   present,
-  readUint64,
   uint32At,
+  uint64At,
   viewOf,
   type Work,
 } from '../../base/index.js';
@@ -83,7 +83,7 @@ interface Columns {
   /** The data length if it is the same for all events. Otherwise each event's start offset, followed by the end. */
   readonly lengths: number | readonly number[];
   readonly data: Buffer | DataBlocks;
-  readonly parents: DataView | undefined;
+  readonly parents: Uint8Array | undefined;
   readonly types: TextColumn | undefined;
   readonly contentTypes: TextColumn | undefined;
   /** Each event's keys and values, alternating. */
@@ -149,9 +149,9 @@ export class BodyReader {
   parentOf(position: number): EventId | undefined {
     const { parents } = this.columns;
     if (parents === undefined) return undefined;
-    const value = readUint64(parents, position * PARENT_BYTES);
+    const value = uint64At(parents, position * PARENT_BYTES);
     if (value === 0) return undefined;
-    return { counter: counter(value), actor: actorId(parents.getUint16(position * PARENT_BYTES + 8, true)) };
+    return { counter: counter(value), actor: actorId(parentActorAt(parents, position)) };
   }
 
   typeOf(position: number): string | undefined {
@@ -415,15 +415,19 @@ function readSchedules(cursor: BodyCursor, count: number): DataView {
   return view;
 }
 
-function readParents(cursor: BodyCursor, count: number): DataView {
-  const view = viewOf(readColumn(cursor, count, PARENT_BYTES, 'parents'));
+function parentActorAt(parents: Uint8Array, position: number): number {
+  return uint32At(parents, position * PARENT_BYTES + 6) >>> 16;
+}
+
+function readParents(cursor: BodyCursor, count: number): Uint8Array {
+  const parents = readColumn(cursor, count, PARENT_BYTES, 'parents');
   for (let event = 0; event < count; event++) {
-    const counterValue = readUint64(view, event * PARENT_BYTES);
-    const actorValue = view.getUint16(event * PARENT_BYTES + 8, true);
+    const counterValue = uint64At(parents, event * PARENT_BYTES);
+    const actorValue = parentActorAt(parents, event);
     if (counterValue > LIMITS.counterMax || (counterValue === 0) !== (actorValue === 0))
       throw malformed(`the parent of event ${event} is ${counterValue}.${actorValue}, which is not an event id`);
   }
-  return view;
+  return parents;
 }
 
 function* readMetadata(cursor: BodyCursor, count: number): Work<NonNullable<Columns['metadata']>> {

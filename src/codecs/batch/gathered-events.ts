@@ -7,8 +7,8 @@ import {
   counter,
   FlotillaError,
   LIMITS,
-  readUint64,
   uint32At,
+  uint64At,
   viewOf,
   writeUint64,
 } from '../../base/index.js';
@@ -96,7 +96,7 @@ export class GatheredEvents {
     this.bytes = bytes;
     this.view = view;
     this.count = count;
-    this.firstCounter = counter(readUint64(view, 8));
+    this.firstCounter = counter(uint64At(bytes, 8));
     this.stamps = stamps;
     this.body = body;
   }
@@ -119,7 +119,7 @@ export class GatheredEvents {
     for (let at = stampsAt; at < bodyAt; at += STAMP_BYTES) {
       end += view.getUint32(at, true);
       const actor = actorId(view.getUint16(at + 4, true));
-      stamps.push({ end, actor, timestampMs: readUint64(view, at + 6) });
+      stamps.push({ end, actor, timestampMs: uint64At(bytes, at + 6) });
     }
     const body = openBody(bytes.subarray(bodyAt));
     const known = stamps.every(({ timestampMs }) => timestampMs <= LATEST_TIMESTAMP_MS);

@@ -2,36 +2,24 @@ import { isUtf8 } from 'node:buffer';
 import { TextDecoder } from 'node:util';
 import { invalidArgument } from '../../base/index.js';
 
-/** UTF-32 comes first, because its little-endian byte order mark starts with that of UTF-16. */
-const MARKS = [
-  ['utf-32', '\xff\xfe\0\0'],
-  ['utf-32', '\0\0\xfe\xff'],
-  ['utf-8', '\xef\xbb\xbf'],
-  ['utf-16le', '\xff\xfe'],
-  ['utf-16be', '\xfe\xff'],
-] as const;
-
-/** JSON, or a complete line, in which every other byte is NUL. */
-const UNMARKED_UTF16 = /^\0?(?:[[{]\0[\s"{]\0|(?:[^\0\n]\0)+\n(?:\0|$))/;
-const SNIFFED_BYTES = 4096;
+const MARKS = { 'utf-8': '\xef\xbb\xbf', 'utf-16le': '\xff\xfe', 'utf-16be': '\xfe\xff' };
 const NOTHING = new Uint8Array(0);
 
-function startOf({ buffer, byteOffset, byteLength }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, byteLength).toString('latin1', 0, SNIFFED_BYTES);
+function markOf(bytes: Uint8Array): [encoding: string, mark: string] | undefined {
+  const start = String.fromCharCode(...bytes.subarray(0, 3));
+  return start === ''
+    ? undefined
+    : Object.entries(MARKS).find(([, mark]) => start.startsWith(mark.slice(0, start.length)));
 }
 
 export function hasByteOrderMark(bytes: Uint8Array): boolean {
-  const start = startOf(bytes);
-  return MARKS.some(([, mark]) => start.startsWith(mark));
+  return bytes.length >= (markOf(bytes)?.[1].length ?? Number.POSITIVE_INFINITY);
 }
 
-/**
- * Converts text from a file, stdin or a request to UTF-8 without a byte order mark. Input without a mark passes through
- * unchanged. Throws INVALID_ARGUMENT for an encoding that it recognizes but cannot decode.
- */
+/** Converts text to UTF-8 without a byte order mark. Input without a mark passes through unchanged. */
 export class Utf8Converter {
   private readonly field: string;
-  /** The input so far, until the encoding is known. */
+  /** The input so far, while it may be the start of a mark. */
   private head: Uint8Array | undefined = NOTHING;
   private utf16: TextDecoder | undefined;
 
@@ -39,8 +27,9 @@ export class Utf8Converter {
     this.field = field;
   }
 
+  /** Throws INVALID_ARGUMENT if text that is marked as UTF-16 is invalid. */
   take(chunk: Uint8Array, isLast = false): Uint8Array {
-    const bytes = this.head === undefined ? chunk : this.detect(this.head, chunk, isLast);
+    const bytes = this.head === undefined ? chunk : this.withoutMark(this.head, chunk, isLast);
     if (this.utf16 === undefined) return bytes;
     try {
       return Buffer.from(this.utf16.decode(bytes, { stream: !isLast }));
@@ -53,16 +42,12 @@ export class Utf8Converter {
     return this.take(NOTHING, true);
   }
 
-  private detect(head: Uint8Array, chunk: Uint8Array, isLast: boolean): Uint8Array {
+  private withoutMark(head: Uint8Array, chunk: Uint8Array, isLast: boolean): Uint8Array {
     const bytes = head.length === 0 ? chunk : Buffer.concat([head, chunk]);
-    const start = startOf(bytes);
-    const isUndecided = !isLast && MARKS.some(([, mark]) => mark.length > start.length && mark.startsWith(start));
-    this.head = isUndecided ? bytes : undefined;
-    if (isUndecided) return NOTHING;
-    const [encoding = 'utf-8', mark = ''] = MARKS.find(([, each]) => start.startsWith(each)) ?? [];
-    if (encoding === 'utf-32') throw invalidArgument(`${this.field}: is UTF-32; save it as UTF-8`);
-    if (mark === '' && UNMARKED_UTF16.test(start))
-      throw invalidArgument(`${this.field}: looks like UTF-16 without a byte order mark; save it as UTF-8`);
+    const [encoding = 'utf-8', mark = ''] = markOf(bytes) ?? [];
+    const isShort = bytes.length < Math.max(1, mark.length);
+    this.head = isShort ? bytes : undefined;
+    if (isShort) return isLast ? bytes : NOTHING;
     if (encoding !== 'utf-8') this.utf16 = new TextDecoder(encoding, { fatal: true, ignoreBOM: true });
     return bytes.subarray(mark.length);
   }

@@ -16,7 +16,7 @@ import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { QueryOf } from '../openapi/schema.js';
 import type { Request, Send } from '../routes/route.js';
 import { type ListWriter, otherFormat, prefixed, streamedList, type TypedResponse } from '../routes/typed-response.js';
-import { preferred } from '../server/headers.js';
+import { preferredType } from '../server/headers.js';
 import { CLOUD_EVENTS_TYPE } from './event-texts.js';
 import { type Gap, type TailSink, tailAcrossGaps } from './gaps.js';
 import { JSON_TYPE, NDJSON_TYPE } from './json-texts.js';
@@ -70,8 +70,8 @@ type EventPage = { readonly events: readonly EventJson[] } & Json<typeof EVENTS_
 
 const FORMATS = [EVENT_STREAM_TYPE, CLOUD_EVENTS_TYPE, NDJSON_TYPE, JSON_TYPE];
 
-export function acceptsEventStream({ accept }: Request['headers']): boolean {
-  return preferred(accept, FORMATS) === EVENT_STREAM_TYPE;
+export function acceptsEventStream(headers: Request['headers']): boolean {
+  return preferredType(headers, FORMATS) === EVENT_STREAM_TYPE;
 }
 
 /** Whether a request looks like that of a browser's `EventSource`, which sends one of these headers or both. */
@@ -81,7 +81,7 @@ export function isEventSource(headers: Request['headers']): boolean {
 
 /** Reads events in the format that the `Accept` header selects. */
 export function read(events: EventUseCases, request: Request, query: ReadQuery): TypedResponse<EventPage> {
-  const format = preferred(request.headers.accept, FORMATS);
+  const format = preferredType(request.headers, FORMATS);
   if (format === EVENT_STREAM_TYPE) return eventStream(events, request, query);
   if (query.onGap === 'continue') throw invalidArgument(`onGap: continue requires "accept: ${EVENT_STREAM_TYPE}"`);
   const { caller, signal } = request;

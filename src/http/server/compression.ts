@@ -1,8 +1,8 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { finished, pipeline, Readable, type Transform, type Writable } from 'node:stream';
 import zlib from 'node:zlib';
+import Negotiator from 'negotiator';
 import { ignoreFailure, invalidArgument } from '../../base/index.js';
-import { preferred } from './headers.js';
 import { EncodingError, zstdFrames } from './zstd-frames.js';
 
 type Decoder = Transform & zlib.Zlib;
@@ -98,8 +98,8 @@ export function isEncodingError(error: unknown): error is Error {
   return error instanceof Error && 'code' in error && /^Z(STD)?_/.test(String(error.code));
 }
 
-export function acceptsGzip({ 'accept-encoding': accepted = '' }: IncomingHttpHeaders): boolean {
-  return preferred(String(accepted), ['gzip']) !== undefined;
+export function acceptsGzip(headers: IncomingHttpHeaders): boolean {
+  return new Negotiator({ headers }).encoding(['gzip']) !== undefined;
 }
 
 /** Returns a stream that compresses its input into the response. */

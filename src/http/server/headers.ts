@@ -1,24 +1,12 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
+import Negotiator from 'negotiator';
 import { invalidArgument } from '../../base/index.js';
 import { excerpt } from '../../event/index.js';
 
-/** The weight of each name in a header such as `Accept` or `Accept-Encoding`. Names are in lowercase. */
-export function weightsIn(header = ''): Map<string, number> {
-  const weights = new Map<string, number>();
-  // A quoted parameter may contain commas and semicolons.
-  for (const item of header.replace(/"(?:[^"\\]|\\.)*"?/g, '""').split(',')) {
-    const [name = '', ...parameters] = item.split(';').map((part) => part.trim().toLowerCase());
-    const weight = Number(parameters.find((each) => /^q=(?:\d+\.?|\d*\.\d+)$/.test(each))?.slice(2) ?? 1);
-    if (name !== '') weights.set(name, Math.max(weight, weights.get(name) ?? 0));
-  }
-  return weights;
-}
-
-/** Returns the offered value to which the header gives the highest weight above zero. Earlier offers win ties. */
-export function preferred(header: string | undefined, offers: readonly string[]): string | undefined {
-  const weights = weightsIn(header);
-  const highest = Math.max(...offers.map((offer) => weights.get(offer) ?? 0));
-  return highest > 0 ? offers.find((offer) => weights.get(offer) === highest) : undefined;
+/** Returns the offered type that `Accept` prefers. Wildcards select none, so that the route's default applies. */
+export function preferredType(headers: IncomingHttpHeaders, offers: readonly string[]): string | undefined {
+  const accepted = new Negotiator({ headers }).mediaTypes().map((type) => type.toLowerCase());
+  return accepted.find((type) => offers.includes(type));
 }
 
 /** The host that the client asked a proxy for, or undefined if the request shows no sign of a proxy. */

@@ -1,4 +1,4 @@
-import { LIMITS } from '../../base/index.js';
+import { DURATION_UNITS, LIMITS, roundedQuantity } from '../../base/index.js';
 import type { Logger } from '../ports.js';
 import type { GroupTime } from './group-time.js';
 import type { PeerClocks } from './peer-clocks.js';
@@ -107,18 +107,11 @@ function latestByVoters(groups: Iterable<Timed>): Iterable<Timed> {
   return latest.values();
 }
 
-/** Formats an offset, such as `12 s ahead`. */
+/** Formats an offset, such as `12.0 s ahead`. */
 function offset(ms: number): string {
   return `${duration(Math.abs(ms))} ${ms > 0 ? 'ahead' : 'behind'}`;
 }
 
-const UNITS = [
-  ['days', 86_400_000],
-  ['hours', 3_600_000],
-  ['minutes', 60_000],
-] as const;
-
 function duration(ms: number): string {
-  const [name, unitMs] = UNITS.find(([, each]) => ms >= 2 * each) ?? ['s', 1000];
-  return `${Number((ms / unitMs).toFixed(1))} ${name}`;
+  return roundedQuantity(ms, DURATION_UNITS);
 }

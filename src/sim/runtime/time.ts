@@ -1,4 +1,4 @@
-import { MinHeap } from '../../base/index.js';
+import TinyQueue from 'tinyqueue';
 import type { Clock, Timer } from '../../raft-group/index.js';
 
 const EPOCH_MS = 1_700_000_000_000;
@@ -15,7 +15,8 @@ export type Schedule = (delayMs: number, run: () => void) => void;
 /** Simulated time. Events run in time order, with ties broken by the order in which they were scheduled. */
 export class EventQueue {
   nowMs = 0;
-  private readonly events = new MinHeap<PlannedEvent>(
+  private readonly events = new TinyQueue<PlannedEvent>(
+    [],
     (left, right) => left.atMs - right.atMs || left.sequence - right.sequence,
   );
   private sequence = 0;
@@ -30,7 +31,7 @@ export class EventQueue {
 
   /** The time of the next event, or Infinity if there is none. */
   get nextMs(): number {
-    return this.events.min?.atMs ?? Number.POSITIVE_INFINITY;
+    return this.events.peek()?.atMs ?? Number.POSITIVE_INFINITY;
   }
 
   runNext(): void {

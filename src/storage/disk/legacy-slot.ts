@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { readUint64, viewOf } from '../../base/index.js';
+import { uint64At, viewOf } from '../../base/index.js';
 
 const HEADER_BYTES = 16;
 const HARD_STATE_BYTES = 16;
@@ -23,23 +23,23 @@ export function decodeLegacySlot<Content>(bytes: Uint8Array): LegacySlot<Content
   const end = HEADER_BYTES + length;
   if ((length !== HARD_STATE_BYTES && length !== MARKER_BYTES) || end + 4 > bytes.byteLength) return undefined;
   if (view.getUint32(end, true) !== crc32(bytes.subarray(0, end))) return undefined;
-  const payload = viewOf(bytes.subarray(HEADER_BYTES, end));
+  const payload = bytes.subarray(HEADER_BYTES, end);
   const content = length === HARD_STATE_BYTES ? hardStateIn(payload) : markerIn(payload);
-  return { format: view.getUint16(0, true), sequence: readUint64(view, 8), content: content as Content };
+  return { format: view.getUint16(0, true), sequence: uint64At(bytes, 8), content: content as Content };
 }
 
-function hardStateIn(payload: DataView): object {
-  const vote = payload.getUint16(8, true);
-  return { term: readUint64(payload, 0), ...(vote === 0 ? {} : { vote }), boot: payload.getUint32(10, true) };
+function hardStateIn(payload: Uint8Array): object {
+  const vote = viewOf(payload).getUint16(8, true);
+  return { term: uint64At(payload, 0), ...(vote === 0 ? {} : { vote }), boot: viewOf(payload).getUint32(10, true) };
 }
 
-function markerIn(payload: DataView): object {
+function markerIn(payload: Uint8Array): object {
   return {
-    index: readUint64(payload, 0),
-    term: readUint64(payload, 8),
-    checksum: payload.getUint32(40, true),
-    commitIndex: readUint64(payload, 16),
-    beginIndex: readUint64(payload, 24),
-    lastSequence: readUint64(payload, 32),
+    index: uint64At(payload, 0),
+    term: uint64At(payload, 8),
+    checksum: viewOf(payload).getUint32(40, true),
+    commitIndex: uint64At(payload, 16),
+    beginIndex: uint64At(payload, 24),
+    lastSequence: uint64At(payload, 32),
   };
 }

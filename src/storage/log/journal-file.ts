@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
-import { crc32 } from '@node-rs/crc32';
-import { FlotillaError, type GroupId, groupId, LIMITS, readUint64, viewOf, writeUint64 } from '../../base/index.js';
+import { crc32 } from 'node:zlib';
+import { FlotillaError, type GroupId, groupId, LIMITS, uint64At, viewOf, writeUint64 } from '../../base/index.js';
 import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../codecs/index.js';
 import { areStampsRequired, type Boots, describeOutdated, JOURNAL_FILE, JOURNAL_WITNESS } from '../directory/index.js';
 import { type Disk, type DiskFile, FileError, readSlots, TwoSlotFile } from '../disk/index.js';
@@ -283,7 +283,7 @@ export function* entriesOf(frame: Uint8Array): Iterable<JournalEntry> {
   for (let at = 0; at + ENTRY_HEADER_BYTES <= frame.byteLength; ) {
     const start = at + ENTRY_HEADER_BYTES;
     const end = start + view.getUint32(at + 8, true);
-    yield { group: groupId(readUint64(view, at)), bytes: frame.subarray(start, end) };
+    yield { group: groupId(uint64At(frame, at)), bytes: frame.subarray(start, end) };
     at = end;
   }
 }

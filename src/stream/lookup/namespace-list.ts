@@ -1,5 +1,6 @@
+import TinyQueue from 'tinyqueue';
 import type { TimeSlices } from '../../async/index.js';
-import { counter, LIMITS, type LogIndex, logIndex, MinHeap } from '../../base/index.js';
+import { counter, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
 import type { NamespaceFilter } from '../../event/index.js';
 import type { LogBegin } from '../../state-machines/stream/index.js';
 import type { NamespaceCount, NamespaceCursor } from '../base/ports.js';
@@ -117,7 +118,7 @@ interface Place {
 
 /** Merges the cursors into one row per namespace. The cursors may cover parts of the log in any order. */
 async function* merged(cursors: readonly NamespaceCursor[], slices: TimeSlices): AsyncGenerator<NamespaceCount> {
-  const places = new MinHeap<Place>((left, right) => Buffer.compare(left.row.name, right.row.name));
+  const places = new TinyQueue<Place>([], (left, right) => Buffer.compare(left.row.name, right.row.name));
   const advance = async (cursor: NamespaceCursor, rows: readonly NamespaceCount[], at: number): Promise<void> => {
     const [current, position] = at < rows.length ? [rows, at] : [await cursor.next(), 0];
     const row = current[position];

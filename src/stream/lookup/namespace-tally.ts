@@ -1,5 +1,6 @@
+import TinyQueue from 'tinyqueue';
 import { runSliced, type TimeSlices } from '../../async/index.js';
-import { advanced, type Counter, counter, LIMITS, logIndex, MinHeap, type Work } from '../../base/index.js';
+import { advanced, type Counter, counter, LIMITS, logIndex, type Work } from '../../base/index.js';
 import { batchesOf, openingStoredBatch } from '../../codecs/index.js';
 import type { EventId, NamespaceFilter, StoredBatch } from '../../event/index.js';
 import { type CommittedLog, type NamespaceCount, type NamespaceCursor, UNSLICED } from '../base/ports.js';
@@ -110,7 +111,7 @@ class Window {
   private readonly max: number;
   private bytes = 0;
   private readonly tallies = new Map<string, Tally>();
-  private readonly greatest = new MinHeap<Tally>((left, right) => Buffer.compare(right.name, left.name));
+  private readonly greatest = new TinyQueue<Tally>([], (left, right) => Buffer.compare(right.name, left.name));
 
   constructor(after: Buffer, max: number) {
     this.after = after;
@@ -124,7 +125,7 @@ class Window {
     const tally = new Tally(text);
     const { name } = tally;
     if (Buffer.compare(name, this.after) <= 0) return undefined;
-    if (!this.isWhole && Buffer.compare(name, this.greatest.min?.name ?? name) > 0) return undefined;
+    if (!this.isWhole && Buffer.compare(name, this.greatest.peek()?.name ?? name) > 0) return undefined;
     this.tallies.set(text, tally);
     this.greatest.push(tally);
     this.bytes += 2 * name.byteLength + NAME_OVERHEAD_BYTES;

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { readUint64, viewOf } from '../../../base/index.js';
+import { uint64At, viewOf } from '../../../base/index.js';
 import {
   follows,
   type LogRecord,
@@ -94,11 +94,10 @@ function continues(before: FoundRecord | undefined, { record }: FoundRecord): bo
 
 /** Skips the payload of each recognized record, because event data may itself contain records. */
 function* recordsIn(content: Uint8Array, first: number, last: number): Generator<FoundRecord> {
-  const view = viewOf(content);
   for (let at = 0; at < content.byteLength; at++) {
     const length = lengthAt(content, at);
     if (length === undefined) continue;
-    const index = readUint64(view, at + 8);
+    const index = uint64At(content, at + 8);
     const bytes = content.subarray(at, at + length);
     const found = index >= first && index <= last ? examineRecord(bytes) : undefined;
     if (found !== undefined) yield found;
@@ -119,7 +118,7 @@ function lengthAt(content: Uint8Array, at: number): number | undefined {
 function consistentBatches(bytes: Uint8Array): StoredBatch[] | undefined {
   if (bytes[1] !== traitsOf('events').code) return undefined;
   const view = viewOf(bytes);
-  const firstCounter = readUint64(view, 24);
+  const firstCounter = uint64At(bytes, 24);
   const batches: StoredBatch[] = [];
   let count = 0;
   const end = bytes.byteLength - (bytes[0] === PURGED_RECORD_FORMAT ? TRAILER_BYTES : 0);

@@ -1,5 +1,4 @@
-// For a block, this is several times faster than zlib's CRC-32.
-import { crc32 } from '@node-rs/crc32';
+import { crc32 } from 'node:zlib';
 import { compressSync, uncompressSync } from 'snappy';
 import { ByteSink, ByteSource, messageOf, uint32At, viewOf } from '../../../base/index.js';
 import { compareKeyAt, copyOfKey, haveSameKey, keyAt, keyEnd, type SortedEntries } from './entries.js';
