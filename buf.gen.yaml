@@ -1,8 +1,8 @@
-# Plain TypeScript interfaces with encode/decode, which use MessageReader and @bufbuild/protobuf's writer.
+# Plain TypeScript interfaces with encode/decode, which use the reader and the writer of @bufbuild/protobuf.
 version: v2
 clean: true
 plugins:
-  - local: [node, scripts/protoc-plugin.mjs]
+  - local: [node, node_modules/ts-proto/protoc-gen-ts_proto]
     out: src/codecs/gen
     opt:
       - esModuleInterop=true

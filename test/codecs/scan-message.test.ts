@@ -1,7 +1,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
+import { fromBinary } from '@bufbuild/protobuf';
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
+import { FieldDescriptorProto_Label, FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { FlotillaError, LIMITS, present } from '../../src/base/index.js';
 import {
   decodeScanned,
@@ -261,4 +263,29 @@ test('rejects invalid UTF-8 in every string field, including metadata keys and v
 test('the last value wins for a duplicate field, and a field with the wrong wire type is skipped', () => {
   assert.deepEqual(namespacesOf(0x0a, 1, 0x61, 0x0a, 1, 0x62), ['b']);
   assert.deepEqual(namespacesOf(0x0a, 1, 0x61, 0x08, 1), ['a']);
+});
+
+test('a message field that arrives in two parts is refused, unless it is repeated', () => {
+  const read = schemaOf('EventService/Read');
+  const number = read.fields.findIndex((field) => field?.name === 'filter');
+  const part = new BinaryWriter().tag(number, WireType.LengthDelimited).bytes(new Uint8Array()).finish();
+  assert.equal(scan(part, read), 1);
+  assert.throws(() => scan([...part, ...part], read), { code: 'INVALID_ARGUMENT', message: /^filter: occurs twice/ });
+  const event = new BinaryWriter().tag(2, WireType.LengthDelimited).bytes(new Uint8Array()).finish();
+  assert.equal(scan([...event, ...event]), 2);
+});
+
+test('no request has a packed field, whose elements the scan would not count', () => {
+  const { file } = fromBinary(
+    FileDescriptorSetSchema,
+    readFileSync(new URL('../../proto/flotilla.binpb', import.meta.url)),
+  );
+  const used = new Set(schemas.values());
+  for (const schema of used) for (const field of schema.fields) if (field?.message) used.add(field.message);
+  for (const schema of used)
+    for (const { name, number, label } of file
+      .flatMap(({ messageType }) => messageType)
+      .find(({ name }) => `flotilla.v1.${name}` === schema.name)?.field ?? [])
+      if (label === FieldDescriptorProto_Label.REPEATED)
+        assert.equal(schema.fields[number]?.wireType, WireType.LengthDelimited, name);
 });

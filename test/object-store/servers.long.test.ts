@@ -57,7 +57,7 @@ test('a node loads no AWS code unless it has a bucket', async (context) => {
     const { pathToFileURL } = require('node:url');
     const backupUrl = pathToFileURL(process.argv[2]).href;
     const store = await require('./dist/node.cjs').open({ dataDir: process.argv[1], backupUrl });
-    await store.append([{ namespace: '/a' }]);
+    await store.client.append([{ namespace: '/a' }]);
     await store.close();
     console.log(Object.keys(require.cache).filter((path) => /@aws|@smithy/.test(path)).length);
   })()`;

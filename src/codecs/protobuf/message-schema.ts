@@ -1,4 +1,14 @@
-import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
+import { fromBinary, toBinary } from '@bufbuild/protobuf';
+import { WireType } from '@bufbuild/protobuf/wire';
+import {
+  type DescriptorProto,
+  type FieldDescriptorProto,
+  FieldDescriptorProto_Label,
+  FieldOptions_JSType,
+  FileDescriptorProtoSchema,
+  FileDescriptorSetSchema,
+  FieldDescriptorProto_Type as Type,
+} from '@bufbuild/protobuf/wkt';
 import { assert, LIMITS, present } from '../../base/index.js';
 
 /** The properties of a field that `scanMessage` needs. */
@@ -13,6 +23,8 @@ export interface FieldSchema {
   /** The limit on its occurrences anywhere in one request. If undefined, only the total field limit applies. */
   readonly max: RepeatedMax | undefined;
   readonly message: MessageSchema | undefined;
+  /** For a message that is not repeated, a bit that no other field of its parent has. Otherwise 0. */
+  readonly singleBit: number;
 }
 
 export interface MessageSchema {
@@ -53,110 +65,59 @@ const SATURATING: ReadonlySet<string> = new Set([
   'flotilla.v1.TraceRequest.limit',
 ]);
 
-/** Integer fields that the generated types represent as strings, to preserve all 64 bits. */
-const EXACT: ReadonlySet<string> = new Set([
-  'flotilla.v1.ProduceRequest.request_id',
-  'flotilla.v1.Settlement.request_id',
-]);
+/** Protobuf groups are not used. */
+function wireTypeOf(type: Type): WireType {
+  if ([Type.STRING, Type.BYTES, Type.MESSAGE].includes(type)) return WireType.LengthDelimited;
+  if ([Type.DOUBLE, Type.FIXED64, Type.SFIXED64].includes(type)) return WireType.Bit64;
+  return [Type.FLOAT, Type.FIXED32, Type.SFIXED32].includes(type) ? WireType.Bit32 : WireType.Varint;
+}
 
-/** The values of FieldDescriptorProto.Type by wire type. Type 10, a protobuf group, is not used. */
-const TYPES: ReadonlyMap<WireType, readonly number[]> = new Map([
-  [WireType.Varint, [3, 4, 5, 8, 13, 14, 17, 18]],
-  [WireType.Bit64, [1, 6, 16]],
-  [WireType.Bit32, [2, 7, 15]],
-  [WireType.LengthDelimited, [9, 11, 12]],
-]);
-const INT64 = 3;
-const UINT64 = 4;
-const REPEATED = 3;
-
-/** The files of a compiled FileDescriptorSet (google/protobuf/descriptor.proto), each still encoded. */
+/** The files of a compiled FileDescriptorSet, each still encoded. */
 export function filesOfDescriptorSet(set: Uint8Array): Buffer[] {
-  return bytesOf(fieldsOf(set), 1).map((file) => Buffer.from(file));
+  const { file } = fromBinary(FileDescriptorSetSchema, set);
+  return file.map((each) => Buffer.from(toBinary(FileDescriptorProtoSchema, each)));
 }
 
 /** Builds the request schema of each method, keyed by a path such as `/flotilla.v1.EventService/Append`. */
 export function requestSchemas(descriptorSet: Uint8Array): ReadonlyMap<string, MessageSchema> {
-  const messages = new Map<string, Fields>();
-  const requests = new Map<string, string>();
-  for (const file of filesOfDescriptorSet(descriptorSet).map(fieldsOf)) {
-    const scope = textOf(file, 2);
-    for (const message of bytesOf(file, 4)) collect(message, scope, messages);
-    for (const service of bytesOf(file, 6).map(fieldsOf)) {
-      for (const method of bytesOf(service, 2).map(fieldsOf))
-        requests.set(`/${scope}.${textOf(service, 1)}/${textOf(method, 1)}`, textOf(method, 2).slice(1));
-    }
-  }
-  const schemas = new Map<string, MessageSchema>();
-  const schemaOf = (name: string): MessageSchema => {
-    const known = schemas.get(name);
-    if (known !== undefined) return known;
-    const schema: MessageSchema = { name, fields: [] };
-    // Register the schema before its fields, because a message can be recursive.
-    schemas.set(name, schema);
-    for (const field of bytesOf(present(messages.get(name), name), 2).map(fieldsOf)) addField(schema, field, schemaOf);
-    return schema;
-  };
-  return new Map([...requests].map(([path, type]) => [path, schemaOf(type)]));
+  const { file: files } = fromBinary(FileDescriptorSetSchema, descriptorSet);
+  const messages = new Map(files.flatMap((file) => withNested(file.package, file.messageType)));
+  const schemas = new Map([...messages.keys()].map((name): [string, MessageSchema] => [name, { name, fields: [] }]));
+  // A reference to a type starts with a dot.
+  const schemaOf = (reference: string): MessageSchema => present(schemas.get(reference.slice(1)), reference);
+  for (const schema of schemas.values())
+    for (const field of messages.get(schema.name)?.field ?? [])
+      addField(schema, field, field.type === Type.MESSAGE ? schemaOf(field.typeName) : undefined);
+  return new Map(
+    files.flatMap(({ package: scope, service }) =>
+      service.flatMap(({ name, method }) =>
+        method.map((each) => [`/${scope}.${name}/${each.name}`, schemaOf(each.inputType)]),
+      ),
+    ),
+  );
 }
 
-/** Collects a message and its nested message types by their full names. */
-function collect(bytes: Uint8Array, scope: string, messages: Map<string, Fields>): void {
-  const message = fieldsOf(bytes);
-  const name = `${scope}.${textOf(message, 1)}`;
-  messages.set(name, message);
-  for (const inner of bytesOf(message, 3)) collect(inner, name, messages);
+function withNested(scope: string, messages: readonly DescriptorProto[]): [string, DescriptorProto][] {
+  return messages.flatMap((message) => {
+    const name = `${scope}.${message.name}`;
+    return [[name, message], ...withNested(name, message.nestedType)];
+  });
 }
 
-function addField(message: MessageSchema, field: Fields, schemaOf: (name: string) => MessageSchema): void {
-  const name = textOf(field, 1);
-  const path = `${message.name}.${name}`;
-  const type = numberOf(field, 5);
-  const typeName = textOf(field, 6);
-  const [wireType] = [...TYPES.keys()].filter((each) => TYPES.get(each)?.includes(type));
-  assert(wireType !== undefined, `${path} has an unsupported field type`);
-  const isRepeatedNumber = numberOf(field, 4) === REPEATED && wireType !== WireType.LengthDelimited;
-  assert(!isRepeatedNumber, `${path}: repeated numeric fields are not supported`);
-  message.fields[numberOf(field, 3)] = {
+function addField(parent: MessageSchema, field: FieldDescriptorProto, message: MessageSchema | undefined): void {
+  const { name, number, type, label, options } = field;
+  const path = `${parent.name}.${name}`;
+  const isSingle = message !== undefined && label !== FieldDescriptorProto_Label.REPEATED;
+  const singles = parent.fields.filter((each) => each?.singleBit).length;
+  assert(singles < 31, `${parent.name} has too many message fields`);
+  parent.fields[number] = {
     name,
-    wireType,
-    wide: (type === INT64 || type === UINT64) && !EXACT.has(path),
-    signed: type === INT64,
+    wireType: wireTypeOf(type),
+    wide: (type === Type.INT64 || type === Type.UINT64) && options?.jstype !== FieldOptions_JSType.JS_STRING,
+    signed: type === Type.INT64,
     saturates: SATURATING.has(path),
     max: REPEATED_MAX[path],
-    message: wireType === WireType.LengthDelimited && typeName !== '' ? schemaOf(typeName.slice(1)) : undefined,
+    message,
+    singleBit: isSingle ? 1 << singles : 0,
   };
-}
-
-type Fields = ReadonlyMap<number, readonly (number | Uint8Array)[]>;
-
-/** Parses a descriptor's varint and length-delimited fields. */
-function fieldsOf(bytes: Uint8Array): Fields {
-  const reader = new BinaryReader(bytes);
-  const fields = new Map<number, (number | Uint8Array)[]>();
-  while (reader.pos < reader.len) {
-    const [number, type] = reader.tag();
-    const values = fields.get(number) ?? [];
-    fields.set(number, values);
-    if (type === WireType.LengthDelimited) values.push(reader.bytes());
-    else if (type === WireType.Varint) values.push(reader.uint32());
-    else reader.skip(type);
-  }
-  return fields;
-}
-
-function bytesOf(fields: Fields, number: number): Uint8Array[] {
-  return (fields.get(number) ?? []).filter((value) => typeof value !== 'number');
-}
-
-function textOf(fields: Fields, number: number): string {
-  return bytesOf(fields, number)
-    .map((bytes) => Buffer.from(bytes).toString('utf8'))
-    .join('');
-}
-
-function numberOf(fields: Fields, number: number): number {
-  const value = fields.get(number)?.at(-1);
-  assert(typeof value === 'number', `a descriptor lacks its field ${number}`);
-  return value;
 }

@@ -52,6 +52,7 @@ class MessageScan {
    */
   message(schema: MessageSchema | undefined, end: number, group: number, depth: number): boolean {
     if (depth > DEPTH_MAX) throw malformedMessage(`messages are nested more than ${DEPTH_MAX} deep`);
+    let seen = 0;
     while (this.at < end) {
       if (++this.fields > this.fieldsMax) return false;
       const tag = this.varint32(end, 'a tag');
@@ -70,8 +71,15 @@ class MessageScan {
         const length = type === WireType.LengthDelimited ? this.varint32(end, 'a length') : widthOf(type, number);
         if (length > end - this.at) throw malformedMessage(`field ${number} extends past the end of its message`);
         if (field?.max !== undefined) this.count(field.max);
-        if (field?.message === undefined) this.at += length;
-        else if (!this.message(field.message, this.at + length, 0, depth + 1)) return false;
+        if (field?.message === undefined) {
+          this.at += length;
+          continue;
+        }
+        // Protobuf merges the parts, but the generated decoder would drop the first.
+        if ((seen & field.singleBit) !== 0)
+          throw invalidArgument(`${field.name}: occurs twice in the request; merge its parts before you send it`);
+        seen |= field.singleBit;
+        if (!this.message(field.message, this.at + length, 0, depth + 1)) return false;
       }
     }
     if (group !== 0) throw malformedMessage(`the group of field ${group} has no end`);

@@ -4,7 +4,6 @@
  */
 export { Dialer } from './dialer.js';
 export { gateReads } from './read-gate.js';
-export { requestMemory } from './request-memory.js';
 export {
   type GrpcServerStream,
   http2ServersOf,

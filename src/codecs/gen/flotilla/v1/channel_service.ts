@@ -5,8 +5,7 @@
 // source: flotilla/v1/channel_service.proto
 
 /* eslint-disable */
-import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
+import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Filter } from "./event_service.js";
 
 export interface Channel {

@@ -5,8 +5,7 @@
 // source: flotilla/v1/event_service.proto
 
 /* eslint-disable */
-import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
+import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import {
   AppendCondition,
   ContentDigest,
@@ -2644,7 +2643,7 @@ export const EventServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64);
+  const num = globalThis.Number(int64.toString());
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

@@ -5,8 +5,7 @@
 // source: flotilla/v1/group_service.proto
 
 /* eslint-disable */
-import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
+import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Event, Receipt } from "./event.js";
 import { AppendRequest, Failure, Filter } from "./event_service.js";
 
@@ -4635,7 +4634,7 @@ export const ExpiredDeliveries: MessageFns<ExpiredDeliveries> = {
 };
 
 function createBasePackedDeliveries(): PackedDeliveries {
-  return { firstDeliveryId: 0, gathered: NO_BYTES };
+  return { firstDeliveryId: 0, gathered: new Uint8Array(0) };
 }
 
 export const PackedDeliveries: MessageFns<PackedDeliveries> = {
@@ -5083,7 +5082,7 @@ export const GroupServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64);
+  const num = globalThis.Number(int64.toString());
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }
@@ -5097,5 +5096,3 @@ interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
 }
-
-const NO_BYTES = new Uint8Array(0);

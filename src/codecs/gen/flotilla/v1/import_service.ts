@@ -5,8 +5,7 @@
 // source: flotilla/v1/import_service.proto
 
 /* eslint-disable */
-import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
+import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { NewEvent, PackedBody, Receipt } from "./event.js";
 import { Filter } from "./event_service.js";
 
@@ -1023,7 +1022,7 @@ export const ImportServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64);
+  const num = globalThis.Number(int64.toString());
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

@@ -5,8 +5,7 @@
 // source: flotilla/v1/peer_service.proto
 
 /* eslint-disable */
-import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
+import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Permission } from "./access_service.js";
 import { AppendCondition, ContentDigest, PackedBody, ProducerStamp } from "./event.js";
 
@@ -3189,7 +3188,7 @@ export const PeerServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64);
+  const num = globalThis.Number(int64.toString());
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

@@ -5,8 +5,7 @@
 // source: flotilla/v1/stream_service.proto
 
 /* eslint-disable */
-import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
+import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { StreamAncestry } from "./event.js";
 
 export enum KeepUnfinished {
@@ -1584,7 +1583,7 @@ export const StreamServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64);
+  const num = globalThis.Number(int64.toString());
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }
