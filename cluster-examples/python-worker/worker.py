@@ -14,16 +14,28 @@ API_KEY = os.environ.get("FLOTILLA_API_KEY")
 GROUPS = "/v1/streams/default/groups"
 GROUP = "word-count"
 ACK_TIMEOUT_MS = int(os.environ.get("ACK_TIMEOUT_MS", "30000"))
+# A response that is cut off, or a proxy's page, is not valid JSON and raises ValueError.
+NETWORK_ERRORS = (OSError, http.client.HTTPException, ValueError)
 
 stopping = threading.Event()
 
 
 class Refused(Exception):
-    """The request had no effect, and repeating it would not help."""
+    """A node has rejected the request, and repeating it would not help."""
 
     def __init__(self, problem):
-        super().__init__(problem["detail"])
+        super().__init__(f"{problem['detail']} ({problem['code']})")
         self.code = problem["code"]
+
+
+def refusal_in(error):
+    """Returns None for a failure that can pass, and for an error page that comes from a proxy instead of a node."""
+    if error.code >= 500 or error.code in (408, 429, 499):
+        return None
+    try:
+        return Refused(json.load(error))
+    except (*NETWORK_ERRORS, KeyError, TypeError):
+        return None
 
 
 def post(path, body, gives_up=lambda: False):
@@ -34,15 +46,16 @@ def post(path, body, gives_up=lambda: False):
     reported = set()
     while not gives_up():
         url = URLS[0]
-        request = urllib.request.Request(url + path, json.dumps(body).encode(), headers)
+        request = urllib.request.Request(url + path, json.dumps(body, allow_nan=False).encode(), headers)
         try:
             with urllib.request.urlopen(request, timeout=5) as response:
                 return json.load(response)
         except urllib.error.HTTPError as error:
-            if error.code < 500 and error.code != 429:
-                raise Refused(json.load(error)) from None
+            refusal = refusal_in(error)
+            if refusal:
+                raise refusal from None
             failure = f"{url} failed: {error}"
-        except (OSError, http.client.HTTPException) as error:
+        except NETWORK_ERRORS as error:
             failure = f"{url} failed: {error}"
         if failure not in reported:
             reported.add(failure)
@@ -65,9 +78,12 @@ def answer(body, gives_up):
 
 def keep_lease(delivery_id, done, lost):
     while not done.wait(ACK_TIMEOUT_MS / 3000):
-        if not answer({"extend": [delivery_id]}, done.is_set):
-            lost.set()
-            return
+        try:
+            if not answer({"extend": [delivery_id]}, done.is_set):
+                lost.set()
+                return
+        except Refused as error:
+            print(f"could not extend the lease: {error}", flush=True)
 
 
 def count_words(event, lost):
@@ -77,21 +93,39 @@ def count_words(event, lost):
     return {"words": len(document["text"].split())}
 
 
+def process(event, delivery_id, lost):
+    """Runs a job and stores its result. Raises if the job fails, or if the node refuses the result."""
+    result = {"namespace": event["namespace"] + "/counted", "data": count_words(event, lost)}
+    # With the key, a repeated request returns the first one's receipt.
+    body = {"acknowledge": [delivery_id], "events": [result], "idempotencyKey": f"{event['id']}/{delivery_id}"}
+    return not lost.is_set() and answer(body, after_ack_timeout())
+
+
+def fail(delivery_id, error):
+    """The reason becomes the job's lastError. Without this answer, the job is retried when its lease ends."""
+    try:
+        return answer({"retry": [{"deliveryId": delivery_id, "error": repr(error)[:1000]}]}, after_ack_timeout())
+    except Refused as refusal:
+        print(f"could not report the failure: {refusal}", flush=True)
+        return False
+
+
+def after_ack_timeout():
+    deadline = time.monotonic() + ACK_TIMEOUT_MS / 1000
+    return lambda: time.monotonic() > deadline
+
+
 def handle(delivery):
     event, delivery_id = delivery["event"], delivery["deliveryId"]
     done, lost = threading.Event(), threading.Event()
     threading.Thread(target=keep_lease, args=(delivery_id, done, lost), daemon=True).start()
     print("started", event["namespace"], flush=True)
     try:
-        result = {"namespace": event["namespace"] + "/counted", "data": count_words(event, lost)}
-        # With the key, a repeated request returns the first one's receipt.
-        body = {"acknowledge": [delivery_id], "events": [result], "idempotencyKey": f"{event['id']}/{delivery_id}"}
+        stored = process(event, delivery_id, lost)
     except Exception as error:
         print(f"failed {event['namespace']}: {error!r}", flush=True)
-        body = {"retry": [{"deliveryId": delivery_id, "error": repr(error)}]}
+        stored = not lost.is_set() and fail(delivery_id, error)
     done.set()
-    deadline = time.monotonic() + ACK_TIMEOUT_MS / 1000
-    stored = not lost.is_set() and answer(body, lambda: time.monotonic() > deadline)
     print("answered" if stored else "abandoned", event["namespace"], flush=True)
 
 

@@ -1,10 +1,44 @@
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { createServer } from 'node:http';
+import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { test } from 'node:test';
+import { type TestContext, test } from 'node:test';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
 import { toArray } from '../../support/to-array.js';
+import { until } from '../../support/until.js';
 import { reaches } from './jobs.js';
+
+function startWorker(context: TestContext, env: Record<string, string>): CommandProcess {
+  const script = join(ROOT, 'cluster-examples/python-worker/worker.py');
+  const worker = new CommandProcess(process.env['PYTHON'] ?? '/usr/bin/python3', [script], { env });
+  context.after(() => worker.kill('SIGKILL'));
+  return worker;
+}
+
+test("the Python worker outlasts a proxy's pages and passing failures, but not a wrong key", async (context) => {
+  const problem = (code: string): string => JSON.stringify({ code, detail: 'why' });
+  const responses: [number, string][] = [
+    [404, '<h1>no backend</h1>'],
+    [403, '{"message":"blocked"}'],
+    [200, '<h1>maintenance</h1>'],
+    [408, ''],
+    [499, problem('CANCELLED')],
+    [503, problem('NO_LEADER')],
+    [401, problem('UNAUTHENTICATED')],
+  ];
+  const proxy = createServer((request, response) => {
+    const [status, body] = responses.shift() ?? [500, ''];
+    request.resume().on('end', () => response.writeHead(status).end(body));
+  });
+  context.after(() => proxy.close());
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const env = { FLOTILLA_URLS: `http://127.0.0.1:${(proxy.address() as AddressInfo).port}` };
+  const { code, stderr } = await startWorker(context, env).result();
+  assert.deepEqual([code, responses], [1, []]);
+  assert.match(stderr, /why \(UNAUTHENTICATED\)/);
+});
 
 test(
   "the Python worker extends, responds once, follows a cancellation, survives its leader's death and stops cleanly",
@@ -14,9 +48,7 @@ test(
     const leader = await cluster.leader();
     const urls = [leader, ...(await cluster.followers())].map(({ port }) => `http://127.0.0.1:${port + 1000}`);
     const env = { FLOTILLA_URLS: urls.join(), ACK_TIMEOUT_MS: '3000' };
-    const script = join(ROOT, 'cluster-examples/python-worker/worker.py');
-    const worker = new CommandProcess(process.env['PYTHON'] ?? '/usr/bin/python3', [script], { env });
-    context.after(() => worker.kill('SIGKILL'));
+    const worker = startWorker(context, env);
     const submit = async (name: string, data: object): Promise<string> => {
       const { id } = await client.produce({ namespace: `/documents/${name}`, data: { text: 'one two', ...data } });
       await worker.waitForOutput(new RegExp(`started /documents/${name}\\n`));
@@ -30,6 +62,13 @@ test(
     const invalid = await submit('invalid', { text: null });
     await worker.waitForOutput(/failed \/documents\/invalid: AttributeError/);
     await group.cancel(invalid);
+
+    await client.setStream({ schemas: { '/documents/*/counted': { properties: { words: { minimum: 1 } } } } });
+    const empty = await submit('empty', { text: '' });
+    await until('the refusal is the reason of the failure', async () =>
+      /SCHEMA_VIOLATION/.test(JSON.stringify(await group.job(empty))),
+    );
+    await group.cancel(empty);
 
     const interrupted = await submit('interrupted', { seconds: 2 });
     await leader.kill();
