@@ -1,5 +1,6 @@
 import dns, { type LookupAddress, type LookupOptions } from 'node:dns';
 import { isIP, type LookupFunction } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { LIMITS } from '../base/index.js';
 import { type CallOptions, POOL_THREADS, ThreadShare } from './thread-share.js';
 
@@ -9,10 +10,22 @@ type Resolve = (host: string, family: Family) => Promise<LookupAddress[]>;
 /** A name that has failed is reported for this long, because its next lookup may come much later or never. */
 const REPORTED_MS = 60_000;
 
+/** How long a name that has resolved before waits for a thread. Healthy lookups free theirs sooner. */
+const QUEUED_MS = 250;
+const KNOWN_NAMES_MAX = 16_384;
+
+interface KnownName {
+  readonly addresses: LookupAddress[];
+  /** The answer for all callers while the name's next lookup is queued. */
+  queued?: Promise<LookupAddress[]>;
+}
+
 /** Resolves host names with the system's resolver. Concurrent lookups of one name share a call. */
 export class NameLookups {
   readonly share: ThreadShare;
   private readonly resolve: Resolve;
+  /** The names whose last lookup succeeded, oldest first. */
+  private readonly known = new Map<string, KnownName>();
 
   /** libuv runs lookups on at most half of its threads. */
   constructor(resolve: Resolve = resolveWithSystem, threads: number = Math.ceil(POOL_THREADS / 2)) {
@@ -20,9 +33,31 @@ export class NameLookups {
     this.share = new ThreadShare({ threads, overdueMs: LIMITS.lookupOverdueMs, sharesResults: true });
   }
 
-  addressesOf(host: string, options: CallOptions, { family = 0, hints = 0 }: Family = {}): Promise<LookupAddress[]> {
-    if (isIP(host) !== 0) return this.resolve(host, { family, hints });
-    return this.share.run(`${host} ${family} ${hints}`, () => this.resolve(host, { family, hints }), options);
+  /** If other lookups hold all threads, returns the name's last addresses, and looks it up once a thread is free. */
+  async addressesOf(
+    host: string,
+    options: CallOptions,
+    { family = 0, hints = 0 }: Family = {},
+  ): Promise<LookupAddress[]> {
+    if (isIP(host) !== 0) return await this.resolve(host, { family, hints });
+    const target = `${host} ${family} ${hints}`;
+    const lookUp = (): Promise<LookupAddress[]> => this.remember(target, this.resolve(host, { family, hints }));
+    const known = this.known.get(target);
+    if (known === undefined || !this.share.isFullFor(target, options))
+      return await this.share.run(target, lookUp, options);
+    const { signal, ...shared } = options;
+    known.queued ??= Promise.race([this.share.run(target, lookUp, shared), sleep(QUEUED_MS, known.addresses)]);
+    const addresses = await known.queued;
+    signal?.throwIfAborted();
+    return addresses;
+  }
+
+  private async remember(target: string, lookup: Promise<LookupAddress[]>): Promise<LookupAddress[]> {
+    const addresses = await lookup.finally(() => this.known.delete(target));
+    this.known.set(target, { addresses });
+    const [oldest = ''] = this.known.keys();
+    if (this.known.size > KNOWN_NAMES_MAX) this.known.delete(oldest);
+    return addresses;
   }
 
   /** The names that the name server is not answering. */

@@ -69,6 +69,11 @@ export class ThreadShare {
     return this.running.size > 0;
   }
 
+  /** Whether a new caller would have to wait for the calls of other targets. */
+  isFullFor(target: string, { isForeign = false }: CallOptions): boolean {
+    return !this.running.has(target) && !this.mayStart({ target, isForeign });
+  }
+
   /** Whether a call with this signal has no result yet. */
   isWaiting(signal: AbortSignal): boolean {
     return [...this.waiting].some((waiter) => waiter.signal === signal);
@@ -110,7 +115,7 @@ export class ThreadShare {
    * Foreign calls leave a thread for the cluster's own, unless a single silent target would then stop all of them. A
    * failing target leaves one more, for the targets that respond.
    */
-  private mayStart({ target, isForeign }: Waiter): boolean {
+  private mayStart({ target, isForeign }: Target): boolean {
     const { threads } = this.options;
     const reserved = Number(isForeign && threads > 2) + Number(this.failing.has(target));
     return !this.running.has(target) && this.running.size < Math.max(1, threads - reserved);

@@ -88,6 +88,21 @@ test('a name is not failing if it is slow, if it fails promptly, or once it has 
   assert.deepEqual(running(), ['hook-slow', 'hook-unknown']);
 });
 
+test('a known name keeps its addresses while others hold all threads, until a lookup fails', async (context) => {
+  const { ask, end, started, running } = fixture(context, 2);
+  void ask('hook-healthy');
+  await end('hook-healthy', true);
+  for (const host of ['hook1', 'hook2', 'hook3']) void ask(host);
+  assert.deepEqual([await ask('hook-healthy'), await ask('hook-healthy')], [ADDRESSES, ADDRESSES]);
+  assert.deepEqual(running(), ['hook1', 'hook2']);
+  for (const host of ['hook1', 'hook2', 'hook-healthy']) await end(host, false);
+  assert.equal(started.filter((host) => host === 'hook-healthy').length, 2);
+  void ask('hook4');
+  const answer = ask('hook-healthy');
+  for (const host of ['hook3', 'hook-healthy']) await end(host, false);
+  assert.equal(await answer, 'EAI_AGAIN');
+});
+
 test('a caller that leaves starts no call, and frees no thread that is still held', async (context) => {
   const { lookups, started, ask, end } = fixture(context, 1);
   const leaving = new AbortController();
