@@ -120,28 +120,23 @@ async function useContext(command: Command, connects: boolean): Promise<void> {
   READ.set(command, new Set([...command.options.filter(({ long }) => long === '--context')]));
 }
 
-/** Returns FLOTILLA_URL if nothing else selects a cluster. */
+/** Returns FLOTILLA_URL unless an option overrides it. Exits if it is unclear which cluster the user means. */
 function urlVariable(settings: Settings, context: Context): string | undefined {
   const { FLOTILLA_URL: text } = process.env;
   if (text === undefined || settings.isGiven('host') || settings.isGiven('context') || settings.isFlagGiven('port'))
     return undefined;
+  const choice = 'choose a cluster with --host or --context';
   if (text === '') {
+    if (context.size > 0 || settings.isGiven('port')) return undefined;
     // A failed command in `export FLOTILLA_URL=$(…)` leaves the variable empty.
-    if (context.size === 0 && !settings.isGiven('port'))
-      warn('FLOTILLA_URL is empty, so the host defaults to localhost; set it to a connection string, or unset it');
-  } else if (settings.isGiven('port')) {
-    warn(`FLOTILLA_URL is ignored, because ${variableName('port')} is set; unset one of them`);
-  } else if (context.size > 0) {
-    warn('FLOTILLA_URL is ignored, because a current context is set; choose one with --host or --context');
-  } else if (/^https?:\/\//.test(text)) {
-    settings.fail(
-      'FLOTILLA_URL: is an HTTP address; set it to a flotilla:// or flotillas:// connection string, or unset it',
-    );
-  } else {
-    parseConnectionString(text, (problem) => settings.fail(`FLOTILLA_URL: ${problem}`));
-    return text;
+    settings.fail(`FLOTILLA_URL: is empty; set it to a connection string, unset it, or ${choice}`);
   }
-  return undefined;
+  const rival = settings.isGiven('port') ? variableName('port') : context.size > 0 && 'the current context';
+  if (rival !== false) settings.fail(`FLOTILLA_URL and ${rival} both select a cluster; unset one, or ${choice}`);
+  if (/^https?:\/\//.test(text))
+    settings.fail(`FLOTILLA_URL: is an HTTP address; use flotilla:// or flotillas://, unset it, or ${choice}`);
+  parseConnectionString(text, (problem) => settings.fail(`FLOTILLA_URL: ${problem}`));
+  return text;
 }
 
 /** No list of hosts contains a slash, so this also recognizes a connection string with a wrong scheme. */

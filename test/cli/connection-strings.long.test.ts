@@ -84,8 +84,9 @@ test('a context can hold a string, and lends nothing to another one', async () =
   const shown = JSON.parse(await output('context show a --json', env));
   assert.deepEqual(shown, { name: 'a', current: false, host: address, stream: 'orders' });
   assert.match(await output(`consume -H ${env.FLOTILLA_URL}`, env), /in default/);
-  const { stdout, stderr } = await runCli(['consume'], { env });
-  assert.match(stderr + stdout, /FLOTILLA_URL is ignored.*in orders/s);
+  const { code, stdout, stderr } = await runCli(['consume'], { env });
+  assert.deepEqual([code, stdout], [2, '']);
+  assert.match(stderr, /FLOTILLA_URL and the current context both select a cluster.*--host or --context/);
 });
 
 test('a usage error names the source and the part, but not the secret', async () => {
@@ -102,12 +103,18 @@ test('a usage error names the source and the part, but not the secret', async ()
   }
 });
 
-test('the CLI reports a FLOTILLA_URL that it cannot use', async () => {
-  // The invalid stream ends the command before it connects.
-  const stderrOf = async (env: Record<string, string>) => (await runCli(['consume', '--stream', '/'], { env })).stderr;
-  assert.match(await stderrOf({ FLOTILLA_URL: '' }), /FLOTILLA_URL is empty/);
-  assert.match(await stderrOf({ FLOTILLA_URL: 'http://localhost:4000' }), /FLOTILLA_URL: is an HTTP address/);
-  assert.match(await stderrOf({ FLOTILLA_URL: url, FLOTILLA_CLIENT_PORT: `${port}` }), /ignored.*CLIENT_PORT is set/);
+test('the CLI exits before it connects if FLOTILLA_URL leaves the cluster unclear', async () => {
+  for (const [env, message] of [
+    [{ FLOTILLA_URL: '' }, /FLOTILLA_URL: is empty/],
+    [{ FLOTILLA_URL: 'http://localhost:4000' }, /FLOTILLA_URL: is an HTTP address/],
+    [{ FLOTILLA_URL: url, FLOTILLA_CLIENT_PORT: `${port}` }, /FLOTILLA_URL and FLOTILLA_CLIENT_PORT both/],
+  ] as const) {
+    // Without the refusal, the invalid stream would still keep the command from connecting.
+    const { code, stderr } = await runCli(['consume', '--stream', '/'], { env });
+    assert.match(stderr, message);
+    assert.equal(code, 2);
+    assert.match(await output(`consume -H ${url}`, env), /in orders/);
+  }
 });
 
 test('a printed client shows no secret while it is connected', async () => {
