@@ -57,20 +57,29 @@ const POSSIBLE_HOURS = new Map(
   }),
 );
 
-const SECONDS = String.raw`(?<second>\d\d)(?:[.,](?<fraction>\d{1,9}))?`;
-const CLOCK = String.raw`(?<hour>\d\d?):(?<minute>\d\d)(?::${SECONDS})?(?: ?(?<half>[ap])\.?m\.?)?`;
-const OFFSET = String.raw`(?:UTC|GMT)?(?<offset>[+-][\d:]+)(?: \(.*\)| [a-z]{3,4})?`;
-const ZONE = `(?: ?(?:${OFFSET}|(?<zone>Z|UTC|[a-z]{2,3}T|${[...POSSIBLE_HOURS.keys()].join('|')})))?`;
-const TIME = `(?:(?:T|,? )${CLOCK}${ZONE})?`;
+const SECONDS = String.raw`(?<second>\d\d)(?:(?:[.,]|:(?=\d{3}(?!\d)))(?<fraction>\d{1,9}))?`;
+/** Oracle and Db2 write dots, and always the seconds. Without those, 14.30 could be a decimal number of hours. */
+const MINUTES = String.raw`(?::|\.(?=\d\d\.\d\d))(?<minute>\d\d)`;
+const CLOCK = String.raw`(?<hour>\d\d?)${MINUTES}(?:[:.]${SECONDS})?(?: ?(?<half>[ap])\.?m\.?)?`;
+/** An offset makes the name after it redundant. Go appends its monotonic clock. */
+const OFFSET_NAME = String.raw`(?: \(.*\)| [a-z]{3,5}| [+-]\d{2,4}|\[[\w/+:-]+\])?(?: m=[+-][\d.]+)?`;
+const OFFSET = String.raw`(?:UTC|GMT)?(?<offset>[+-][\d:]+)${OFFSET_NAME}`;
+const ABBREVIATION = `(?<zone>Z|UTC|[a-z]{2,3}T|${[...POSSIBLE_HOURS.keys()].join('|')})`;
+const ZONE = `(?: ?(?:${OFFSET}|${ABBREVIATION}))?`;
+const TIME = `(?:(?:[T_:]|-(?=\\d\\d\\.)|,? (?:(?:@|at|-) )?)${CLOCK}${ZONE})?`;
 const WEEKDAY = '(?:(?:mon|tue|wed|thu|fri|sat|sun)[a-z]*,? )?';
+const DAY = String.raw`(?<day>\d\d?)(?:st|nd|rd|th)?`;
+const MONTH = String.raw`(?<month>[a-z]{3,9})\.?`;
 
 const FORMS = [
-  String.raw`(?<year>\d{4})[-/.](?<month>\d\d?)[-/.](?<day>\d\d?)${TIME}`,
+  String.raw`(?<year>\d{4})[-/.:](?<month>\d\d?|[a-z]{3})[-/.:](?<day>\d\d?)${TIME}`,
   String.raw`(?<first>\d\d?)[-/.](?<next>\d\d?)[-/.](?<year>\d{4}|\d\d)${TIME}`,
-  String.raw`${WEEKDAY}(?<day>\d\d?)[ /-](?<month>[a-z]{3,9})[ /-](?<year>\d{4}|\d\d)${TIME}`,
-  String.raw`${WEEKDAY}(?<month>[a-z]{3,9}) (?<day>\d\d?),? (?<year>\d{4})${TIME}`,
-  String.raw`${WEEKDAY}(?<month>[a-z]{3}) (?<day>\d\d?) ${CLOCK} (?<year>\d{4})${ZONE}`,
-  String.raw`${WEEKDAY}(?<day>\d\d?) (?<month>[a-z]{3}) ${CLOCK} (?<year>\d{4})${ZONE}`,
+  String.raw`${WEEKDAY}${DAY}[ /-]${MONTH},?[ /-](?<year>\d{4}|\d\d)${TIME}`,
+  String.raw`${WEEKDAY}${MONTH} ${DAY},? (?<year>\d{4})${TIME}`,
+  String.raw`${WEEKDAY}${MONTH} ${DAY} ${CLOCK} (?<year>\d{4})${ZONE}`,
+  String.raw`${WEEKDAY}${DAY} ${MONTH} ${CLOCK} (?<year>\d{4})${ZONE}`,
+  String.raw`${WEEKDAY}${MONTH} ${DAY} ${CLOCK}${ZONE} (?<year>\d{4})`,
+  String.raw`${WEEKDAY}${DAY} ${MONTH} ${CLOCK}${ZONE} (?<year>\d{4})`,
   String.raw`(?<year>[12]\d{3})(?<month>\d\d)(?<day>\d\d)(?:T?(?<hour>\d\d)(?<minute>\d\d)(?:${SECONDS})?${ZONE})?`,
 ].map((source) => new RegExp(`^${source}$`, 'i'));
 
@@ -80,6 +89,9 @@ const USUAL_DAY = String.raw`[12]\d{3}-(?!02-(?:29|3)|(?:0[469]|11)-31)(?:0[1-9]
 const USUAL = new RegExp(String.raw`^${USUAL_DAY}[T ]\d\d:\d\d:\d\d(?:\.\d{1,6})?(?:Z|[+-][01]\d(?::[0-5]\d)?)$`);
 /** Matches a date with an hour, such as 2024030114, which would also be a valid Unix time in 2034. */
 const DATE_WITH_HOUR = /^(?:19|20)\d\d(?:0[1-9]|1[0-2])(?:0[1-9]|[12]\d|3[01])(?:[01]\d|2[0-3])$/;
+
+/** The brackets of a web server's log, and the region that Java appends to UTC. */
+const DECORATION = /^\[(.*)\]$|(Z)\[[\w/]+\]$/;
 
 /** The years 1870 to 2219. */
 const PLAUSIBLE_TICKS = /^(?:59|6\d)\d{16}$/;
@@ -91,7 +103,7 @@ export function timeOf(text: string, options: TimeOptions): number {
   if (options.timeUnit === 'ticks' && /^\d+$/.test(text)) return ticksTimeOf(text, options);
   const knownMs = USUAL.test(text) ? Date.parse(text) : unixTimeOf(text);
   if (!Number.isNaN(knownMs)) return knownMs;
-  const spaced = text.replace(/\s+/g, ' ');
+  const spaced = text.replace(/\s+/g, ' ').replace(DECORATION, '$1$2');
   for (const form of FORMS) {
     const parts = form.exec(spaced)?.groups;
     if (parts !== undefined)
