@@ -98,7 +98,7 @@ async function* blocksIn(
           const entry = reader.read(text, ++position.line, lines.isTerminated);
           if (entry === undefined) continue;
           const selected = failure === undefined && select(entry);
-          if (selected) entries.push(selected);
+          if (selected) entries.push(dated(selected, input));
         } catch (error) {
           failure ??= { line: position.line, error };
         }
@@ -112,6 +112,11 @@ async function* blocksIn(
   } catch (error) {
     yield { entries: [], failure: failure ?? { line: position.line, error } };
   }
+}
+
+function dated(entry: Entry, { storedLine = 0 }: Input): Entry {
+  if (entry.emptyTime === undefined || entry.line <= storedLine) return entry;
+  throw invalidArgument(entry.emptyTime);
 }
 
 /** Holds the first lines back until they reveal the format. */

@@ -1,5 +1,6 @@
 import { crc32 } from 'node:zlib';
 import type { Command } from 'commander';
+import { invalidArgument } from '../../src/base/index.js';
 import type { FlotillaClient, ImportReceiver } from '../../src/client/index.js';
 import { compileFilter } from '../../src/codecs/index.js';
 import { checkGroupName, checkNamespace, type LabelSyntax, queryItemsFrom } from '../../src/event/index.js';
@@ -49,6 +50,7 @@ export function importCommand(): Command {
     .option('--verify', 'compare the input with the events of the named import, without appending')
     .option('--keep-parents', 'keep parent ids unchanged')
     .option('--system-prefix <namespace>', 'import system events below this namespace instead of skipping them')
+    .option('--accept-receivers', 'import even if consumer groups or webhooks will receive the events')
     .option('--dry-run', 'validate the input without appending')
     .option('--json', 'print the result as JSON');
   return command.action(async (path: string | undefined) => {
@@ -70,6 +72,7 @@ interface ImportFlags extends Selection {
   readonly checksum: number;
   readonly verify: boolean;
   readonly keepParents: boolean;
+  readonly acceptsReceivers: boolean;
   readonly dryRun: boolean;
   readonly json: boolean;
 }
@@ -100,6 +103,7 @@ async function flagsOf(settings: Settings): Promise<ImportFlags> {
     checksum: crc32(JSON.stringify([terms, { ...input, timeZone }, systemPrefix])),
     verify: settings.flag('verify'),
     keepParents: settings.flag('keep-parents'),
+    acceptsReceivers: settings.flag('accept-receivers'),
     dryRun: settings.flag('dry-run'),
     json: settings.flag('json'),
   };
@@ -109,6 +113,11 @@ const MAP_FLAGS: LabelSyntax = {
   metadata: (key, value) => mapFlag(`metadata.${key}=${value}`),
   tag: (name) => mapFlag(`tag=${name}:{COLUMN}`),
 };
+
+function receiverText({ kind, name }: ImportReceiver): string {
+  if (kind === 'hidden') return 'any matching consumer group or webhook that this account may not list';
+  return `${kind === 'group' ? 'consumer group' : kind} "${name}"`;
+}
 
 /** Connects an import to its file, the signals and the terminal. */
 class CommandJob implements ImportJob {
@@ -160,15 +169,13 @@ class CommandJob implements ImportJob {
 
   readonly onReceivers = (receivers: readonly ImportReceiver[]): void => {
     this.receivers.push(...receivers);
-    const verb = this.dryRun ? 'would' : 'will';
-    for (const { kind, name } of receivers)
-      warn(
-        kind === 'hidden'
-          ? 'the stream has consumer groups or webhooks that this account may not list; they may receive the events'
-          : `${kind === 'group' ? 'consumer group' : kind} "${name}" ${verb} receive the imported events; ` +
-              'to avoid that, add --map metadata.imported=true and make its handler skip such events, ' +
-              'or, if it has no other work, create it after the import with --start end',
-      );
+    if (receivers.length === 0 || this.flags.acceptsReceivers) return;
+    const problem =
+      `${receivers.map(receiverText).join(', ')} would receive the imported events; if that is intended, or the ` +
+      'handlers skip events marked with --map metadata.imported=true, add --accept-receivers. Otherwise, ' +
+      'create new receivers after the import with --start end';
+    if (!this.dryRun) throw invalidArgument(problem);
+    warn(problem);
   };
 
   private async report(run: ImportRun): Promise<number> {

@@ -29,6 +29,8 @@ export interface ReadOptions extends InputOptions {
 export interface Entry extends ExportedEvent {
   /** The line on which the row ends. */
   readonly line: number;
+  /** Set if the row's time is empty, which is an error unless the row is filtered out or already imported. */
+  readonly emptyTime?: string | undefined;
 }
 
 /** Converts the lines of one format. */

@@ -9,7 +9,7 @@ import type { Entry, ReadOptions, RowReader } from './input.js';
 import { missingColumnsText, missingNames } from './map-rules.js';
 import type { Omissions } from './omissions.js';
 import { oversizeProblem } from './oversized-json.js';
-import { RowMapping } from './row-mapping.js';
+import { emptyTimeText, RowMapping } from './row-mapping.js';
 import { timeReader } from './times.js';
 import { BadValue, isJson } from './values.js';
 
@@ -67,7 +67,10 @@ export class JsonReader implements RowReader {
     this.compareEscapes(text, line);
     const { id, timestamp, hasTimeKey, event } = exportedOf(text, field);
     const isDated = givenOccurrenceOf(event) !== undefined;
-    if (hasTimeKey && !timestamp && !isDated) this.omissions.count('emptyTimes');
+    // A serialized draft has a `timestamp` of null, which only marks its version.
+    const isTimed = hasTimeKey || (timestamp === '' && !this.options.isPlain);
+    if (isTimed && !timestamp && !isDated)
+      return { line, id, event, emptyTime: emptyTimeText(field, hasTimeKey ? 'occurredAt' : 'timestamp') };
     if (this.options.isPlain || !timestamp || isDated) return { line, id, timestamp, event };
     try {
       return { line, id, timestamp, event: Object.assign(event, { occurredAt: this.readTime(String(timestamp)) }) };

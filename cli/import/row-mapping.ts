@@ -18,6 +18,7 @@ import {
   findColumn,
   isData,
   type MapRule,
+  mapFlag,
   namesText,
   placeholdersOf,
   resolvedRules,
@@ -56,6 +57,11 @@ const BYTEA = /^\\x[0-9a-f]*$/;
 const BYTEA_ADVICE =
   "looks like PostgreSQL's bytea; select convert_from(COLUMN, 'UTF8') instead, or encode(COLUMN, 'base64') " +
   'and map it to dataBase64. To store this text, add --map contentType=text/plain';
+
+export function emptyTimeText(place: string, column: string): string {
+  const flag = mapFlag(`occurredAt={${column}?}`);
+  return `${place}: has an empty time; fill it in, or add ${flag} to give such rows the time of the import`;
+}
 
 /** Converts rows with the same columns to events. */
 export class RowMapping {
@@ -108,13 +114,14 @@ export class RowMapping {
       occurredAt: undefined,
     };
     const members: Cell[] = [];
+    let emptyRule: MapRule | undefined;
     for (const { rule, get, set } of this.steps) {
       try {
         const text = get(cells);
         if (set === undefined) members.push(text);
         else if (text !== null) set(event, text, cells);
         else if (rule.field === 'namespace') throw invalidArgument('is empty, but the namespace needs it');
-        else if (rule.field === 'occurredAt') this.omissions.count('emptyTimes');
+        else if (rule.field === 'occurredAt') emptyRule = rule;
       } catch (cause) {
         if (!(cause instanceof BadValue || cause instanceof FlotillaError)) throw cause;
         throw invalidArgument(`line ${firstLine}, ${this.placeOf(rule, cells)}: ${messageOf(cause)}`, { cause });
@@ -125,7 +132,21 @@ export class RowMapping {
       event.data = Buffer.from(this.writeData(members));
       event.contentType ??= JSON_TYPE;
     }
-    return { line, id: this.idOf(cells, line), event };
+    const entry = { line, id: this.idOf(cells, line), event };
+    if (emptyRule === undefined || givenOccurrenceOf(event) !== undefined) return entry;
+    return { ...entry, emptyTime: this.emptyTimeOf(emptyRule, cells, firstLine) };
+  }
+
+  /** Returns the error for a row without a time, unless its rule allows that. */
+  private emptyTimeOf(rule: MapRule, cells: readonly Cell[], line: number): string | undefined {
+    const { name = '', isOptional = false } = placeholdersOf([rule])[0] ?? {};
+    const cell = cells[findColumn(this.shape.columns, name)?.column ?? -1];
+    // A serialized draft has a `timestamp` of null, which only marks its version.
+    const isDraft = name === 'timestamp' && this.shape.delimiter === undefined && cell === null;
+    const isAllowed = this.options.rules.includes(rule) ? isOptional : isDraft;
+    if (!isAllowed) return emptyTimeText(`line ${line}, ${this.placeOf(rule, cells)}`, name);
+    this.omissions.count('emptyTimes');
+    return undefined;
   }
 
   private idOf(cells: readonly Cell[], line: number): EventId | undefined {

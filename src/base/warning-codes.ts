@@ -27,10 +27,6 @@ export const WARNINGS = {
       'seconds. A worker without `read` cannot check the others, and always warns.',
     remedy: 'Deploy newer workers, or see [Roll back](../guides/releases.md#roll-back).',
   },
-  FLOTILLA_EMPTY_TIMES: {
-    cause: 'An imported row has a key for its time but no value, so it gets the time of the import.',
-    remedy: 'Check the name of the column. If a row has no time, omit the key.',
-  },
   FLOTILLA_GROUP_BLOCKED: {
     cause: 'A consumer group has paused, because there is no disk space for the outcomes of its jobs.',
     remedy: 'Free disk space. Deliveries resume automatically.',
@@ -42,16 +38,6 @@ export const WARNINGS = {
   FLOTILLA_HANDLER_FAILED: {
     cause: 'The handler of a worker without `onFailure` threw an error or timed out. The `detail` has the stack.',
     remedy: 'Fix the handler. Set `onFailure` to be notified of every failure.',
-  },
-  FLOTILLA_IMPORT_RECEIVERS: {
-    cause: 'Consumer groups or webhooks will receive the events of an import.',
-    remedy:
-      '[Mark the events](../guides/importing.md#keep-history-from-being-delivered) so that handlers skip them, or ' +
-      "create new receivers after the import with `start: 'end'`. To accept the receivers, pass `onReceivers`.",
-  },
-  FLOTILLA_INTERRUPTED_IMPORT: {
-    cause: 'A resumed import could not read its last row again, so it skips any further rows with that cursor.',
-    remedy: 'Run `verifyImport()`. To avoid the second read, yield all events of a cursor together, with `events`.',
   },
   FLOTILLA_LATE_EVENTS: {
     cause: 'A projection replays a new kind of event automatically, after later events of other entities.',
@@ -120,10 +106,6 @@ export const WARNINGS = {
   FLOTILLA_PROJECTION_FAILED: {
     cause: 'A projection without `onError` failed and will retry.',
     remedy: 'Fix the cause in the message. Set `onError` to report failures yourself.',
-  },
-  FLOTILLA_ROUNDED_NUMBERS: {
-    cause: 'An imported row has an integer that is too large for a JavaScript number to hold exactly.',
-    remedy: 'Import large integers as strings.',
   },
   FLOTILLA_SCHEDULE_TAKEN_OVER: {
     cause: 'The caller now owns a recurring schedule, and its previous owner can no longer change it.',

@@ -28,9 +28,14 @@ test(
       dropped: { columns: ['id'] },
       receivers,
     });
-    const { stdout, stderr } = await cli(command, csv);
-    assert.equal(stdout, 'Imported 2 events\n');
-    assert.match(stderr, /^warning: consumer group "mail" will receive [^\n]*--map metadata\.imported=true[^\n]*\n$/);
+    for (const args of [command, command.filter((word, at) => word !== '--name' && command[at - 1] !== '--name')]) {
+      const refused = await cli(args, csv);
+      assert.notEqual(refused.code, 0);
+      assert.match(refused.stderr, /error: consumer group "mail" would receive .*--accept-receivers/);
+    }
+    assert.equal((await cli(['consume'])).stdout, '');
+    const { stdout, stderr } = await cli([...command, '--accept-receivers'], csv);
+    assert.deepEqual([stdout, stderr], ['Imported 2 events\n', '']);
     const { data, occurredAt } = JSON.parse((await cli(['consume', '--tag', 'source:2', '--json'])).stdout);
     assert.deepEqual([data, occurredAt], ['{"cents": 9900}', '2024-03-02T08:00:00.000Z']);
     const same = await cli([...command, '--verify'], csv);
@@ -48,9 +53,8 @@ test(
     const client = cluster.client();
     const line = (data: string): string => JSON.stringify({ namespace: '/a', timestamp: '2023-05-01T00:00:00Z', data });
     assert.equal((await cli(['import', '--name', 'old'], line('named'))).stderr, '');
-    await cli(['group', 'create', 'mail']);
     const plain = await cli(['import'], line('plain'));
-    assert.match(plain.stderr, /"mail" will receive.*\nwarning: the timestamps of 1 events are dropped/);
+    assert.match(plain.stderr, /^warning: the timestamps of 1 events are dropped/);
     assert.deepEqual(await textsOf(client.read({ occurredUntil: new Date('2024-01-01') })), ['named']);
   }),
 );

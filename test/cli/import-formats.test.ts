@@ -126,7 +126,8 @@ test('columns fill data, tags and metadata, and everything else is reported', as
     'n;ok;s;list;m;timestamp;rest\n1.234,50;t;"";{a,"b c",NULL};{"u":9007199254740993};1709299800;x\n;;;;;;y\n';
   const map = 'namespace=/a data.n={n:number} data.ok={ok:boolean} data.s={s} tags={list} tag=u:{m.u} metadata={m}';
   const omissions = new Omissions(() => undefined);
-  const events = await eventsOf(content, map.split(' '), {}, omissions);
+  await assert.rejects(eventsOf(content, map.split(' ')), /line 3, column 6 .*empty time.*occurredAt=\{timestamp\?\}/);
+  const events = await eventsOf(content, [...map.split(' '), 'occurredAt={timestamp?}'], {}, omissions);
   assert.deepEqual(
     events.map(({ data, tags, metadata, occurredAt }) => [data, tags, metadata?.get('u'), occurredAt]),
     [
@@ -171,6 +172,24 @@ test('a time is read only if it has one meaning', (t) => {
     ['2024-03-01 10:00:00-03:30', berlin],
     ['2024-03-01 14:23:28+00:53:28', {}],
     ['Fri Mar 01 14:30:00 2024 CET', {}],
+    ['Fri Mar 01 14:30:00 CET 2024', {}],
+    ['Fri Mar  1 02:30:00 PM CET 2024', {}],
+    ['Fri  1 Mar 13:30:00 GMT 2024', {}],
+    ['Fri Mar 01 14:30:00 GMT+01:00 2024', {}],
+    ['Fri Mar 01 13:30:00 +0000 2024', {}],
+    ['Mar 1, 2024 @ 14:30:00.000', berlin],
+    ['March 1st 2024, 14:30:00.000', berlin],
+    ['March 1, 2024 at 2:30:00 PM UTC+1', {}],
+    ['Mar. 1, 2024, 2:30 p.m.', berlin],
+    ['Mar  1 2024  2:30:00:000PM', berlin],
+    ['[01/Mar/2024:14:30:00 +0100]', {}],
+    ['2024-03-01T14:30+01:00[Europe/Berlin]', {}],
+    ['2024-03-01T13:30Z[UTC]', {}],
+    ['2024-03-01 14:30:00 +0100 CET m=+0.000012', {}],
+    ['2024-03-01 10:30:00 -0300 -03', {}],
+    ['2024-03-01-14.30.00.000000', berlin],
+    ['01-MAR-24 02.30.00.000000 PM +01:00', {}],
+    ['2024:03:01 14:30:00', berlin],
     ['01-Mar-24 2:30 PM', berlin],
     ['01/Mar/24 2:30 PM', berlin],
     ['1/Mar/2024 14:30:00 +0100', {}],
@@ -180,10 +199,14 @@ test('a time is read only if it has one meaning', (t) => {
     ['3/1/24 2:30\u202fPM', { dateOrder: 'mdy', ...berlin }],
   ] as const)
     assert.equal(timeOf(text, options), Date.parse('2024-03-01T13:30Z'), text);
+  assert.equal(timeOf('Mar 14, 2024 @ 14:30:05.250', berlin), Date.parse('2024-03-14T13:30:05.250Z'));
   assert.equal(timeOf('31/03/2024 03:00', berlin), Date.parse('2024-03-31T01:00Z'));
   for (const [text, options, message] of [
     ['2024-03-01 14:30:00', {}, /no time zone; add --time-zone/],
     ['2024-03-01 14:30:00 IST', {}, /ambiguous time zone/],
+    ['Fri Mar 01 14:30:00 CST 2024', {}, /ambiguous time zone/],
+    ['2024-03-01 14.30', berlin, /not a valid time/],
+    ['2024-03-01-05:00', berlin, /not a valid time/],
     ['01/03/2024', berlin, /--date-order/],
     ['2024030114', berlin, /a date with an hour, or a Unix time in the future/],
     ['13/03/2024', { dateOrder: 'mdy', ...berlin }, /not a date in the order mdy/],
@@ -256,13 +279,12 @@ test('JSON lines with a null occurredAt and no timestamp are counted, even witho
     { occurredAt: null, timestamp: time },
     { occurredAt: time, timestamp: null },
   ];
-  const rows = [{ occurredAt: null }, { timestamp: null }, {}, ...dated];
+  const rows = [{ timestamp: null }, {}, ...dated, { occurredAt: null }];
   const lines = rows.map((row) => `${JSON.stringify({ namespace: '/a', ...row })}\n`);
-  for (const isPlain of [false, true]) {
-    const omissions = new Omissions(() => undefined);
-    await eventsOf(lines, [], { isPlain }, omissions);
-    assert.deepEqual(omissions.summary(), { emptyTimes: 1 });
-  }
+  for (const isPlain of [false, true])
+    await assert.rejects(eventsOf(lines, [], { isPlain }), /line 5: has an empty time/);
+  assert.equal((await eventsOf(lines.slice(0, 2), ['type=t'])).length, 2);
+  await assert.rejects(eventsOf(lines, ['occurredAt={timestamp}']), /line 1, key "timestamp": has an empty time/);
 });
 
 test('a first row that resembles --columns is refused', async () => {

@@ -34,8 +34,8 @@ export interface ImportOptions<Cursor = string> extends CallOptions {
   /** Called after each batch is stored. */
   readonly onProgress?: ((report: ImportReport<Cursor>) => unknown) | undefined;
   /**
-   * Called and awaited before the first batch that these consumer groups and webhooks would receive. Throw to stop the
-   * import. Default: a process warning.
+   * Called and awaited before the first batch that these consumer groups and webhooks would receive. It accepts them
+   * unless it throws or returns false. Without it, the import stops there with INVALID_ARGUMENT.
    */
   readonly onReceivers?: ((receivers: readonly ImportReceiver[]) => unknown) | undefined;
 }
@@ -54,7 +54,7 @@ export interface ImportReport<Cursor = string> {
   readonly total: number;
   /** The stored cursor. Undefined if the source never had a row. */
   readonly cursor: Cursor | undefined;
-  /** What this run left out, counted by reason: skipped rows, keys that are not stored, empty times, dead letters. */
+  /** What this run left out, counted by reason: skipped rows, keys that are not stored, dead letters. */
   readonly dropped: Readonly<Record<string, number>>;
   readonly receivers: readonly ImportReceiver[];
 }

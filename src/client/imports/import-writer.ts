@@ -7,7 +7,7 @@ import { type ClientContext, reportLabels } from '../connection/client-context.j
 import { Dropped } from './dropped.js';
 import { appendToImport, listImports } from './import-calls.js';
 import type { ImportOptions, ImportReceiver, ImportReport } from './import-types.js';
-import { Receivers, warnOfReceivers } from './receivers.js';
+import { Receivers, unacceptedReceivers } from './receivers.js';
 import { type Row, rowError, rowName } from './rows.js';
 
 /** Another run has changed the cursor. */
@@ -119,8 +119,8 @@ export class ImportWriter<Cursor> {
     if (found.length === 0) return;
     this.named.push(...found);
     const { onReceivers, dryRun } = this.options;
-    if (onReceivers !== undefined) await onReceivers(found);
-    else if (dryRun !== true) warnOfReceivers(this.name, found);
+    const isAccepted = onReceivers !== undefined && (await onReceivers(found)) !== false;
+    if (!isAccepted && dryRun !== true) throw unacceptedReceivers(this.name, found);
   }
 
   private async send(packed: PackedBody | undefined, next: Position): Promise<EventId | undefined> {

@@ -1,10 +1,9 @@
-import { actorId, counter, FlotillaError, finish } from '../../base/index.js';
+import { actorId, counter, FlotillaError, finish, invalidArgument } from '../../base/index.js';
 import { compileStoredFilter, type Filter, proto } from '../../codecs/index.js';
 import { dueMsOf, encodeSchedule, type NewEvent } from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import type { CallOptions } from '../connection/signals.js';
-import { warnOnce } from '../options/warnings.js';
 import type { ImportReceiver } from './import-types.js';
 
 interface Candidate extends ImportReceiver {
@@ -74,15 +73,14 @@ function receives({ namespaces, condition }: Filter, event: NewEvent, timestampM
   return finish(condition({ id: NO_ID, timestampMs, parentId, type, contentType, metadata, ...event }));
 }
 
-export function warnOfReceivers(importName: string, receivers: readonly ImportReceiver[]): void {
+export function unacceptedReceivers(importName: string, receivers: readonly ImportReceiver[]): FlotillaError {
   const names = receivers.map(({ kind, name }) => {
     if (kind === 'hidden') return 'any matching consumer group or webhook that this account may not list';
     return `${kind === 'group' ? 'consumer group' : kind} "${name}"`;
   });
-  warnOnce(
-    'FLOTILLA_IMPORT_RECEIVERS',
-    `the events of import "${importName}" will be delivered to ${names.join(', ')}; to avoid that, give the ` +
-      'events a metadata key that makes the handlers skip them, or create new receivers after the import with ' +
-      "start: 'end'; once that is settled, pass onReceivers",
+  return invalidArgument(
+    `onReceivers: the events of import "${importName}" would be delivered to ${names.join(', ')}; if that ` +
+      'is intended, or the handlers skip imported events, pass onReceivers: () => true. Otherwise, create new ' +
+      "receivers after the import with start: 'end'",
   );
 }

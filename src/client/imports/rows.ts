@@ -6,7 +6,6 @@ import type { ClientContext } from '../connection/client-context.js';
 import { checkText } from '../options/arguments.js';
 import type { Metadata } from '../options/metadata.js';
 import { isJsonValue } from '../options/plain-values.js';
-import { warnOnce } from '../options/warnings.js';
 import { withDefaults } from '../produce/default-metadata.js';
 import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
 import { findIgnoredKeys, findStrippedKeys, roundedIntegerIn } from './dropped.js';
@@ -70,11 +69,12 @@ export function cursorOf(row: ImportRow<unknown, unknown>): string {
   return text;
 }
 
+/** A verification is not strict, because it must also read the rows that earlier releases have imported. */
 export function encodeRow<Input>(
-  { context, form, defaults }: ImportTarget<Input>,
-  name: string,
+  { form, defaults }: ImportTarget<Input>,
   given: ImportRow<unknown, Input>,
   cursor: string,
+  { isStrict }: { readonly isStrict: boolean },
 ): Row {
   const { label, onStored, skip } = given;
   const dropped = skip === undefined ? [] : [skip];
@@ -87,14 +87,9 @@ export function encodeRow<Input>(
       const event = present(events[at], 'each input has an event');
       if (input.timestamp !== undefined && input.timestamp !== null && givenOccurrenceOf(event) === undefined)
         Object.assign(event, { occurredAt: occurredAtFrom(input.timestamp, `events[${at}].timestamp`) });
-      // A NULL or a misspelled column dates the event today.
-      if (hasTimeKey(input) && givenOccurrenceOf(event) === undefined) {
-        dropped.push('empty occurredAt');
-        // Labelled rows come from the CLI, which reports empty times itself.
-        if (label === undefined) warnOfEmptyTime(name, cursor, context.stream);
-      }
+      // Labelled rows come from the CLI, which checks times itself and passes data as bytes.
+      if (isStrict && label === undefined) requireIntact(input, event);
       findIgnoredKeys(input, dropped);
-      warnIfRounded(input.data, cursor, context.stream);
       if (encoded[at] !== input && encoded[at]?.data !== input.data) findStrippedKeys(input, event, dropped);
     }
     const bytes = events.length === 0 ? EMPTY_ROW_BYTES : checkCallSize(events);
@@ -109,20 +104,18 @@ function hasTimeKey(input: object): boolean {
   return 'occurredAt' in input || ('timestamp' in input && input.timestamp !== null);
 }
 
-function warnOfEmptyTime(name: string, cursor: string, stream: string): void {
-  const message =
-    `import "${name}": ${rowName(cursor)} has an empty time, so it gets the time of the import; ` +
-    'check the name of the column, or omit the key if a row has no time';
-  warnOnce('FLOTILLA_EMPTY_TIMES', message, `${stream} ${name}`);
-}
-
-function warnIfRounded(data: unknown, cursor: string, stream: string): void {
-  const rounded = roundedIntegerIn(data);
-  if (rounded === undefined) return;
-  const message =
-    `${rowName(cursor)} has the number ${rounded}, which is too large to be exact, so the source may have ` +
-    'rounded it; import large integers as strings';
-  warnOnce('FLOTILLA_ROUNDED_NUMBERS', message, stream);
+/** Rejects values that the source has probably lost: a NULL or misspelled time column, and a rounded 64-bit id. */
+function requireIntact(input: EventInput, event: NewEvent): void {
+  if (hasTimeKey(input) && givenOccurrenceOf(event) === undefined)
+    throw invalidArgument(
+      'has an empty time; check the name of the column, or omit the key to give the event the time of the import',
+    );
+  const rounded = roundedIntegerIn(input.data);
+  if (rounded !== undefined)
+    throw invalidArgument(
+      `has the number ${rounded}, which is too large to be exact, so the source may have rounded it; ` +
+        'import large integers as strings, or pass the data as JSON text',
+    );
 }
 
 function inputsOf<Input>(row: ImportRow<unknown, Input>): readonly Input[] {

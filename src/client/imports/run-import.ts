@@ -1,8 +1,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
-import { LIMITS, messageOf } from '../../base/index.js';
+import { invalidArgument, LIMITS, messageOf } from '../../base/index.js';
 import { clientClosed, onAbort, pause, throwIfAborted } from '../connection/signals.js';
 import { optionsCheck } from '../options/option-check.js';
-import { warnOnce } from '../options/warnings.js';
 import { CursorOrder } from './cursor-order.js';
 import type { ImportOptions, ImportReport, ImportRow, ImportSource } from './import-types.js';
 import { ImportWriter, Overtaken } from './import-writer.js';
@@ -99,7 +98,7 @@ class SourcePass<Cursor, Input> {
       this.idleMs = undefined;
       const cursor = cursorOf(given);
       buffer.begin(cursor);
-      const row = encodeRow(this.target, writer.name, given, cursor);
+      const row = encodeRow(this.target, given, cursor, { isStrict: true });
       if (this.isFirstRow) writer.checkFirst(row);
       this.isFirstRow = false;
       const disorder = order.advance(given.cursor);
@@ -125,8 +124,8 @@ class SourcePass<Cursor, Input> {
   }
 
   /**
-   * Yields the rows after the first one of the stored cursor, by reading from the previous cursor. If the source cannot
-   * repeat that row, as with a queue or an expired token, it continues after the stored cursor.
+   * Yields the rows after the first one of the stored cursor, by reading from the previous cursor. If the source no
+   * longer has that row, as with a queue, it continues after the stored cursor.
    */
   private async *resume(source: ImportSource<Cursor, Input>): AsyncGenerator<ImportRow<Cursor, Input>> {
     const { name, previousCursor, report } = this.writer;
@@ -140,10 +139,12 @@ class SourcePass<Cursor, Input> {
       }
     } catch (error) {
       if (!this.isFirstRow || this.isStopped) throw error;
-      const message =
-        `import "${name}" was interrupted at ${rowName(stored)}, which the source failed to repeat ` +
-        `(${messageOf(error)}); if more rows have that cursor, they are skipped, so run verifyImport()`;
-      warnOnce('FLOTILLA_INTERRUPTED_IMPORT', message);
+      throw invalidArgument(
+        `source: import "${name}" was interrupted at ${rowName(stored)}, which the source failed to repeat ` +
+          `(${messageOf(error)}); run it again. If the source can never repeat the row, and no other row has that ` +
+          'cursor, let it start with { cursor, events: [] } for the row',
+        { cause: error },
+      );
     }
     if (this.isFirstRow && !this.isStopped) yield* await openSource(source, report.cursor);
   }

@@ -39,7 +39,7 @@ export async function verifyImport<Cursor, Input>(
   async function* sourceEvents(): AsyncGenerator<SourceEvent, void, undefined> {
     for await (const given of await openSource(source, undefined)) {
       throwIfAborted(signal);
-      const row = encodeRow(bare, name, given, cursorOf(given));
+      const row = encodeRow(bare, given, cursorOf(given), { isStrict: false });
       for (const reason of row.dropped) dropped.add(reason);
       for (const [position, event] of row.events.entries()) yield { row, position, event };
     }

@@ -24,7 +24,6 @@ await shop.group('mailer').create();
 
 const LINE = `${JSON.stringify({ namespace: '/paid/1', data: 'a' })}\n`;
 const VERSION = /flotilla-version=2/;
-const RECEIVERS = /consumer group "mailer" will receive/;
 
 /** NAME is unique for each run. The patterns match the warnings of a caller that may read. */
 const COMMANDS: readonly (readonly [line: string, ...warnings: RegExp[]])[] = [
@@ -34,10 +33,10 @@ const COMMANDS: readonly (readonly [line: string, ...warnings: RegExp[]])[] = [
   ['produce -n /paid/1 -d a --non-durable'],
   ['produce -n /paid/1 --stdin', VERSION],
   ['produce --ndjson', VERSION],
-  ['import -', VERSION, RECEIVERS],
-  ['import - --name NAME', VERSION, RECEIVERS],
-  ['import - --json', VERSION, RECEIVERS],
-  ['import - --json --name NAME-json', VERSION, RECEIVERS],
+  ['import - --accept-receivers', VERSION],
+  ['import - --accept-receivers --name NAME', VERSION],
+  ['import - --accept-receivers --json', VERSION],
+  ['import - --accept-receivers --json --name NAME-json', VERSION],
   ['recurring set NAME --every 1d -n /paid/1', VERSION],
   ['recurring trigger NAME'],
 ];

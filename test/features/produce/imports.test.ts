@@ -28,16 +28,20 @@ test(
 );
 
 test(
-  'an import warns once of integers that the source may have rounded',
-  withStream(async ({ client, context }) => {
-    const warnings = captureWarnings(context);
+  'an import stops at an integer that the source may have rounded',
+  withStream(async ({ client }) => {
     const source = (texts: string[]) => () =>
       texts.map((text, at) => ({ cursor: at, event: { namespace: '/rows', data: JSON.parse(text) } }));
     await client.import('exact', source(['{"id":9007199254740991,"mass":6e24}', '{"id":"9007199254740993"}']));
-    assert.deepEqual(warnings, []);
-    await client.import('rounded', source(['{}', '{"a":[{"id":9007199254740993}]}', '{"id":-1234567890123456789}']));
-    assert.equal(warnings.length, 1);
-    assert.match(String(warnings[0]), /cursor 1 has the number 9007199254740992, .* as strings/);
+    await assert.rejects(client.import('rounded', source(['{}', '{"a":[{"id":9007199254740993}]}', '{}'])), {
+      code: 'INVALID_ARGUMENT',
+      message: /cursor 1: has the number 9007199254740992, .* as strings/,
+    });
+    await assert.rejects(
+      client.import('negative', source(['{"id":-1234567890123456789}'])),
+      /cursor 0: has the number/,
+    );
+    assert.equal((await toArray(client.read())).length, 3);
   }),
 );
 
@@ -166,23 +170,25 @@ test(
 );
 
 test(
-  'an import reports the rows whose time is empty, and warns once',
-  withStream(async ({ client, context }) => {
-    const warnings = captureWarnings(context);
+  'an import stops at a row whose time is empty',
+  withStream(async ({ client }) => {
     const store = client.typed(defineEvents({ '/rows/{id}': {} }));
-    const times = [{ occurredAt: undefined }, { occurredAt: null as never }, { occurredAt: 0 }, {}];
-    const source = () =>
-      times.map((time, id) => ({ cursor: id, event: store.event('/rows/{id}', { id }, undefined, time) }));
-    const reports = [await store.import('typed', source), await client.import('untyped', source)];
-    for (const { dropped } of [...reports, await store.verifyImport('typed', source)])
-      assert.deepEqual(dropped, { 'empty occurredAt': 2 });
+    const eventAt = (time: object) => store.event('/rows/{id}', { id: 1 }, undefined, time);
+    const source = (last: object) => () =>
+      [{ occurredAt: 0 }, {}, last].map((time, cursor) => ({ cursor, event: eventAt(time) }));
+    const refusal = { code: 'INVALID_ARGUMENT', message: /^the row with cursor 2: has an empty time/ };
+    await assert.rejects(store.import('typed', source({ occurredAt: undefined })), refusal);
+    await assert.rejects(client.import('untyped', source({ occurredAt: null })), refusal);
     const undated = { namespace: '/rows/0', timestamp: undefined };
-    await client.import('misspelled', () => [{ cursor: 0, event: undated }]);
-    await store.import('draft', () => [{ cursor: 0, event: JSON.parse(JSON.stringify(source()[3]?.event)) }]);
-    assert.deepEqual(
-      warnings.map((text) => /^import "(\w+)": .* 0 has an empty time/.exec(text)?.[1]),
-      ['typed', 'untyped', 'misspelled'],
+    await assert.rejects(
+      client.import('misspelled', () => [{ cursor: 2, event: undated }]),
+      refusal,
     );
+    assert.equal((await toArray(client.read())).length, 4);
+    const { matched, pending } = await store.verifyImport('typed', source({ occurredAt: undefined }));
+    assert.deepEqual([matched, pending], [2, 1]);
+    const draft = { ...JSON.parse(JSON.stringify(eventAt({}))), timestamp: null };
+    assert.equal((await store.import('draft', () => [{ cursor: 0, event: draft }])).imported, 1);
   }),
 );
 
@@ -302,22 +308,25 @@ test(
 );
 
 test(
-  'the receivers of the history are named before they get any of it',
-  withStream(async ({ client, connectWith, context }) => {
-    const warnings = captureWarnings(context);
+  'the receivers of the history get none of it until they are accepted',
+  withStream(async ({ client, connectWith }) => {
     await client.group('mail', { glob: '/rows/*' }).create();
     await client.group('unrelated', { types: ['paid'] }).create();
     const onReceivers = (receivers: unknown) => Promise.reject(new Error(JSON.stringify(receivers)));
     await assert.rejects(client.import('old', sourceOf([1]), { onReceivers }), {
       message: '[{"kind":"group","name":"mail"}]',
     });
-    assert.equal(await stored(client), '');
+    const refusal = { code: 'INVALID_ARGUMENT', message: /delivered to consumer group "mail";.* pass onReceivers/ };
+    await assert.rejects(client.import('old', sourceOf([1])), refusal);
+    await assert.rejects(client.import('old', sourceOf([1]), { onReceivers: async () => false }), refusal);
+    assert.deepEqual([await stored(client), await client.imports()], ['', []]);
     await client.import('timers', () => [{ cursor: 1, event: { namespace: '/rows/0', delayMs: 3_600_000 } }]);
-    await client.import('old', sourceOf([1, 2], { waits: true }));
-    assert.equal(warnings.length, 1);
-    assert.match(String(warnings), /import "old" will be delivered to consumer group "mail";.* a metadata key /);
+    const accepting = { onReceivers: () => undefined };
+    assert.equal((await client.import('old', sourceOf([1, 2], { waits: true }), accepting)).imported, 2);
     const producer = await connectWith({ actions: ['append'] });
-    assert.deepEqual((await producer.import('old', sourceOf([3]))).receivers, [{ kind: 'hidden', name: '' }]);
+    await assert.rejects(producer.import('old', sourceOf([3])), /this account may not list/);
+    const { receivers } = await producer.import('old', sourceOf([3]), accepting);
+    assert.deepEqual(receivers, [{ kind: 'hidden', name: '' }]);
   }),
 );
 

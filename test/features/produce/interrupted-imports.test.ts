@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient, ImportRow } from '../../../src/client/index.js';
 import { startTestCluster, textsOf } from '../../support/in-memory.js';
-import { captureWarnings } from '../../support/warnings.js';
 import { rowOf, sourceOf } from './import-sources.js';
 
 /** Runs an import whose source pauses after `rows`, and stops it as soon as they are stored. */
@@ -58,15 +57,17 @@ test('the second row of a cursor is found if the first was skipped', async () =>
   assert.deepEqual(await textsOf(cluster.client.read()), ['1', '2']);
 });
 
-test('an interrupted import continues if its source cannot repeat the last row', async (context) => {
+test('an interrupted import continues if its last row is gone, and stops if the source fails', async () => {
   await using cluster = await startTestCluster();
   const { client } = cluster;
-  const warnings = captureWarnings(context);
   await Promise.all(['deleted', 'expired'].map((name) => interruptAfter(client, name, [1, 2].map(rowOf))));
   const inclusive = (after = 0) => [1, 2, 3].filter((id) => id >= after).map(rowOf);
   await assert.rejects(client.import('deleted', inclusive), /already has the row/);
-  assert.deepEqual([(await client.import('deleted', sourceOf([3]))).total, warnings], [3, []]);
+  assert.equal((await client.import('deleted', sourceOf([3]))).total, 3);
   const expiring = (after = 0) => (after === 2 ? [rowOf(3)] : assert.fail('the token has expired'));
-  assert.equal((await client.import('expired', expiring)).total, 3);
-  assert.match(String(warnings), /the token has expired.*verifyImport/);
+  await assert.rejects(client.import('expired', expiring), {
+    code: 'INVALID_ARGUMENT',
+    message: /the row with cursor 2, .*the token has expired/,
+  });
+  assert.equal((await client.import('expired', () => [{ cursor: 2, events: [] }, rowOf(3)])).total, 3);
 });
