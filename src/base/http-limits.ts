@@ -31,6 +31,8 @@ export const HTTP_LIMITS = {
   httpBatchEvents: 8192,
   /** A JSON body with settings or permissions. */
   httpSettingsBytes: 512 * KiB,
+  /** The values in one JSON text, apart from event data, which is not parsed. */
+  jsonValues: 65_536,
   /** One WebSocket message. Each connection may buffer one incomplete message. */
   socketMessageBytes: 256 * KiB,
   /** Concurrent subscriptions per WebSocket. */

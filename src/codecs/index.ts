@@ -30,7 +30,6 @@ export {
   type NonDurableEventJson,
   newEventFromJson,
   nonDurableToJson,
-  parseRecord,
   type SentEvent,
   sentEventFromJson,
   type UntimedEventJson,
@@ -38,6 +37,7 @@ export {
 } from './json/event-json.js';
 export { decodeHeader, decodePercent } from './json/header-text.js';
 export { elementTexts, memberTexts, repeatedKey, valueText } from './json/json-keys.js';
+export { JsonOutline, parseRecord } from './json/json-outline.js';
 export { queryItemsFromJson } from './json/query-json.js';
 export { jsonSyntaxProblem, redactedSyntaxProblem } from './json/syntax-problem.js';
 export { occurredAtFrom, occurrenceBoundFrom, occurrenceRangeFrom, scheduleFrom } from './json/time-input.js';

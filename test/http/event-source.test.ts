@@ -7,6 +7,8 @@ import { HttpApis } from '../support/clients/http-api.js';
 const apis = new HttpApis();
 afterEach(() => apis.close());
 
+const AT_START = 'event: checkpoint\ndata: {"position":"0"}\nid: 0\n\n';
+
 async function answerAt(code: ErrorCode, headers: Record<string, string>): Promise<string> {
   const address = await apis.serve({ events: { readInto: () => Promise.reject(new FlotillaError(code, 'why')) } });
   const url = `http://${address}/v1/streams/s/events`;
@@ -29,7 +31,7 @@ test('an EventSource opened with fromNow on an empty stream resumes from the sta
   };
   const url = `http://${await apis.serve({ events: { readInto } })}/v1/streams/s/events?fromNow=true`;
   const headers = { accept: 'text/event-stream' };
-  assert.equal(await (await fetch(url, { headers })).text(), 'id: 0\n\n');
+  assert.equal(await (await fetch(url, { headers })).text(), AT_START);
   await (await fetch(url, { headers: { ...headers, 'last-event-id': '0' } })).text();
   assert.deepEqual(asked.at(-1), [false, '']);
 });
@@ -43,6 +45,9 @@ test('with onGap=continue, a reader behind retention is notified and restarts at
   const url = `http://${await apis.serve({ events: { readInto } })}/v1/streams/s/events?fromNow=true&onGap=continue`;
   const response = await fetch(url, { headers: { accept: 'text/event-stream' } });
   assert.equal(response.headers.get('x-accel-buffering'), 'no');
-  assert.equal(await response.text(), 'id: 0\n\nevent: gap\ndata: {"code":"POSITION_REMOVED","firstId":null}\n\n:\n\n');
+  assert.equal(
+    await response.text(),
+    `${AT_START}event: gap\ndata: {"code":"POSITION_REMOVED","firstId":null}\n\n:\n\n`,
+  );
   assert.deepEqual(asked, ['true ', 'false i']);
 });

@@ -7,11 +7,10 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
 import { LIMITS, stringifyJson } from '../../src/base/index.js';
-import type { Schema } from '../../src/http/openapi/schema.js';
 import { json } from '../../src/http/routes/route.js';
 import { open } from '../../src/node/embedded/store.js';
 import { JsonSchema } from '../../src/schema/index.js';
-import { documentedRoutes, minimalBody } from '../support/clients/http-operations.js';
+import { bodiesWith, documentedRoutes } from '../support/clients/http-operations.js';
 import { freePort } from '../support/processes/free-ports.js';
 
 const arrays = (depth: number): string => '['.repeat(depth) + ']'.repeat(depth);
@@ -59,19 +58,6 @@ test('a stored schema over the limit still validates, and can be shown', () => {
   const rest = { 'a"': [1, undefined, null, {}], absent: undefined, at: new Date(0), toJSON: 'é' };
   assert.equal(stringifyJson([rest, JSON.parse(text)], 2), `[${JSON.stringify(rest)},${text}]`);
 });
-
-/** Returns request bodies with `value` substituted for the whole body, or for one property or element at any depth. */
-function bodiesWith(value: string, schema: Schema): string[] {
-  const least = JSON.stringify(minimalBody(schema));
-  const properties = [schema, ...(schema.anyOf ?? [])].flatMap((each) => Object.entries(each.properties ?? {}));
-  const changed = properties.flatMap(([key, property]) =>
-    bodiesWith(value, property).map((inner) =>
-      JSON.stringify({ ...JSON.parse(least), [key]: '@' }).replace('"@"', inner),
-    ),
-  );
-  const items = schema.items === undefined ? [] : bodiesWith(value, schema.items).map((inner) => `[${inner}]`);
-  return [value, ...changed, ...items, ...(schema.additionalProperties === undefined ? [] : [`{"/k":${value}}`])];
-}
 
 test('no field of any request body causes an internal error', async () => {
   let sent = 0;

@@ -104,6 +104,55 @@ describe('websocket', () => {
     assert.equal(asked[0]?.join?.consumerName, 'tab-1');
   });
 
+  it('handles the messages that precede a normal close, and grants no credit for them', async () => {
+    let release = (): void => undefined;
+    const held = new Promise<void>((resolve) => (release = resolve));
+    let appended = 0;
+    const append: EventUseCases['append'] = async () => {
+      await held;
+      appended++;
+      return RECEIPT;
+    };
+    const asked: MemberRequest[] = [];
+    const consume: GroupUseCases['consume'] = (_, { receive, answer }) =>
+      receive(async (request) => {
+        asked.push(request);
+        await answer({ kind: 'settled', requestId: request.settlement?.requestId ?? '', outcome: undefined });
+      });
+    const caller = await new Caller(await apis.serve({ events: { append }, groups: { consume } })).open();
+    await caller.ask({ op: 'subscribe', id: 'g', group: 'billing', credit: 3 }, 'acked');
+    for (let at = 1; at <= 20; at++) {
+      caller.socket.send(JSON.stringify({ op: 'publish', events: [{ namespace: '/a' }] }));
+      caller.socket.send(JSON.stringify({ op: 'unknown' }));
+      caller.socket.send(JSON.stringify({ op: 'ack', id: 'g', acknowledge: [at] }));
+    }
+    caller.socket.close(1000);
+    await once(caller.socket, 'close');
+    release();
+    await until('the last acknowledgement is handled', () => asked.length === 21);
+    assert.deepEqual([appended, asked.at(-1)?.credit, apis.defects], [20, 0, []]);
+  });
+
+  it('a server that stops replies to the message in progress, and closes every socket with 1001', async () => {
+    const releases: (() => void)[] = [];
+    const append: EventUseCases['append'] = () => new Promise((resolve) => releases.push(() => resolve(RECEIPT)));
+    const address = await apis.serve({ events: { append } });
+    const callers = await Promise.all([0, 1, 2].map(() => new Caller(address).open()));
+    for (const [at, { socket }] of callers.slice(1).entries()) {
+      socket.send(JSON.stringify({ op: 'publish', events: [{ namespace: '/a' }] }));
+      await until('the append has begun', () => releases.length > at);
+    }
+    const codes = Promise.all(callers.map(async ({ socket }) => (await once(socket, 'close'))[0]));
+    const stopped = apis.close();
+    releases[0]?.();
+    await stopped;
+    assert.deepEqual(await codes, [1001, 1001, 1001]);
+    assert.deepEqual(
+      callers.map(({ heard }) => heard.map(({ op }) => op)),
+      [[], ['published'], []],
+    );
+  });
+
   it('reports an invalid message and keeps the connection open', async () => {
     const caller = await new Caller(await apis.serve({ events: { readInto: readingOf([]) } })).open();
     await caller.ask({ op: 'subscribe', id: 't' }, 'caught-up');

@@ -12,9 +12,11 @@ import {
 } from '../../event/index.js';
 import { isJsonType } from '../batch/payload.js';
 import { hasAmbiguousComma, tagsFromAttribute, tagsToAttribute, withProtectedCommas } from './cloud-event-tags.js';
-import { bytesOfBase64, bytesOfText, type EventJson, parseRecord } from './event-json.js';
+import { bytesOfBase64, bytesOfText, type EventJson } from './event-json.js';
 import { decodeHeader, decodePercent, unquote } from './header-text.js';
 import { valueText } from './json-keys.js';
+import { JsonOutline } from './json-outline.js';
+import { isJsonText } from './json-value.js';
 import { scheduleFrom } from './time-input.js';
 
 /**
@@ -47,7 +49,8 @@ type Trait = 'subject' | 'implied-json' | 'data' | 'base64' | 'short-parent' | `
 
 /** Reads a CloudEvent in the JSON format. Throws INVALID_ARGUMENT, which names `field` and the attribute. */
 export function newEventFromCloudEvent(text: string, field: string): NewEvent {
-  const { data, data_base64: base64 = null, ...others } = Object.fromEntries(parseRecord(text, field));
+  const outline = new JsonOutline(text, 'data');
+  const { data, data_base64: base64 = null, ...others } = Object.fromEntries(outline.parseRecord(field));
   const attributes = new Map<string, string>();
   const form: Trait[] = [];
   for (const [name, value] of Object.entries(others)) {
@@ -65,7 +68,7 @@ export function newEventFromCloudEvent(text: string, field: string): NewEvent {
     if (typeof base64 !== 'string') throw invalidArgument(`${field}.data_base64: must be a string`);
     return event(bytesOfBase64(base64, `${field}.data_base64`), 'base64');
   }
-  const written = valueText(text, 'data');
+  const written = outline.unparsed ?? valueText(text, 'data');
   if (written === undefined) return event(new Uint8Array());
   if (!attributes.has('datacontenttype')) form.push('implied-json');
   const contentType = attributes.get('datacontenttype') ?? 'application/json';
@@ -181,7 +184,7 @@ function eventOf(
 
 function addOtherMetadata(metadata: Map<string, string>, json: string | undefined, field: string): void {
   if (json === undefined) return;
-  for (const [key, value] of parseRecord(json, field)) {
+  for (const [key, value] of new JsonOutline(json).parseRecord(field)) {
     if (typeof value !== 'string') throw invalidArgument(`${field}: the value of ${excerpt(key)} must be a string`);
     if (key === FORM_KEY || (metadata.get(key) ?? value) !== value)
       throw invalidArgument(`${field}: ${excerpt(key)} is set by other attributes; remove it`);
@@ -266,7 +269,7 @@ function withData(attributes: object, { contentType, data = '', dataBase64 }: Ev
     // Without a content type, the data of a CloudEvent is JSON.
     if (!isJsonType(contentType ?? 'application/json')) return JSON.stringify({ ...attributes, data });
     // The original text keeps all digits of its numbers.
-    if (isJson(data)) return `${JSON.stringify(attributes).slice(0, -1)},"data":${data}}`;
+    if (isJsonText(data)) return `${JSON.stringify(attributes).slice(0, -1)},"data":${data}}`;
     if (contentType === undefined) return JSON.stringify({ ...attributes, datacontenttype: 'text/plain', data });
   }
   return JSON.stringify({ ...attributes, data_base64: dataBase64 ?? Buffer.from(data, 'utf8').toString('base64') });
@@ -281,13 +284,4 @@ function scalarOf(text: string): string | number | boolean {
 function shortId(id: string): string {
   const { counter, actor } = parseEventId(id, 'parentid');
   return `${counter}.${actor}`;
-}
-
-function isJson(text: string): boolean {
-  try {
-    JSON.parse(text);
-    return true;
-  } catch {
-    return false;
-  }
 }

@@ -17,8 +17,8 @@ import {
   withTags,
 } from '../../event/index.js';
 import { isJsonType } from '../batch/payload.js';
-import { repeatedKey, valueText } from './json-keys.js';
-import { jsonSyntaxProblem } from './syntax-problem.js';
+import { valueText } from './json-keys.js';
+import { JsonOutline } from './json-outline.js';
 import { occurredAtFrom, scheduleFrom } from './time-input.js';
 
 /**
@@ -171,7 +171,8 @@ export function exportedEventFromJson(line: string, field: string): ExportedEven
 
 /** Parses an event. If its `data` is a JSON value other than a string, that is replaced by its text as written. */
 function eventRecord(line: string, field: string, defaultContentType?: string): Map<string, unknown> {
-  const record = parseRecord(line, field);
+  const outline = new JsonOutline(line, 'data');
+  const record = outline.parseRecord(field);
   if (defaultContentType !== undefined) record.set('contentType', record.get('contentType') ?? defaultContentType);
   const data = record.get('data');
   if (data === undefined || typeof data === 'string' || (data === null && record.get('dataBase64'))) return record;
@@ -180,7 +181,7 @@ function eventRecord(line: string, field: string, defaultContentType?: string): 
     throw invalidArgument(
       `${field}.data: must be a string, because the contentType ${excerpt(contentType)} is not JSON`,
     );
-  return record.set('data', valueText(line, 'data')).set('contentType', contentType);
+  return record.set('data', outline.unparsed ?? valueText(line, 'data')).set('contentType', contentType);
 }
 
 function newEventOf(record: ReadonlyMap<string, unknown>, field: string, defaultNamespace?: string): NewEvent {
@@ -209,25 +210,6 @@ function newEventOf(record: ReadonlyMap<string, unknown>, field: string, default
     event,
     scheduleFrom(record.get('deliverAt') ?? undefined, record.get('delayMs') ?? undefined, field),
   );
-}
-
-/** Parses a JSON object into a Map. Throws INVALID_ARGUMENT if it is malformed or has a duplicate key. */
-export function parseRecord(line: string, field: string): Map<string, unknown> {
-  let value: unknown;
-  try {
-    value = JSON.parse(line);
-  } catch (error) {
-    throw invalidArgument(`${field}: not JSON: ${jsonSyntaxProblem(line, error)}`, { cause: error });
-  }
-  const record = recordOf(value, field);
-  const repeated = repeatedKey(line);
-  if (repeated !== undefined) throw invalidArgument(`${field}: duplicate key ${excerpt(repeated)}`);
-  return record;
-}
-
-function recordOf(value: unknown, field: string): Map<string, unknown> {
-  if (!isRecord(value)) throw invalidArgument(`${field}: not a JSON object`);
-  return new Map(Object.entries(value));
 }
 
 function idOf(record: ReadonlyMap<string, unknown>, key: string, field: string): EventId | undefined {

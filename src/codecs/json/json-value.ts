@@ -80,6 +80,44 @@ export function* jsonScalarAt(text: string, path: readonly string[]): Work<strin
   }
 }
 
+/** Whether a text is JSON. Unlike `JSON.parse`, it creates no values. */
+export function isJsonText(text: string): boolean {
+  const end = valueEnd(text, 0);
+  return end !== -1 && spaceEnd(text, end) === text.length;
+}
+
+/** Returns the end of the JSON value at `start`, at any depth, or -1 on a syntax error. */
+export function valueEnd(text: string, start: number): number {
+  const closers: string[] = [];
+  for (let at = start; at !== -1; at = closers.at(-1) === '}' ? colonEnd(text, at) : at) {
+    at = spaceEnd(text, at);
+    const first = text[at];
+    if (first === '{' || first === '[') {
+      closers.push(first === '{' ? '}' : ']');
+      at = spaceEnd(text, at + 1);
+      if (text[at] !== closers.at(-1)) continue;
+    } else at = scalarEnd(text, at);
+    if (at === -1) return -1;
+    for (; closers.length > 0; at++) {
+      at = spaceEnd(text, at);
+      if (text[at] !== closers.at(-1)) break;
+      closers.pop();
+    }
+    if (closers.length === 0) return at;
+    if (text[at] !== ',') return -1;
+    at++;
+  }
+  return -1;
+}
+
+/** Returns the position after a key and its colon, or -1 if there is none at `start`. */
+function colonEnd(text: string, start: number): number {
+  const end = stringEnd(text, spaceEnd(text, start));
+  if (end === -1) return -1;
+  const colon = spaceEnd(text, end);
+  return text[colon] === ':' ? colon + 1 : -1;
+}
+
 function closeOf(open: readonly Container[]): string {
   return open.at(-1)?.isObject === true ? '}' : ']';
 }

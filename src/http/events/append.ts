@@ -117,12 +117,14 @@ async function eventsIn({ headers, body }: Request): Promise<SentEvent[]> {
       );
     const sent = eventIn(text, type);
     events.push(sent);
-    return body.memory.hold(
-      EVENT_BYTES + PAIR_BYTES * ((sent.event.metadata?.size ?? 0) + (sent.event.tags?.length ?? 0)),
-    );
+    return body.memory.hold(overheadOf(sent));
   };
   await body.eachText(type, take, LIMITS.httpBatchBytes);
   return events;
+}
+
+export function overheadOf({ event }: SentEvent): number {
+  return EVENT_BYTES + PAIR_BYTES * ((event.metadata?.size ?? 0) + (event.tags?.length ?? 0));
 }
 
 /** Omits `isDuplicate` and `timestampMs`, so that a retry gets the same response as the first attempt. */

@@ -1,4 +1,5 @@
-import { newEventFromCloudEvent, type SentEvent, sentEventFromJson } from '../../codecs/index.js';
+import { invalidArgument } from '../../base/index.js';
+import { elementTexts, newEventFromCloudEvent, type SentEvent, sentEventFromJson } from '../../codecs/index.js';
 import { JSON_TYPE, type JsonText, NDJSON_TYPE } from './json-texts.js';
 
 export const CLOUD_EVENT_TYPE = 'application/cloudevents+json';
@@ -12,4 +13,11 @@ export function eventIn({ text, number }: JsonText, type: string): SentEvent {
   const field = type === NDJSON_TYPE ? `line ${number}` : `events[${number - 1}]`;
   const isOurs = type === JSON_TYPE || type === NDJSON_TYPE;
   return isOurs ? sentEventFromJson(text, field) : { event: newEventFromCloudEvent(text, field), isDurable: true };
+}
+
+/** Splits the valid JSON of an `events` array. */
+export function eventTexts(json: string | undefined, limit: number): string[] {
+  const texts = elementTexts(json ?? '[]', limit + 1);
+  if (texts.length > limit) throw invalidArgument(`events: exceeds the limit of ${limit} events per HTTP batch`);
+  return texts;
 }

@@ -247,16 +247,15 @@ function eventStream(events: EventUseCases, request: Request, query: ReadQuery):
       switch (part.kind) {
         case 'started':
           ({ endId } = part);
-          // An id without data is not an event. It sets the position at which a browser resumes.
-          return send(isFromNow ? `id: ${endId ? formatEventId(endId) : NO_EVENT}\n\n` : HEARTBEAT);
+          return send(isFromNow ? checkpointAt(endId ? formatEventId(endId) : NO_EVENT) : HEARTBEAT);
         case 'events':
           return send(isInState ? part.events.map(messageOfState).join('') : messagesOf(part.events));
         case 'caught-up':
           if (!isInState) return undefined;
           isInState = false;
-          return send(`id: ${caughtUpPosition(terms, endId) ?? NO_EVENT}\n\n`);
+          return send(checkpointAt(caughtUpPosition(terms, endId) ?? NO_EVENT));
         case 'checkpoint':
-          return send(`id: ${formatEventId(part.id)}\n\n`);
+          return send(checkpointAt(formatEventId(part.id)));
         case 'non-durable':
           return send(textOfNonDurable(part));
         default:
@@ -284,12 +283,17 @@ function resumed(begin: ReadRequest, position: string): ReadRequest {
   return { ...begin, startAfter: id === NO_EVENT ? '' : id, last: 0, fromNow: false, latest };
 }
 
-/**
- * Encodes an event of the current state. The suffixed id goes in a separate message without data, so that the event
- * keeps its plain id.
- */
+/** Encodes an event of the current state. The suffixed id follows separately, so that the event keeps its plain id. */
 function messageOfState(event: Event): string {
-  return `${eventsToText('sse', [event])}id: ${formatEventId(event.id)}${IN_STATE}\n\n`;
+  return eventsToText('sse', [event]) + checkpointAt(formatEventId(event.id) + IN_STATE);
+}
+
+/**
+ * Sets the position at which a reader resumes. Some clients ignore the id of a message without data, and the name keeps
+ * it from `onmessage`.
+ */
+function checkpointAt(position: string): string {
+  return `event: checkpoint\ndata: {"position":"${position}"}\nid: ${position}\n\n`;
 }
 
 /** An SSE comment, sent as a heartbeat. */

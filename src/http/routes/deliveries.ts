@@ -1,12 +1,15 @@
 import { invalidArgument, LIMITS } from '../../base/index.js';
-import { elementTexts, eventToJson, sentEventFromJson, valueText } from '../../codecs/index.js';
+import { eventToJson, type SentEvent } from '../../codecs/index.js';
 import { checkIdempotencyKey } from '../../event/index.js';
 import type { JobResponse } from '../../service/index.js';
 import type { Delivery, Settlement } from '../../stream/index.js';
-import { CONDITIONS, conditionsOf } from '../events/append.js';
+import { CONDITIONS, conditionsOf, overheadOf } from '../events/append.js';
+import { eventIn, eventTexts } from '../events/event-texts.js';
+import { JSON_TYPE } from '../events/json-texts.js';
 import { DELIVERY } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
+import type { RequestBody } from '../server/request-body.js';
 
 export const LONG_DELAY_WARNING =
   "the stream's max-age will delete a retried or postponed event before it is due; shorten the delay, raise " +
@@ -79,8 +82,20 @@ export function settlementOf({
   return { acknowledged, refused, extended };
 }
 
-/** Undefined unless the answers have events. They are taken from `text`, because `JSON.parse` rounds numbers. */
-export function responseOf(answers: ValueOf<typeof ANSWERS>, text: string): JobResponse | undefined {
+/** Reads the body of an `ack`. Its events are parsed and counted against the memory budget like those of an append. */
+export async function answersIn(body: RequestBody): Promise<{ answers: ValueOf<typeof ANSWERS>; sent: SentEvent[] }> {
+  const { value, text } = await body.jsonWithText(ANSWERS, 'events', LIMITS.httpEventBytes);
+  const sent: SentEvent[] = [];
+  await body.eachOf(eventTexts(text, LIMITS.httpBatchEvents), (each) => {
+    const event = eventIn(each, JSON_TYPE);
+    sent.push(event);
+    return body.memory.hold(overheadOf(event));
+  });
+  return { answers: value, sent };
+}
+
+/** Undefined unless the answers have the key `events`, whose content is in `sent`. */
+export function responseOf(answers: ValueOf<typeof ANSWERS>, sent: readonly SentEvent[]): JobResponse | undefined {
   const { events, conditions = [], idempotencyKey } = answers;
   if (events === undefined && conditions.length > 0) throw invalidArgument('conditions: require events');
   if (events === undefined) return undefined;
@@ -88,11 +103,6 @@ export function responseOf(answers: ValueOf<typeof ANSWERS>, text: string): JobR
   const [deliveryId] = acknowledged;
   if (deliveryId === undefined || acknowledged.length + refused.length + extended.length > 1)
     throw invalidArgument('events: require exactly one delivery in acknowledge, and no other answers');
-  if (events.length > LIMITS.httpBatchEvents)
-    throw invalidArgument(`events: exceeds the limit of ${LIMITS.httpBatchEvents} events per HTTP batch`);
-  const sent = elementTexts(valueText(text, 'events') ?? '[]').map((each, at) =>
-    sentEventFromJson(each, `events[${at}]`),
-  );
   if (sent.some(({ isDurable }) => !isDurable)) throw invalidArgument('events: a response must be durable');
   if (idempotencyKey !== undefined) checkIdempotencyKey(idempotencyKey, 'idempotencyKey');
   return {

@@ -15,7 +15,7 @@ import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
 import { apiRoute } from './api-route.js';
-import { ANSWERS, deliveryToJson, LONG_DELAY_WARNING, responseOf, settlementOf } from './deliveries.js';
+import { ANSWERS, answersIn, deliveryToJson, LONG_DELAY_WARNING, responseOf, settlementOf } from './deliveries.js';
 import type { Request, Route } from './route.js';
 import { linkedPage, listResponse, nextPath, PAGE_QUERY } from './stream-routes.js';
 import { created } from './typed-response.js';
@@ -291,8 +291,8 @@ function consumerRoutes(groups: Service['groups']): Route[] {
         body: { [JSON_TYPE]: ANSWERS },
       },
       async ({ caller, names, headers, body, warn }) => {
-        const { value, text } = await body.jsonWithText(ANSWERS, LIMITS.httpEventBytes);
-        const response = responseOf(value, text);
+        const { answers: value, sent } = await answersIn(body);
+        const response = responseOf(value, sent);
         if (response === undefined) {
           await groups.settle(caller, {
             ...names,

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../base/index.js';
-import { newEventFromJson, untimedEventToJson, valueText } from '../../codecs/index.js';
+import { newEventFromJson, untimedEventToJson } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { RecurringStatus, Service } from '../../service/index.js';
 import { receiptToJson } from '../events/append.js';
@@ -58,8 +58,8 @@ export function recurringRoutes({ recurring }: Service): Route[] {
         body: { [JSON_TYPE]: SCHEDULE },
       },
       async ({ caller, names, body, warn }) => {
-        const { value, text } = await body.jsonWithText(SCHEDULE);
-        const event = newEventFromJson(valueText(text, 'event') ?? '', 'event');
+        const { value, text } = await body.jsonWithText(SCHEDULE, 'event');
+        const event = newEventFromJson(text ?? JSON.stringify(value.event), 'event');
         const { keepOwner, ...timing } = value;
         const result = await recurring[keepOwner ? 'change' : 'set'](caller, { ...names, ...timing, event });
         if (result.lockedOutOwner !== undefined) warn(LOCKED_OUT);

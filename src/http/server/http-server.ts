@@ -136,6 +136,7 @@ export class HttpServer {
     const closed = new Promise<void>((resolve) => this.server.close(() => resolve()));
     this.diverter?.close();
     this.server.closeIdleConnections();
+    this.handler.closeWebSockets();
     const cut = setTimeout(() => {
       this.server.closeAllConnections();
       // `closeAllConnections` does not close upgraded WebSocket connections.

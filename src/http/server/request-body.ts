@@ -1,8 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { TimeSlicer } from '../../async/index.js';
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { decodeText, redactedSyntaxProblem, repeatedKey, Utf8Converter } from '../../codecs/index.js';
-import { excerpt } from '../../event/index.js';
+import { decodeText, JsonOutline, redactedSyntaxProblem, Utf8Converter } from '../../codecs/index.js';
 import {
   JSON_TYPE,
   type JsonSplitter,
@@ -25,6 +24,9 @@ export interface RequestBodyOptions {
   /** Time slicing shared by all bodies that are parsed into events, so that none blocks the event loop. */
   readonly slices: TimeSlicer;
 }
+
+/** The memory of an empty object, which is the value that takes the most for its text. */
+const VALUE_BYTES = 64;
 
 type OnText = (text: JsonText) => Promise<void> | void;
 
@@ -57,20 +59,17 @@ export class RequestBody {
     return (await this.jsonWithText(schema)).value;
   }
 
+  /** Returns the array or object under `key` as its source text. In `value`, it is empty. */
   async jsonWithText<S extends Schema>(
     schema: S,
+    key?: string,
     bytesMax?: number,
-  ): Promise<{ readonly value: ValueOf<S>; readonly text: string }> {
+  ): Promise<{ readonly value: ValueOf<S>; readonly text: string | undefined }> {
     this.typeAmong([JSON_TYPE]);
-    const text = await this.text(bytesMax);
-    let value: unknown;
-    try {
-      value = JSON.parse(text);
-    } catch (error) {
-      throw invalidArgument(`${BODY}: not JSON: ${redactedSyntaxProblem(text, error)}`);
-    }
-    const repeated = repeatedKey(text);
-    if (repeated !== undefined) throw invalidArgument(`${BODY}: duplicate key ${excerpt(repeated)}`);
+    const outline = new JsonOutline(await this.text(bytesMax), key);
+    await this.memory.hold(VALUE_BYTES * Math.min(outline.valueCount, LIMITS.jsonValues));
+    const value = outline.parse(BODY, redactedSyntaxProblem);
+    const text = outline.unparsed;
     if (typeof value === 'object') this.subject = { ...value };
     return { value: checkValue(schema, value, BODY), text };
   }
@@ -103,6 +102,14 @@ export class RequestBody {
     const pending = new PendingText();
     for await (const piece of this.pieces(LIMITS.httpEventBytes)) pending.add(piece);
     return pending.bytes;
+  }
+
+  /** Like {@link eachText}, for texts that have already been read. */
+  async eachOf(texts: readonly string[], onText: OnText): Promise<void> {
+    await this.emitSliced(
+      texts.map((text, at) => ({ text, number: at + 1, bytes: 0 })),
+      onText,
+    );
   }
 
   /** Calls `onText` for each JSON text in the body, and waits if it returns a promise. See {@link JsonSplitter}. */

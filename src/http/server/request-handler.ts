@@ -16,7 +16,7 @@ import type { Logger } from '../../raft-group/index.js';
 import type { Service } from '../../service/index.js';
 import { acceptsEventStream } from '../events/read.js';
 import { type CallName, type Request, type Route, Router, type Upgrade } from '../routes/route.js';
-import { credentialIn } from '../websocket/json-socket.js';
+import { credentialIn, type JsonSocket } from '../websocket/json-socket.js';
 import { BodyMemory } from './body-memory.js';
 import { checkHeaders } from './headers.js';
 import type { HttpConnections, RequestKind } from './http-connections.js';
@@ -67,6 +67,7 @@ interface Call {
   authorization: string | undefined;
   caller: Caller;
   cancelExpiry: () => void;
+  webSocket?: JsonSocket;
 }
 
 /** Accepts a WebSocket upgrade. `unsent` tracks the buffered bytes of all responses. */
@@ -199,7 +200,7 @@ export class RequestHandler {
       this.options.api?.onAnswered(`/flotilla.v1.${name}`, { caller: call.caller, peer: address }, code, names);
     };
     const authenticate = (credential: string): Caller => this.admitLater(call, credential);
-    const upgrade = accept && { accept: () => accept(this.unsent), address, authenticate, onAnswered };
+    const upgrade = accept && { accept: () => this.acceptFor(call, accept), address, authenticate, onAnswered };
     let code: ErrorCode | 'OK';
     let release: (() => void) | undefined;
     this.calls.add(call);
@@ -215,6 +216,11 @@ export class RequestHandler {
     release?.();
     this.calls.delete(call);
     onAnswered(callName, code);
+  }
+
+  private async acceptFor(call: Call, accept: Accept): Promise<JsonSocket> {
+    call.webSocket = await accept(this.unsent);
+    return call.webSocket;
   }
 
   /** Authenticates the caller and checks its limits. Throws UNAUTHENTICATED or TOO_MANY_REQUESTS. */
@@ -277,15 +283,21 @@ export class RequestHandler {
     for (const call of this.calls) this.reauthenticateCall(call);
   }
 
+  /** Begins the closing handshake of each WebSocket, after its pending replies. */
+  closeWebSockets(): void {
+    for (const { webSocket } of this.calls) webSocket?.leaveWhenIdle();
+  }
+
   /** Ends all in-flight calls. */
   abortAll(): void {
-    for (const { reply } of this.calls) reply.abort();
+    for (const call of this.calls) cut(call);
   }
 
   interruptCalls(reason: string, isSelected: (path: string) => boolean): void {
-    for (const { reply, route, kind } of this.calls) {
+    for (const call of this.calls) {
+      const { reply, route, kind } = call;
       if (!isSelected(`/flotilla.v1.${route.operation?.call}`)) continue;
-      if (kind === 'websockets' || reply.response.headersSent) reply.abort();
+      if (kind === 'websockets' || reply.response.headersSent) cut(call);
       else if (route.method === 'GET') this.fail(new FlotillaError('NOT_READY', `${reason}; use another node`), reply);
       else this.fail(new FlotillaError('OUTCOME_UNKNOWN', `${reason}; the request may still take effect`), reply);
     }
@@ -329,6 +341,11 @@ export class RequestHandler {
     });
     return code;
   }
+}
+
+function cut({ webSocket, reply }: Call): void {
+  webSocket?.leave();
+  reply.abort();
 }
 
 function kindOf({ method }: Route, headers: Request['headers']): RequestKind {

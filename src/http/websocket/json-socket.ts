@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../base/index.js';
 import { ResponseSender, type UnsentResponses } from '../../grpc-transport/server.js';
 import { problemOf } from '../server/problem.js';
 
@@ -9,6 +9,8 @@ import { problemOf } from '../server/problem.js';
 const SUBPROTOCOL = 'flotilla';
 
 /** RFC 6455, section 7.4.1. */
+const GOING_AWAY = 1001;
+const NO_CLOSE_FRAME = 1006;
 const POLICY_VIOLATION = 1008;
 
 const handshakes = new WebSocketServer({
@@ -56,6 +58,10 @@ export class JsonSocket {
   private readonly stream: Duplex;
   private readonly left = new AbortController();
   private readonly messages: ResponseSender<string>;
+  /** Set if the connection ended without a close frame, which includes a revoked credential. */
+  private isCut = false;
+  private isHandling = false;
+  private isLeaving = false;
   private lastReceivedMs = performance.now();
   private silenceMs: number = LIMITS.httpIdleMs;
 
@@ -81,11 +87,17 @@ export class JsonSocket {
       if (socket.bufferedAmount === 0) socket.pong(data);
     });
     const beating = setInterval(() => this.heartbeat(), LIMITS.httpHeartbeatMs);
-    socket.once('close', () => {
+    socket.once('close', (code) => {
+      this.isCut = code === NO_CLOSE_FRAME;
       clearInterval(beating);
       this.left.abort();
       this.messages.break(new FlotillaError('CANCELLED', 'the caller disconnected'));
     });
+  }
+
+  /** False once either side has begun to close. Messages that precede the close may still be waiting. */
+  get isOpen(): boolean {
+    return this.socket.readyState === this.socket.OPEN;
   }
 
   /** Keeps the connection open even if the caller does not respond to pings for this long. */
@@ -103,17 +115,22 @@ export class JsonSocket {
   async *texts(): AsyncGenerator<string | undefined, void, void> {
     try {
       for await (const message of this.stream as AsyncIterable<string | Buffer>) {
+        if (this.isCut) return;
         this.lastReceivedMs = performance.now();
+        this.isHandling = true;
         yield typeof message === 'string' ? message : undefined;
+        this.isHandling = false;
+        if (this.isLeaving) this.leaveWhenIdle();
       }
     } catch {
       // The connection failed or violated the protocol. `ws` has already notified the caller.
     }
   }
 
-  /** Returns a promise for backpressure, which rejects with CANCELLED if the caller disconnects. */
+  /** Returns a promise for backpressure. After a close, it drops the message, so that later requests still run. */
   send(message: Readonly<Record<string, unknown>>): Promise<void> | undefined {
-    return this.messages.send(JSON.stringify(message));
+    // A send fails only if the connection has ended, which `texts` reports.
+    return this.isOpen ? this.messages.send(JSON.stringify(message))?.catch(ignoreFailure) : undefined;
   }
 
   /**
@@ -127,6 +144,17 @@ export class JsonSocket {
   /** Returns a promise if sending is currently blocked. */
   whenOpen(): Promise<void> | undefined {
     return this.messages.whenOpen();
+  }
+
+  /** Closes the connection for a shutdown, once the messages that have arrived have their replies. */
+  leaveWhenIdle(): void {
+    this.isLeaving = true;
+    if (!this.isHandling && this.stream.readableLength === 0) this.leave();
+  }
+
+  /** Tells the caller to connect to another node. */
+  leave(): void {
+    this.socket.close(GOING_AWAY, 'use another node');
   }
 
   /** Closes the connection for a policy violation. */

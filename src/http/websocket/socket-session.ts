@@ -7,9 +7,10 @@ import {
   LIMITS,
   UNAUTHENTICATED_CALLER,
 } from '../../base/index.js';
-import { elementTexts, parseRecord, sentEventFromJson, valueText } from '../../codecs/index.js';
+import { JsonOutline, type SentEvent, sentEventFromJson } from '../../codecs/index.js';
 import type { Service } from '../../service/index.js';
 import { contentOf } from '../events/append.js';
+import { eventTexts } from '../events/event-texts.js';
 import { READ_QUERY, readOf } from '../events/read.js';
 import { ANY_OF, REQUIRED_TEXTS, TAGS } from '../openapi/query-schemas.js';
 import { checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
@@ -89,7 +90,7 @@ export class SocketSession {
     this.failed.catch(ignoreFailure);
   }
 
-  /** Resolves when the connection has ended. Rejects with CANCELLED if it broke, or with an internal error. */
+  /** Resolves when the connection has ended and its messages are handled. Rejects with an internal error. */
   async run(): Promise<void> {
     const { socket } = this.options;
     const late = setTimeout(() => socket.closeForViolation('authentication required'), LIMITS.socketLoginMs);
@@ -108,9 +109,10 @@ export class SocketSession {
       let about: Readonly<Record<string, string>> = {};
       try {
         if (text === undefined) throw invalidArgument('message: send JSON as text, not as bytes');
-        const message = Object.fromEntries(parseRecord(text, 'message'));
+        const outline = new JsonOutline(text, 'events');
+        const message = Object.fromEntries(outline.parseRecord('message'));
         about = Object.fromEntries(['id', 'ref'].flatMap((name) => textAt(message, name)));
-        await this.handleMessage(message['op'], message, text);
+        await this.handleMessage(message['op'], message, outline.unparsed);
         if (this.caller !== UNAUTHENTICATED_CALLER) clearTimeout(late);
       } catch (error) {
         if (!isReportable(error)) throw error;
@@ -119,7 +121,7 @@ export class SocketSession {
     }
   }
 
-  private async handleMessage(op: unknown, message: unknown, text: string): Promise<void> {
+  private async handleMessage(op: unknown, message: unknown, events: string | undefined): Promise<void> {
     const check = <Op extends keyof typeof MESSAGES>(name: Op): Message<Op> =>
       checkValue(MESSAGES[name], message, name) as Message<Op>;
     if (op === 'authenticate') {
@@ -133,14 +135,15 @@ export class SocketSession {
     }
     switch (op) {
       case 'subscribe':
-        return this.subscribe(check(op));
+        // Deliveries that cannot be sent would use up attempts.
+        return this.options.socket.isOpen ? this.subscribe(check(op)) : undefined;
       case 'unsubscribe':
         return this.find(check(op).id).ending.abort();
       case 'publish':
-        return await this.publish(check(op), text);
+        return await this.publish(check(op), eventsOf(events));
       case 'ack': {
         const { id, ref = '', count = 0, stop = false, ...answers } = check(op);
-        const response = responseOf(answers, text);
+        const response = responseOf(answers, eventsOf(events, LIMITS.httpBatchEvents));
         await this.find(id).of.answer({ ref, count, response, cancelsCredit: stop, ...settlementOf(answers) });
         return;
       }
@@ -149,11 +152,8 @@ export class SocketSession {
     }
   }
 
-  private async publish({ ref }: Message<'publish'>, text: string): Promise<void> {
+  private async publish({ ref }: Message<'publish'>, sent: readonly SentEvent[]): Promise<void> {
     const { service, stream, socket } = this.options;
-    // Take the events from the original text, because `JSON.parse` has rounded the numbers in their data.
-    const events = elementTexts(valueText(text, 'events') ?? '[]');
-    const sent = events.map((each, at) => sentEventFromJson(each, `events[${at}]`));
     const { content, isDurable } = contentOf(sent);
     const outcome = await this.audited(isDurable ? 'EventService/Append' : 'EventService/Publish', async () => {
       if (!isDurable) return { nodes: await service.events.publish(this.caller, { stream, content }) };
@@ -225,6 +225,13 @@ export class SocketSession {
     if (found !== undefined) return found;
     throw invalidArgument('id: subscription not found');
   }
+}
+
+/** A message has no room for more events that have a namespace. */
+const MESSAGE_EVENTS = LIMITS.socketMessageBytes / 16;
+
+function eventsOf(json: string | undefined, limit = MESSAGE_EVENTS): SentEvent[] {
+  return eventTexts(json, limit).map((text, at) => sentEventFromJson(text, `events[${at}]`));
 }
 
 function textAt(message: Readonly<Record<string, unknown>>, name: string): (readonly [string, string])[] {

@@ -58,6 +58,7 @@ export class TailSubscription implements Subscription {
     const sink: TailSink = {
       onGap: this.options.onGap === 'continue' ? (gap) => socket.send({ op: 'gap', id, ...gap }) : undefined,
       send: (part) => {
+        if (!socket.isOpen) throw new FlotillaError('CANCELLED', 'the caller disconnected');
         if (part.kind === 'started') {
           if (this.request.latest === true) position = caughtUpPosition(this.request, part.endId);
           return socket.send({ op: 'subscribed', id, incarnation: part.incarnation });
@@ -163,7 +164,12 @@ export class GroupSubscription implements Subscription {
       ...(response && { response }),
       ...(cancelsCredit && { cancelsCredit }),
     };
-    return this.sendRequest({ settlement, credit: this.isStopping || response !== undefined ? 0 : credit });
+    return this.sendRequest({ settlement, credit: this.wantsDeliveries && response === undefined ? credit : 0 });
+  }
+
+  /** Acknowledgements are still handled after the socket has closed, but a delivery would use up an attempt. */
+  private get wantsDeliveries(): boolean {
+    return !this.isStopping && this.options.socket.isOpen;
   }
 
   private onResponse(answer: MemberAnswer): Promise<void> | undefined {
@@ -189,7 +195,7 @@ export class GroupSubscription implements Subscription {
     const ref = requestId.slice(1);
     // A rejected response leaves its delivery open, so the credit of a response waits for the outcome.
     const isOpen = outcome instanceof FlotillaError && outcome.code !== 'DELIVERY_EXPIRED';
-    if (requestId.startsWith(MARKS.response) && !isOpen && !this.isStopping) void this.sendRequest({ credit: 1 });
+    if (requestId.startsWith(MARKS.response) && !isOpen && this.wantsDeliveries) void this.sendRequest({ credit: 1 });
     if (outcome instanceof FlotillaError) return socket.fail(outcome, { id, ref });
     return socket.send({
       op: 'acked',

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { get } from 'node:http';
 import { after, type TestContext, test } from 'node:test';
+import { createParser, type EventSourceMessage } from 'eventsource-parser';
 import { WebSocket } from 'ws';
 import { isRemoved } from '../../support/clients/removed-event.js';
 import { Cluster } from '../../support/processes/cluster.js';
@@ -38,10 +39,12 @@ test('an EventSource resumes from its last id', async (context) => {
     context.after(() => request.destroy());
     const [response] = await once(request, 'response');
     assert.equal(response.statusCode, 200);
-    let text = '';
-    response.on('error', () => undefined).on('data', (chunk: Buffer) => (text += chunk));
-    const events = () => (text.match(/(?<=^data: ).*(?=\n)/gm) ?? []).map((data) => JSON.parse(data).id);
-    return { events, lastId: () => text.match(/(?<=^id: )\d+(?=\n)/gm)?.at(-1) ?? '' };
+    // Like version 4 of the package `eventsource`, this takes ids only from messages that have data.
+    const messages: EventSourceMessage[] = [];
+    const parser = createParser({ onEvent: (message) => messages.push(message) });
+    response.on('error', () => undefined).on('data', (chunk: Buffer) => parser.feed(String(chunk)));
+    const events = () => messages.filter(({ event }) => event === undefined).map(({ data }) => JSON.parse(data).id);
+    return { events, lastId: () => messages.at(-1)?.id ?? '' };
   };
   const before = await follow();
   await until('the alarm has arrived', () => before.events().length === 1);

@@ -47,3 +47,18 @@ export function minimalBody({ required = [], properties = {}, anyOf: [first] = [
   };
   return Object.fromEntries(required.map((key) => [key, least(properties[key])]));
 }
+
+/** Returns request bodies with `value` substituted for the whole body, or for one property or element at any depth. */
+export function bodiesWith(value: string, schema: Schema, isWanted = (_: Schema) => true): string[] {
+  const least = JSON.stringify(minimalBody(schema));
+  const properties = [schema, ...(schema.anyOf ?? [])].flatMap((each) => Object.entries(each.properties ?? {}));
+  const changed = properties.flatMap(([key, property]) =>
+    bodiesWith(value, property, isWanted).map((inner) =>
+      JSON.stringify({ ...JSON.parse(least), [key]: '@' }).replace('"@"', inner),
+    ),
+  );
+  const items =
+    schema.items === undefined ? [] : bodiesWith(value, schema.items, isWanted).map((inner) => `[${inner}]`);
+  const others = schema.additionalProperties === undefined ? [] : [`{"/k":${value}}`];
+  return [...(isWanted(schema) ? [value] : []), ...changed, ...items, ...others];
+}
