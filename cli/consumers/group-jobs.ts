@@ -133,16 +133,13 @@ function cancelCommand(family: Family): Command {
       ? 'its request is aborted, but the\ntarget may still process it'
       : 'its handler is aborted, and its\nresponse is not stored';
   const help = `The job is not delivered again. If it is running, ${effect}.
-The command fails if the job is finished or still scheduled.`;
+The command fails if the job is finished.`;
   const command = jobCommand(family, 'cancel', 'cancel a job', help);
   return command.action(async (name: string, id: string) => {
     const settings = checkedJob(command, name, id);
     const state = await withClient(settings, (client) => client.group(name).cancel(id));
-    if (state !== 'cancelled') {
-      const advice =
-        state === 'scheduled' ? '; to cancel it for all consumer groups, use flotilla scheduled cancel' : '';
-      throw new FlotillaError('CONDITION_FAILED', `job ${id} was not cancelled, because it is ${state}${advice}`);
-    }
+    if (state !== 'cancelled')
+      throw new FlotillaError('CONDITION_FAILED', `job ${id} was not cancelled, because it is ${state}`);
     await printResult(settings.flag('json') ? { state } : `Cancelled job ${id} of ${family} ${name}\n`);
   });
 }

@@ -282,7 +282,7 @@ export const ERROR_REASONS = {
   },
   JOB_CANCELLED: {
     code: 'DELIVERY_EXPIRED',
-    meaning: 'Client only: the job was cancelled, so it is not redelivered, and its response is not stored.',
+    meaning: 'Client only: the job was cancelled or erased, so it is not redelivered, and its response is not stored.',
   },
   ALREADY_DUE: { code: 'NOT_FOUND', meaning: 'The scheduled event is already due, so it cannot be cancelled.' },
   APPEND_OVERLOAD: {

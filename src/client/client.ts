@@ -62,7 +62,7 @@ import { defaultsFrom } from './produce/default-metadata.js';
 import { UNTYPED_FORM } from './produce/event-form.js';
 import { type EventInput, toNewEvent, toNewEvents } from './produce/event-input.js';
 import { findReceipt } from './produce/find-receipt.js';
-import { Producer, responsesTo } from './produce/producer.js';
+import { Producer } from './produce/producer.js';
 import { ProducerIdentity } from './produce/producer-identity.js';
 import { Publisher } from './produce/publisher.js';
 import type { Receipt } from './produce/receipt.js';
@@ -202,7 +202,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
 
   /** Appends events with `event` as their parent. See {@link Producer.respond}. */
   respond(event: Pick<Event, 'id'>, events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
-    return this.producer.submit(() => responsesTo(event, events), options, this.commandTarget.defaults);
+    return this.producer.submitResponse(event, events, options, this.commandTarget.defaults);
   }
 
   /**

@@ -14,7 +14,14 @@ const RELATIVE = `${DUE_ROOT}:`;
  * value is appended to the description.
  */
 const ORIGIN = 'due-origin';
-type Origin = readonly [id: string, timestampMs: number, deliverAt: number, parentId: string, shadowed?: string];
+type Origin = readonly [
+  id: string,
+  timestampMs: number,
+  deliverAt: number,
+  parentId: string,
+  shadowed?: string | null,
+  cancelledIn?: readonly number[],
+];
 
 export function dueNamespace(namespace: string): string {
   return (namespace.startsWith('/') ? DUE_ROOT : RELATIVE) + namespace;
@@ -31,14 +38,20 @@ export function deliveredNamespace(stored: string): string {
 }
 
 /** Builds the copy of a scheduled event that is due. A linked copy has the event as its parent, so its id finds it. */
-export function dueCopy(event: Event): NewEvent {
+export function dueCopy(event: Event, cancelledIn: readonly number[] = []): NewEvent {
   const { id, timestampMs, deliverAt = timestampMs, parentId, namespace, data, type, contentType, tags } = event;
   const shadowed = event.metadata?.get(ORIGIN);
   const origin = [shortId(id), timestampMs, deliverAt, parentId ? shortId(parentId) : ''] as const satisfies Origin;
-  const text = JSON.stringify(shadowed === undefined ? origin : [...origin, shadowed]);
+  const extras = cancelledIn.length > 0 ? [shadowed ?? null, cancelledIn] : shadowed === undefined ? [] : [shadowed];
+  const text = JSON.stringify([...origin, ...extras]);
   const metadata = new Map(event.metadata).set(ORIGIN, text);
   const copy = { parentId: id, namespace: dueNamespace(namespace), data, type, contentType, metadata, tags };
   return withOccurrence(copy, event.occurredAt);
+}
+
+/** The generations of the consumer groups that cancelled a job before it was due. They outlast its older markers. */
+export function cancelledGenerationsOf({ metadata }: Event): readonly number[] {
+  return (JSON.parse(metadata?.get(ORIGIN) ?? '') as Origin)[5] ?? [];
 }
 
 function shortId({ counter, actor }: EventId): string {
@@ -49,7 +62,7 @@ function shortId({ counter, actor }: EventId): string {
 export function originalOf({ namespace, data, type, contentType, metadata: stored, tags, occurredAt }: Event): Event {
   const metadata = new Map(stored);
   const [id, timestampMs, deliverAt, parentId, shadowed] = JSON.parse(metadata.get(ORIGIN) ?? '') as Origin;
-  if (shadowed === undefined) metadata.delete(ORIGIN);
+  if (shadowed === undefined || shadowed === null) metadata.delete(ORIGIN);
   else metadata.set(ORIGIN, shadowed);
   return {
     id: parseEventId(id, ORIGIN),

@@ -33,6 +33,12 @@ export const FEATURES = {
   // Leases
 
   // Single jobs
+  cancelledScheduledJobs: { version: VERSION_9, name: 'cancelling a scheduled job for one consumer group' },
+  cancellationMetadata: {
+    version: VERSION_9,
+    name: 'cancelling a job with metadata',
+    usedBy: ({ metadata }: { readonly metadata?: ReadonlyMap<string, string> }) => (metadata?.size ?? 0) > 0,
+  },
 
   // Selections and settings
 

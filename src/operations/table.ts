@@ -391,6 +391,7 @@ export const OPERATIONS = {
   cancelJob: {
     rpc: 'GroupService/CancelJob',
     relayName: 'groups.cancelJob',
+    requires: [FEATURES.cancellationMetadata],
     permission: 'manage',
     scoped: true,
     group: 'name',

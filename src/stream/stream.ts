@@ -141,8 +141,9 @@ export class Stream {
     this.checks = new EventChecks({ group, slices });
     this.appender = new Appender(options, { index, conditions, keys: this.keys, checks: this.checks, deferred });
     const { events } = this;
-    const node = { clock, budget, storeRun: options.storeRun };
-    const consumers = new Consumers({ ...node, group, index, events, deferred, matcher }, append);
+    const node = { clock, budget, storeRun: options.storeRun, activeVersion: options.activeVersion };
+    const withoutReleases = <Result>(run: () => Promise<Result>): Promise<Result> => scheduler.cancelling([], run);
+    const consumers = new Consumers({ ...node, group, index, events, deferred, matcher, withoutReleases }, append);
     this.consumers = consumers;
     const hidden = new HiddenEvents(group, stored.purge, slices, (counters) => consumers.erase(counters));
     group.redaction = () => hidden.current();

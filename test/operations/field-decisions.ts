@@ -111,7 +111,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   RetryJobsRequest: { target: 'stream name', checked: 'ids' },
   ParkJobsRequest: { target: 'stream name', checked: 'ids' },
   GetJobRequest: { target: 'stream name', checked: 'id' },
-  CancelJobRequest: { target: 'stream name', checked: 'id' },
+  CancelJobRequest: { target: 'stream name', checked: 'id', stored: 'metadata' },
   ReplayMissedRequest: { target: 'stream name' },
   DropMissedRequest: { target: 'stream name' },
   WorkerDefinitions: { stored: 'selected others' },

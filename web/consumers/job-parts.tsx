@@ -74,11 +74,12 @@ export function JobActions({ path, job, holds }: { path: Named; job: JobInfo; ho
     const result = await dataOf(api.POST(`${JOBS}/{id}/cancel`, { params: { path: { ...path, id } } }));
     return result.state === 'cancelled' ? `Cancelled job ${shortId(id)}` : `Job ${shortId(id)} is ${result.state}`;
   };
-  const isOpen = state !== 'scheduled' && state !== 'cancelled' && state !== 'finished';
+  const isOpen = state !== 'cancelled' && state !== 'finished';
+  const isDelayed = isOpen && state !== 'scheduled' && nextTry !== undefined;
   const later = holds === undefined ? '' : ` and ${holds ? 'holds' : 'continues with'} the later ones`;
   return (
     <>
-      {isOpen && (nextTry !== undefined || state === 'declined') && <ActionButton label="Retry now" run={retry} />}
+      {(isDelayed || state === 'declined') && <ActionButton label="Retry now" run={retry} />}
       {job.copyId !== undefined && <ActionButton label="Replay" run={() => replay(path, job.copyId ?? '')} />}
       {(state === 'retrying' || (reason !== undefined && reason !== 'parked')) && (
         <FormButton label="Park" title={`Park event ${shortId(id)}`} variant="danger" run={park}>

@@ -231,14 +231,14 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
 
   /**
    * Cancels a job in this consumer group, and returns the resulting state: `cancelled`, or `finished` if it is too
-   * late, or `scheduled` if it needs `cancelScheduled()`. A cancelled job is not delivered again, its handler's signal
-   * is aborted, and its response cannot be stored. Rejects like {@link job}.
+   * late. A cancelled job is not delivered again, even if it is still scheduled. Its handler's signal is aborted, and
+   * its response cannot be stored. Rejects like {@link job}.
    *
    * @example
    * if ((await client.group('ocr').cancel(id)) === 'cancelled') console.log('no result will be stored');
    */
   async cancel(id: string, options: CallOptions = {}): Promise<JobState> {
-    return await cancelJob(this.context, this.name, id, options);
+    return await cancelJob(this.context, this.name, id, options, this.form.defaults);
   }
 
   /** Retries failed and declined events at once, and returns their number. By default, all are retried. */

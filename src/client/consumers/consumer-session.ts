@@ -10,9 +10,9 @@ import type { DuplexCall } from '../connection/duplex-call.js';
 import { refreshMembersDuring } from '../connection/member-discovery.js';
 import type { Metadata } from '../options/metadata.js';
 import { type AppendOptions, type AppendTerms, termsOf } from '../produce/append-options.js';
-import { ignoringDefaults, withDefaults } from '../produce/default-metadata.js';
-import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
+import { checkCallSize, type EventInput } from '../produce/event-input.js';
 import { type Receipt, receiptFromProto } from '../produce/receipt.js';
+import { appendResponse } from '../produce/responses.js';
 import { traceSend } from '../produce/send-span.js';
 import { eventsOfPacks, plainEvent } from '../read/event.js';
 import type { Delivered, Nack } from './delivery.js';
@@ -232,11 +232,12 @@ export class ConsumerSession {
     options?: AppendOptions,
     defaults?: Metadata,
   ): Promise<Receipt> {
-    const events = toNewEvents(inputs, parseEventId(event.id, 'event.id'));
+    const response = { parentId: parseEventId(event.id, 'event.id'), inputs, terms: termsOf(options), defaults };
     const sending = { stream: this.context.stream, cause: event, keepsEvents: options !== undefined };
-    const terms = ignoringDefaults(termsOf(options), events, defaults);
     if (options?.after !== undefined) this.context.tagReads?.addCondition(options.expectNone);
-    return await traceSend(sending, withDefaults(events, defaults), (traced) => this.sendResponse(id, traced, terms));
+    return await appendResponse(response, (events, terms) =>
+      traceSend(sending, events, (traced) => this.sendResponse(id, traced, terms)),
+    );
   }
 
   private cancel(reason: FlotillaError): void {

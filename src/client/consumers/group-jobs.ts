@@ -5,6 +5,7 @@ import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';
+import type { Metadata } from '../options/metadata.js';
 import { optionsCheck } from '../options/option-check.js';
 import { countOf } from '../read/bounds.js';
 
@@ -103,10 +104,11 @@ export async function cancelJob(
   name: string,
   id: string,
   options: CallOptions,
+  defaults: Metadata | undefined,
 ): Promise<JobState> {
   checkText(id, 'id');
   parseEventId(id, 'id');
-  const request = { stream: context.stream, name, id };
+  const request = { stream: context.stream, name, id, metadata: new Map(defaults) };
   const signal = signalOf(options);
   return stateOf((await callWithRetry(context, GROUP, 'cancelJob', request, { signal })).state);
 }

@@ -52,6 +52,11 @@ export function ignoringDefaults(
   defaults: Metadata | undefined,
 ): AppendTerms {
   if (defaults === undefined || terms.idempotencyKey === '') return terms;
+  return comparedWith(terms, own);
+}
+
+/** Makes the stream compare a retry with these events instead of the appended ones. */
+export function comparedWith(terms: AppendTerms, own: readonly NewEvent[]): AppendTerms {
   checkCallSize(own);
   return { contentDigest: { checksum: finish(digesting(openBody(packBody(own).body))) }, ...terms };
 }

@@ -13,6 +13,7 @@ import { checkCallSize, type EventInput, toNewEvent, toNewEvents } from './event
 import { IndependentSequencer } from './independent-sequencer.js';
 import type { ProducerIdentity } from './producer-identity.js';
 import type { Receipt } from './receipt.js';
+import { appendResponse } from './responses.js';
 import { traceSend } from './send-span.js';
 import { OrderedSequencer } from './sequencer.js';
 import { UnresolvedSends } from './unresolved-sends.js';
@@ -93,7 +94,20 @@ export class Producer implements AsyncDisposable {
    * await producer.respond(event, [{ namespace: '/invoices/7' }]);
    */
   respond(event: Pick<Event, 'id'>, events: readonly EventInput[], options?: AppendOptions): Promise<Receipt> {
-    return this.submit(() => responsesTo(event, events), options);
+    return this.submitResponse(event, events, options);
+  }
+
+  /** @internal */
+  async submitResponse(
+    event: Pick<Event, 'id'>,
+    inputs: readonly EventInput[],
+    options?: AppendOptions,
+    defaults = this.defaults,
+  ): Promise<Receipt> {
+    checkOptions(event, {}, 'event');
+    checkText(event.id, 'event.id');
+    const response = { parentId: parseEventId(event.id, 'event.id'), inputs, terms: this.termsOf(options), defaults };
+    return await appendResponse(response, (events, terms) => this.appendChecked(events, terms, options?.signal));
   }
 
   /** False when too many appends are pending. Await {@link drained} before producing more. */
@@ -147,8 +161,7 @@ export class Producer implements AsyncDisposable {
   submit(makeEvents: () => readonly NewEvent[], options?: AppendOptions, defaults = this.defaults): Promise<Receipt> {
     try {
       const events = makeEvents();
-      const terms = termsOf(options, this.context.stream);
-      if (options?.after !== undefined) this.context.tagReads?.addCondition(options.expectNone);
+      const terms = this.termsOf(options);
       return this.appendChecked(
         withDefaults(events, defaults),
         ignoringDefaults(terms, events, defaults),
@@ -157,6 +170,12 @@ export class Producer implements AsyncDisposable {
     } catch (error) {
       return Promise.reject(error);
     }
+  }
+
+  private termsOf(options: AppendOptions | undefined): AppendTerms {
+    const terms = termsOf(options, this.context.stream);
+    if (options?.after !== undefined) this.context.tagReads?.addCondition(options.expectNone);
+    return terms;
   }
 
   private send(events: readonly NewEvent[], terms: AppendTerms, signal: AbortSignal | undefined): Promise<Receipt> {
@@ -175,11 +194,4 @@ export class Producer implements AsyncDisposable {
     this.conditional ??= new BatchSender(this.context, 1, () => new IndependentSequencer());
     return this.conditional;
   }
-}
-
-/** @internal */
-export function responsesTo(event: Pick<Event, 'id'>, events: readonly EventInput[]): readonly NewEvent[] {
-  checkOptions(event, {}, 'event');
-  checkText(event.id, 'event.id');
-  return toNewEvents(events, parseEventId(event.id, 'event.id'));
 }

@@ -8,7 +8,6 @@ import {
   formatEventId,
   givenOccurrenceOf,
   type NewEvent,
-  parseEventId,
   VERSION_KEY,
 } from '../../event/index.js';
 import type { ClientContext } from '../connection/client-context.js';
@@ -51,10 +50,13 @@ export async function appendTyped(
     if (receipt?.count !== inputs.length) throw error;
     const stored = await eventsOfReceipt(context, receipt, options.signal);
     if (stored === undefined) throw error;
-    const sent = toNewEvents(inputs, parent && parseEventId(parent.id, 'event.id'));
-    for (const [at, event] of sent.entries())
-      if (!(await isSameRequest(catalog, { input: events[at] as EventInput, sent: event }, stored[at], defaults)))
-        throw error;
+    for (const [at, sent] of toNewEvents(inputs).entries()) {
+      const hasDefaultParent = parent !== undefined && sent.parentId === undefined;
+      const hasSameParent =
+        hasDefaultParent || (sent.parentId && formatEventId(sent.parentId)) === stored[at]?.parentId;
+      const request = { input: events[at] as EventInput, sent };
+      if (!hasSameParent || !(await isSameRequest(catalog, request, stored[at], defaults))) throw error;
+    }
     return receipt;
   }
 }
@@ -67,7 +69,7 @@ async function isSameRequest(
 ): Promise<boolean> {
   const kind = catalog.kindAt(sent.namespace);
   if (kind === undefined || stored?.namespace !== sent.namespace) return false;
-  const { tags = [], parentId } = sent;
+  const { tags = [] } = sent;
   const derived = kind.derivedTagsOf(sent) ?? [];
   const kept = new Map([...stored.metadata].filter(([key]) => !defaults?.has(key) || sent.metadata?.has(key)));
   return (
@@ -76,7 +78,6 @@ async function isSameRequest(
     // The other release may derive any tag that has a name.
     stored.tags.every((tag) => tags.includes(tag) || nameOf(tag) !== undefined) &&
     isDeepStrictEqual(ownMetadata(sent.metadata), ownMetadata(kept)) &&
-    (parentId && formatEventId(parentId)) === stored.parentId &&
     givenOccurrenceOf(sent) === stored.givenOccurrenceMs() &&
     (dueMsOf(encodeSchedule(sent), stored.timestampMs) || undefined) === stored.deliverAt?.getTime()
   );

@@ -86,7 +86,7 @@ export function singleJobRoutes({ groups: { jobs } }: Service): Route[] {
       'POST',
       `${JOBS}/{id}/cancel`,
       OPERATIONS.cancelJob,
-      { summary: 'Cancel a job, unless it is finished or scheduled', response: responses.CANCELLATION },
+      { summary: 'Cancel a job, unless it is finished', response: responses.CANCELLATION },
       async ({ caller, names }) => ({ state: await jobs.cancel(caller, names) }),
     ),
     apiRoute(

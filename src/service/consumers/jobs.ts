@@ -23,6 +23,11 @@ export interface JobRequest extends GroupName {
   readonly id: string;
 }
 
+export interface CancelRequest extends JobRequest {
+  /** For the event that records the cancellation. */
+  readonly metadata?: ReadonlyMap<string, string>;
+}
+
 export interface EventJob extends JobInfo {
   readonly group: string;
 }
@@ -37,7 +42,7 @@ export class JobUseCases {
   readonly park: Call<JobSelection, number>;
   /** Rejects with the same NOT_FOUND whether the job does not exist or is hidden from the caller, as does `cancel`. */
   readonly get: Call<JobRequest, JobInfo>;
-  readonly cancel: Call<JobRequest, JobState>;
+  readonly cancel: Call<CancelRequest, JobState>;
   /** Lists the oldest jobs that have not been delivered yet. */
   readonly waiting: Call<JobsRequest, readonly JobInfo[]>;
   /** Lists an event's job in each consumer group that the caller may list. */
@@ -59,9 +64,11 @@ export class JobUseCases {
       const [{ name, id }, { single }] = [request, context.stream.consumers];
       return (await single.get(name, parseEventId(id, 'id'), visibleTo(context, name))) ?? unknownJob(request);
     });
-    this.cancel = dispatcher.register(OPERATIONS.cancelJob, async (context, request: JobRequest) => {
-      const [{ name, id }, { single }] = [request, context.stream.consumers];
-      return (await single.cancel(name, parseEventId(id, 'id'), visibleTo(context, name))) ?? unknownJob(request);
+    this.cancel = dispatcher.register(OPERATIONS.cancelJob, async (context, request: CancelRequest) => {
+      const [{ name, id, metadata }, { single }] = [request, context.stream.consumers];
+      return (
+        (await single.cancel(name, parseEventId(id, 'id'), visibleTo(context, name), metadata)) ?? unknownJob(request)
+      );
     });
     this.waiting = dispatcher.register(OPERATIONS.listWaitingJobs, (context, { name, limit }: JobsRequest) => {
       const count = Math.min(countOf(limit, 'limit'), LIMITS.listedJobs);

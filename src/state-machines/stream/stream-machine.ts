@@ -44,6 +44,7 @@ import { type KnownProducers, type ProducerState, ProducerTable } from './produc
 import { changedProjections, decodeProjectionChange, type Projection } from './projections/projections.js';
 import { decodedProjection, encodedProjection, withSharedCheckpoint } from './projections/shared-checkpoints.js';
 import { RecentKeys } from './recent-keys.js';
+import { departuresIn } from './schedule/departures.js';
 import {
   type RecurringState,
   recurringAfterChange,
@@ -441,7 +442,7 @@ export class StreamMachine implements StateMachine {
         this.selectRules(record);
         return;
       case 'events':
-        this.state.schedule = scheduleAfter(this.state.schedule, record);
+        this.changeSchedule(record);
         this.state.imports = importsAfter(this.state.imports, record);
         this.state.recurring &&= recurringAfterRuns(this.state.recurring, record);
         for (const header of stampedBatches(payload)) (this.legacy ?? this.table).appended(header, record, producersMs);
@@ -498,6 +499,11 @@ export class StreamMachine implements StateMachine {
     }
   }
 
+  private changeSchedule(record: CommittedRecord): void {
+    this.state.schedule = scheduleAfter(this.state.schedule, record);
+    if (this.state.schedule?.updatedIndex === record.index) this.groups.departed(() => departuresIn(record.payload));
+  }
+
   private changeSettings({ payload, index }: CommittedRecord): void {
     const { changes, validation, onlyFirst } = decodeSettings(payload);
     if (onlyFirst && this.state.settings !== undefined) return;
@@ -525,6 +531,7 @@ export class StreamMachine implements StateMachine {
     const { length } = cancelled;
     if (recurring !== undefined) this.state.recurring &&= recurringAfterErasure(this.state.recurring, recurring, index);
     if (length > 0) this.state.schedule &&= scheduleAfterErasure(this.state.schedule, length, index);
+    this.groups.departed(() => cancelled.map(([, erased]) => [erased]));
     this.state.erasureIndex = index;
     this.purge(sha256, CounterSet.EMPTY, index < this.erasesErrorsFrom);
   }

@@ -44,7 +44,7 @@ import { haveSameFilterAndOrder, LocalGroup, unknownGroup } from './running/loca
 import type { PullConsumer, PullLimits } from './running/pull-consumer.js';
 import type { Runner, RunnerStats } from './running/runner.js';
 import { RunningGroups } from './running/running-groups.js';
-import { SingleJobs } from './single-jobs.js';
+import { SingleJobs, type SingleJobsOptions } from './single-jobs.js';
 import { joinWorker } from './worker-join.js';
 
 /** Selects the parked events to unpark. Resolves to undefined if there are none. */
@@ -71,11 +71,12 @@ type IsVisible = (event: { readonly namespace: string }) => boolean;
 export class Consumers {
   readonly unfinished: UnfinishedEvents;
   readonly single: SingleJobs;
-  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun'> & {
+  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun' | 'activeVersion'> & {
     readonly index: EventIndex;
     readonly events: EventLookup;
     readonly deferred: DeferredProgress;
     readonly matcher: CommitMatcher;
+    readonly withoutReleases: SingleJobsOptions['withoutReleases'];
   };
   private readonly append: AppendProgress;
   private readonly groups = new Map<string, LocalGroup>();

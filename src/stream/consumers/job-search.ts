@@ -2,6 +2,7 @@ import type { JobState } from '../../base/index.js';
 import { compileStoredFilter } from '../../codecs/index.js';
 import {
   ANY_NAMESPACE,
+  cancelledGenerationsOf,
   type Event,
   type EventId,
   formatEventId,
@@ -71,6 +72,7 @@ export async function findJob(
   const stored = await singles.at(compileStoredFilter(settings.filter), id.counter);
   const original = stored?.id.actor === id.actor && !isDueNamespace(stored.namespace) ? stored : undefined;
   const schedule = new PendingEvents({ ...log, events }, log.slices);
+  const { cancelledScheduled = [] } = group.state.machine.groups.get(name) ?? {};
   const isPending = isScheduled(original) && (await schedule.has([original?.deliverAt ?? 0, id.counter]));
   // A job leaves the memory when its outcome is committed, so the state must then include that commit.
   const known = statusInMemory();
@@ -80,7 +82,8 @@ export async function findJob(
   const state = stateAt(id.counter);
   if (isPending && original !== undefined) {
     const status = { ...AT_REST, state: 'scheduled', attempt: 1, nextTryMs: original.deliverAt ?? 0 } as const;
-    return { info: infoOf(original, status), open: [], parked: [] };
+    const isCancelled = isIn(cancelledScheduled, id.counter);
+    return { info: infoOf(original, isCancelled ? { ...AT_REST, state: 'cancelled' } : status), open: [], parked: [] };
   }
   const places = await placesOf(source, state, id, original);
   const event = original ?? places.copies.at(-1)?.event ?? (places.own && { ...places.own, id });
@@ -96,10 +99,11 @@ async function placesOf(source: JobSource, state: ConsumerGroup, id: EventId, or
   const copies: ParkedEvent[] = [];
   let due: number | undefined;
   let isCancelled = false;
-  for (const child of await childrenOf(log, id, isPlace)) {
+  const eventAt = (counter: number): Promise<Event | undefined> => singles.at({ namespaces: ANY_NAMESPACE }, counter);
+  for (const child of await childrenOf({ ...log, eventAt }, id, isPlace)) {
     if (isDueNamespace(child.namespace)) due = child.id.counter;
     else {
-      const event = await singles.at({ namespaces: ANY_NAMESPACE }, child.id.counter);
+      const event = await eventAt(child.id.counter);
       if (event?.namespace === markers) isCancelled ||= generationOf(event) === state.generation;
       else if (event !== undefined) copies.push(parkedEventOf(event));
     }
@@ -108,7 +112,9 @@ async function placesOf(source: JobSource, state: ConsumerGroup, id: EventId, or
   if (original !== undefined || id.counter < firstOf(log.group).firstCounter)
     due ??= (await findUnlinkedCopy(log, id, original))?.id.counter;
   const own = due === undefined ? undefined : await singles.at(groupFilter(state.settings.filter), due);
+  const copy = due === undefined ? undefined : await eventAt(due);
   isCancelled ||= original !== undefined && due === undefined;
+  isCancelled ||= copy !== undefined && cancelledGenerationsOf(copy).includes(state.generation);
   return { own: own?.original?.id.actor === id.actor ? own : undefined, copies, isCancelled };
 }
 

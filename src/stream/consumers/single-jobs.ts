@@ -1,6 +1,7 @@
 import { Semaphore } from '../../async/index.js';
-import { FlotillaError, type JobState, LIMITS, type Term } from '../../base/index.js';
+import { FlotillaError, type JobState, LIMITS, type Term, versionError } from '../../base/index.js';
 import type { EventId } from '../../event/index.js';
+import { FEATURES } from '../../operations/index.js';
 import type { Proposed } from '../../state-machines/index.js';
 import {
   type ConsumerGroup,
@@ -13,9 +14,10 @@ import {
 } from '../../state-machines/stream/index.js';
 import type { SubmittedBatch } from '../base/ports.js';
 import { firstOf } from '../base/stream-group.js';
+import type { StreamOptions } from '../context/stream-options.js';
 import { RETRIED } from '../event-index/index.js';
 import type { QueuedEvent } from '../lookup/due-copies.js';
-import { cancelMarkers } from './base/cancel-marker.js';
+import { type Cancellation, cancelMarkers, checkMarkerMetadata } from './base/cancel-marker.js';
 import { openFilter } from './base/group-filters.js';
 import type { JobInfo } from './base/jobs.js';
 import { parkedCopies } from './base/parked.js';
@@ -25,7 +27,9 @@ import { type FoundJob, findJob, infoOf, type JobSource } from './job-search.js'
 import type { Status } from './running/job-list.js';
 import { type LocalGroup, unknownGroup } from './running/local-group.js';
 
-interface SingleJobsOptions extends Omit<JobSource, 'singles'> {
+export interface SingleJobsOptions extends Omit<JobSource, 'singles'>, Pick<StreamOptions, 'activeVersion'> {
+  /** No scheduled event is released while `run` runs. */
+  readonly withoutReleases: <Result>(run: () => Promise<Result>) => Promise<Result>;
   readonly log: CountedLog;
   readonly localOf: (name: string) => LocalGroup;
   readonly catchUp: (name: string) => Promise<unknown> | undefined;
@@ -40,10 +44,14 @@ interface SingleJobsOptions extends Omit<JobSource, 'singles'> {
 
 type IsVisible = (event: { readonly namespace: string }) => boolean;
 
+interface Requested extends Cancellation {
+  readonly wasScheduled: boolean;
+}
+
 /** Cancellations of one consumer group that share a commit. */
 interface Cancellations {
   /** By counter. */
-  readonly ids: Map<number, EventId>;
+  readonly ids: Map<number, Requested>;
   readonly results: Promise<ReadonlyMap<number, JobState | undefined>>;
 }
 
@@ -73,8 +81,13 @@ export class SingleJobs {
   }
 
   /** Returns the resulting state, or undefined like {@link get}. */
-  cancel(name: string, id: EventId, isVisible: IsVisible): Promise<JobState | undefined> {
-    return this.admit(() => this.cancelNow(name, id, isVisible));
+  cancel(
+    name: string,
+    id: EventId,
+    isVisible: IsVisible,
+    metadata?: Cancellation['metadata'],
+  ): Promise<JobState | undefined> {
+    return this.admit(() => this.cancelNow(name, { id, metadata }, isVisible));
   }
 
   private async admit<Result>(call: () => Promise<Result>): Promise<Result> {
@@ -98,26 +111,38 @@ export class SingleJobs {
     return found !== undefined && isVisible(found.info) ? found.info : undefined;
   }
 
-  private async cancelNow(name: string, id: EventId, isVisible: IsVisible): Promise<JobState | undefined> {
+  private async cancelNow(
+    name: string,
+    { id, metadata }: Cancellation,
+    isVisible: IsVisible,
+  ): Promise<JobState | undefined> {
+    checkMarkerMetadata(metadata);
     // A caller that may not see the job must not delay its outcome either.
     const { state } = (await this.lookUp(name, id, isVisible)) ?? {};
-    if (state === undefined || state === 'scheduled' || state === 'cancelled' || state === 'finished') return state;
+    if (state === undefined || state === 'cancelled' || state === 'finished') return state;
+    const wasScheduled = state === 'scheduled';
+    const { activeVersion } = this.options;
+    if (wasScheduled && !activeVersion.has(FEATURES.cancelledScheduledJobs))
+      throw versionError(FEATURES.cancelledScheduledJobs, activeVersion.current);
     const { ids, results } = this.queued.get(name) ?? this.enqueue(name);
-    ids.set(id.counter, id);
+    if (!ids.has(id.counter)) ids.set(id.counter, { id, metadata, wasScheduled });
     if (ids.size === CANCELLATIONS_PER_COMMIT) this.queued.delete(name);
     return (await results).get(id.counter);
   }
 
   private enqueue(name: string): Cancellations {
-    const { log, serially, localOf } = this.options;
-    const ids = new Map<number, EventId>();
+    const { log, serially, localOf, withoutReleases } = this.options;
+    const ids = new Map<number, Requested>();
     const results = serially(async () => {
       const { term } = log.group;
       await log.group.confirmReadIndex().finally(() => {
         if (this.queued.get(name)?.ids === ids) this.queued.delete(name);
       });
       log.group.requireSpace('events');
-      return await localOf(name).withoutOutcomes(new Set(ids.keys()), () => this.cancelAll(term, name, ids));
+      const cancel = (): Cancellations['results'] =>
+        localOf(name).withoutOutcomes(new Set(ids.keys()), () => this.cancelAll(term, name, ids));
+      // A release between the lookup and the commit would miss the cancellation.
+      return await ([...ids.values()].some(({ wasScheduled }) => wasScheduled) ? withoutReleases(cancel) : cancel());
     });
     this.queued.set(name, { ids, results });
     return { ids, results };
@@ -127,11 +152,12 @@ export class SingleJobs {
     // A reset during the searches must reject the commit.
     const { generation } = this.stateOf(name);
     const results = new Map<number, JobState | undefined>();
-    const unfinished = new Map<EventId, FoundJob>();
-    for (const id of ids.values()) {
+    const unfinished = new Map<Cancellation, FoundJob>();
+    for (const request of ids.values()) {
+      const { id } = request;
       const found = await this.find(name, id);
-      const isUnfinished = found !== undefined && found.open.length + found.parked.length > 0;
-      if (isUnfinished) unfinished.set(id, found);
+      const isUnfinished = found !== undefined && (isScheduled(found) || found.open.length + found.parked.length > 0);
+      if (isUnfinished) unfinished.set(request, found);
       results.set(id.counter, isUnfinished ? 'cancelled' : found?.info.state);
     }
     if (unfinished.size > 0)
@@ -187,24 +213,37 @@ export class SingleJobs {
     return state;
   }
 
-  private async commitCancellations(term: Term, group: ConsumerGroup, jobs: Map<EventId, FoundJob>): Promise<void> {
+  private async commitCancellations(
+    term: Term,
+    group: ConsumerGroup,
+    jobs: Map<Cancellation, FoundJob>,
+  ): Promise<void> {
     const open = [...jobs.values()].flatMap((job) => job.open);
     const parked = [...jobs.values()].flatMap((job) => job.parked);
     const { log, commit, localOf } = this.options;
     const cancelled = mergeRanges(open.map((counter) => [counter, counter]));
     if (mergeRanges([...(group.cancelled ?? []), ...cancelled]).length > LIMITS.cancelledRanges)
       throw limitReached(`${LIMITS.cancelledRanges} cancelled jobs await their turn; let the consumers catch up`);
+    const scheduled = [...jobs].flatMap(([{ id }, job]): CounterRange[] =>
+      isScheduled(job) ? [[id.counter, id.counter]] : [],
+    );
+    const cancelledScheduled = scheduled.length > 0 && mergeRanges(scheduled);
+    if (
+      cancelledScheduled &&
+      mergeRanges([...(group.cancelledScheduled ?? []), ...scheduled]).length > LIMITS.cancelledRanges
+    )
+      throw limitReached(`${LIMITS.cancelledRanges} cancelled jobs are not due yet; use cancelScheduled() instead`);
     const unparking = parked.length > 0 && (await this.dropping(group, parked));
     if (unparking && mergeRanges([...group.unparked, ...unparking.copies]).length > LIMITS.unparkedRanges)
       throw limitReached('too many parked events lie between dropped ones; replay or drop the oldest first');
-    const progress = { cancelled, ...(unparking && { unparking }) };
+    const progress = { cancelled, ...(cancelledScheduled && { cancelledScheduled }), ...(unparking && { unparking }) };
     const { index } = await commit(term, group, progress, {
       body: cancelMarkers(group, [...jobs.keys()]),
       isOwn: true,
     });
     await log.group.state.reachedByProposal(index);
     const { generation } = log.group.state.machine.groups.get(group.name) ?? {};
-    const jobCounters = [...jobs.keys()].map(({ counter }) => counter);
+    const jobCounters = [...jobs.keys()].map(({ id }) => id.counter);
     if (generation === group.generation) localOf(group.name).runner?.cancel(jobCounters, cancelled);
   }
 
@@ -224,6 +263,10 @@ export class SingleJobs {
       if (page.length > 0) return true;
     return false;
   }
+}
+
+function isScheduled({ info }: FoundJob): boolean {
+  return info.state === 'scheduled';
 }
 
 function limitReached(reason: string): FlotillaError {

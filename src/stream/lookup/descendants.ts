@@ -1,7 +1,7 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work } from '../../base/index.js';
 import { batchesOf, eventOfRow, type LogRecord, openingStoredBatch } from '../../codecs/index.js';
-import type { EventId, NamespaceFilter } from '../../event/index.js';
+import type { Event, EventId, NamespaceFilter } from '../../event/index.js';
 import type { CommittedLog } from '../base/ports.js';
 import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
 import { type EventIndex, FORMS, type IndexView, type Span } from '../event-index/index.js';
@@ -17,6 +17,8 @@ export interface Ancestor {
   readonly maxDepth: number;
   /** Events in other namespaces are excluded, along with their descendants. */
   readonly within?: Pick<NamespaceFilter, 'matches'> | undefined;
+  /** If given, it reads the children that are alone in their records, instead of a scan of those records. */
+  readonly eventAt?: ((counter: number) => Promise<Event | undefined>) | undefined;
 }
 
 /**
@@ -24,7 +26,7 @@ export interface Ancestor {
  * POSITION_REMOVED if retention overtakes the search.
  */
 export async function* descendantsOf(
-  { id, index: first, maxDepth, within }: Ancestor,
+  { id, index: first, maxDepth, within, eventAt }: Ancestor,
   through: LogIndex,
   index: EventIndex,
   slices: TimeSlices,
@@ -33,7 +35,9 @@ export async function* descendantsOf(
   const descent = new DescendantSearch(id, maxDepth, within);
   for (let next = first; next <= through; ) {
     const span = { from: next, to: through };
-    const indexed = await index.query(through, (view) => addIndexed(descent, span, { view, log }, slices), slices);
+    const add = (view: IndexView): Promise<number | undefined> =>
+      addIndexed(descent, span, { view, log, eventAt }, slices);
+    const indexed = await index.query(through, add, slices);
     // The index drops removed records silently, so fall back to the log, which reports them.
     const isAnswered = indexed !== undefined && next > log.begin.index;
     if (!isAnswered) descent.rollBack();
@@ -47,7 +51,7 @@ export async function* descendantsOf(
 
 /** The retained children of an event in some namespaces, in log order. The event itself may have been removed. */
 export function childrenOf(
-  { group, index, slices }: ScannedLog,
+  { group, index, slices, eventAt }: ScannedLog & Pick<Ancestor, 'eventAt'>,
   id: EventId,
   matches: (namespace: string) => boolean,
   through: LogIndex = group.state.appliedIndex,
@@ -57,7 +61,7 @@ export function childrenOf(
     const first = id.counter < begin.firstCounter ? logIndex(begin.index + 1) : await group.indexOfCounter(id.counter);
     if (first === undefined) return [];
     const children: Descendant[] = [];
-    const parent = { id, index: first, maxDepth: 1, within: { matches } };
+    const parent = { id, index: first, maxDepth: 1, within: { matches }, eventAt };
     for await (const page of descendantsOf(parent, through, index, slices)) children.push(...page);
     return children.filter((child) => child.id.counter >= begin.firstCounter);
   });
@@ -67,7 +71,7 @@ export function childrenOf(
 async function addIndexed(
   descent: DescendantSearch,
   span: Span,
-  { view, log }: { readonly view: IndexView; readonly log: CommittedLog },
+  { view, log, eventAt }: { readonly view: IndexView; readonly log: CommittedLog } & Pick<Ancestor, 'eventAt'>,
   slices: TimeSlices,
 ): Promise<number | undefined> {
   // An index query may run more than once, so discard the results of an earlier attempt.
@@ -82,12 +86,13 @@ async function addIndexed(
     const { index, first, last, form } = posting;
     if (last < descent.begin || first >= descent.end || descent.wasKnown(parent, additionsWhenRead.get(index) ?? -1))
       continue;
-    if (form === FORMS.log) {
+    if (form === FORMS.log && (eventAt === undefined || first !== last)) {
       await addRead(descent, { from: index, to: index }, log, slices);
       if (additionsWhenRead.size < LIMITS.tracedEvents) additionsWhenRead.set(index, descent.additions);
       continue;
     }
-    for (const { id, parentId, namespace, type, timestampMs } of (await view.copiesOf(posting)).map(eventOfRow))
+    const events = form === FORMS.log ? [await eventAt?.(first)] : (await view.copiesOf(posting)).map(eventOfRow);
+    for (const { id, parentId, namespace, type, timestampMs } of events.flatMap((event) => event ?? []))
       if (parentId && descent.wants(id, parentId)) descent.add({ id, parentId, namespace, type, timestampMs });
   }
   return children.through;

@@ -155,7 +155,9 @@ export class Scheduler {
     const pending = this.pending();
     const { events, next = END_OF_SCHEDULE } = await pending.read({ dueByMs });
     const wasLinked = this.options.group.state.machine.schedule?.linkedFrom !== undefined;
-    const body = events.length === 0 ? NO_EVENTS : packBody(events.map(dueCopy));
+    const cancelledIn = this.options.group.state.machine.groups.scheduledCancellations();
+    const copies = events.map((event) => dueCopy(event, cancelledIn(event.id.counter)));
+    const body = events.length === 0 ? NO_EVENTS : packBody(copies);
     const update = { through: pending.through, keys: events.map(keyOf), next };
     await this.commit(wasLinked ? update : { startsLinks: true, ...update }, body);
   }

@@ -4,7 +4,7 @@ import { on, once } from 'node:events';
 import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
-import { defineEvents } from '../../../src/client/index.js';
+import { defineEvents, FlotillaClient } from '../../../src/client/index.js';
 import { aborted, gate, reaches, startWorker } from '../../cluster/workers/jobs.js';
 import { FUTURE_ID } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
@@ -97,7 +97,6 @@ test(
     const [due, withdrawn] = [await schedule(), await schedule()];
     const { state, nextTryAt } = await group.job(due);
     assert.deepEqual([state, nextTryAt], ['scheduled', new Date((await client.get(due)).deliverAt)]);
-    assert.equal(await group.cancel(due), 'scheduled');
     await client.cancelScheduled(withdrawn);
     await advanceTime(2 * HOUR_MS);
     assert.deepEqual([(await group.job(due)).state, (await group.job(withdrawn)).state], ['waiting', 'cancelled']);
@@ -107,6 +106,77 @@ test(
     assert.equal((await group.info()).backlog, 0);
   }),
 );
+
+test(
+  'a scheduled job is cancelled for one consumer group',
+  withTestCluster({}, async ({ client, advanceTime }) => {
+    const [mail, audit] = [client.group('mail', { glob: '/mail' }), client.group('audit', { glob: '/mail' })];
+    const handled = { mail: [] as string[], audit: [] as string[] };
+    const stops = [mail, audit].map((group) => startWorker(group, ({ event }) => handled[group.name].push(event.id)));
+    await Promise.all([mail, audit].map((group) => reaches(group, { inFlight: 0 })));
+    const schedule = async () => (await client.produce({ namespace: '/mail', delayMs: HOUR_MS })).id;
+    const [cancelled, kept] = [await schedule(), await schedule()];
+    assert.deepEqual([await mail.cancel(cancelled), await mail.cancel(cancelled)], ['cancelled', 'cancelled']);
+    assert.deepEqual(
+      [(await mail.job(cancelled)).state, (await audit.job(cancelled)).state],
+      ['cancelled', 'scheduled'],
+    );
+    await advanceTime(2 * HOUR_MS);
+    await until('both have run the last job', () => handled.mail.includes(kept) && handled.audit.includes(kept));
+    await Promise.all(stops.map((stop) => stop()));
+    assert.deepEqual(handled, { mail: [kept], audit: [cancelled, kept] });
+    assert.equal((await mail.job(cancelled)).state, 'cancelled');
+  }),
+);
+
+test(
+  'responses to two events share an idempotency key, which also matches if it was stored with its parent',
+  withTestCluster({}, async ({ client }) => {
+    const ids: string[] = [];
+    for (const at of [1, 2, 3, 4]) ids.push((await client.produce({ namespace: `/failed/${at}` })).id);
+    const refund = (at: number, data = 'full') => [{ namespace: `/refunds/${at}`, data }];
+    const view = client.withMetadata({ user: 'bob' });
+    await view.append([{ ...refund(8)[0], parentId: ids[2] }], { idempotencyKey: 'refund:8' });
+    const duplicates: unknown[] = [];
+    const group = view.group('refunds', { glob: '/failed/*', order: 'all' });
+    for await (const delivery of group.deliveries()) {
+      const at = delivery.event.id === ids[2] ? 8 : 7;
+      const options = { idempotencyKey: `refund:${at}` };
+      if (duplicates.length === 3)
+        await assert.rejects(delivery.respond(refund(at, 'half'), options), { code: 'SEQUENCE_REUSED' });
+      if (duplicates.push((await delivery.respond(refund(at), options)).isDuplicate === true) === 4) break;
+    }
+    assert.deepEqual(duplicates, [false, true, true, true]);
+    assert.equal((await client.respond({ id: ids[3] }, refund(7), { idempotencyKey: 'refund:7' })).isDuplicate, true);
+    const stored = await toArray(client.read({ glob: '/refunds/*' }));
+    assert.deepEqual(
+      [stored.map(({ parentId }) => parentId), (await group.info()).acknowledged],
+      [[ids[2], ids[0]], 4],
+    );
+  }),
+);
+
+test('the record of a cancellation has the metadata of its view, through any node', async () => {
+  const group = client.group('render', { glob: '/render' });
+  await group.create();
+  for (const node of cluster.nodes) {
+    const { id } = await client.produce({ namespace: '/render' });
+    await using direct = new FlotillaClient({ hosts: [`127.0.0.1:${node.port}`], followLeader: false });
+    await direct.withMetadata({ user: 'bob', 'cancelled-generation': '0' }).group('render').cancel(id);
+    const markers = await toArray(client.read({ glob: '/$cancelled/render', consistency: 'confirmed' }));
+    assert.deepEqual([markers.at(-1)?.metadata.get('user'), (await group.job(id)).state], ['bob', 'cancelled']);
+  }
+});
+
+test('an HTTP worker cannot extend the lease of an erased job', async () => {
+  const [{ port }] = cluster.nodes;
+  await client.produce({ namespace: '/people/ann' });
+  await client.group('people', { glob: '/people/*' }).create();
+  const [{ deliveryId }] = (await http(port, '/groups/people/pull', { waitMs: 9000 })).body.deliveries;
+  await client.erase({ glob: '/people/ann' });
+  assert.equal((await http(port, '/groups/people/ack', { extend: [deliveryId] })).body.code, 'DELIVERY_EXPIRED');
+  await reaches(client.group('people'), { inFlight: 0, backlog: 0, skipped: 0 });
+});
 
 test(
   'an unknown or malformed id changes nothing',

@@ -37,7 +37,7 @@ class Model {
 
   stateOf({ own, open = 0, parked, newestPlace, isCancelled, isErased }: ModelJob, first: number): string | undefined {
     if (isErased || newestPlace < first) return undefined;
-    if (own === undefined) return 'scheduled';
+    if (own === undefined) return isCancelled ? 'cancelled' : 'scheduled';
     if (open >= first) return 'open';
     return parked.some((copy) => copy >= first) ? 'parked' : isCancelled ? 'cancelled' : 'finished';
   }
@@ -69,9 +69,11 @@ class Model {
           isErased: false,
         });
       } else if (job === undefined) continue;
-      else if (isDueNamespace(namespace)) Object.assign(job, { own: at, open: at, newestPlace: at });
+      else if (isDueNamespace(namespace))
+        Object.assign(job, { own: at, open: job.isCancelled ? undefined : at, newestPlace: at });
       else if (namespace === '/$cancelled/a') {
-        assert.ok(job.isErased || job.open || job.parked.length > 0, `finished job ${job.id.counter} was cancelled`);
+        const isUnfinished = job.own === undefined || job.open || job.parked.length > 0;
+        assert.ok(job.isErased || isUnfinished, `finished job ${job.id.counter} was cancelled`);
         Object.assign(job, { open: undefined, parked: [], isCancelled: true });
       } else {
         assert.ok(
@@ -255,7 +257,7 @@ async function race(seed: number, seen: Set<string>): Promise<void> {
 test('a job never has both a response and a cancellation, and its state agrees with the model', async (context) => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= scaled(15, 400); seed++) await context.test(`seed ${seed}`, () => race(seed, seen));
-  const results = ['cancelled', 'finished', 'scheduled', undefined];
-  const states = [...results, ...OPEN, 'parked'].map((state) => `job: ${state}`);
+  const results = ['cancelled', 'finished', undefined];
+  const states = [...results, ...OPEN, 'parked', 'scheduled'].map((state) => `job: ${state}`);
   assert.deepEqual([...seen].sort(), [...results.map((state) => `cancel: ${state}`), 'deferred', ...states].sort());
 });

@@ -174,7 +174,7 @@ for (const isLinked of [true, false])
     };
     const older = mock.method(scheduler, 'releasePage', isLinked ? undefined : releaseUnlinked);
     await schedule(group, 2);
-    assert.deepEqual([await stateOf(group, 1), await group.finish(group.cancel(1))], ['scheduled', 'scheduled']);
+    assert.equal(await stateOf(group, 1), 'scheduled');
     await group.cluster.advance(2000);
     older.mock.restore();
     await schedule(group, 1);

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { type Mock, type MockTracker, test } from 'node:test';
 import { actorId, counter, LIMITS } from '../../../src/base/index.js';
-import { BodyReader } from '../../../src/codecs/index.js';
+import { BodyReader, packBody } from '../../../src/codecs/index.js';
 import { OpenEvent } from '../../../src/stream/consumers/base/open-event.js';
 import { Backoffs } from '../../../src/stream/consumers/reading/backoffs.js';
 import type { Delivery } from '../../../src/stream/index.js';
@@ -33,6 +33,17 @@ for (const bytes of [0, 600])
     assert.ok(decoded.callCount() <= 200, `${decoded.callCount()} events were decoded`);
     assert.ok(reads.callCount() <= 10, `the log was read ${reads.callCount()} times`);
   });
+
+test('lookups of due jobs share the work of opening their release', async ({ mock }) => {
+  const group = await TestGroup.create();
+  const job = { namespace: '/jobs', data: new Uint8Array(100), delayMs: 1000 };
+  await group.run(group.stream.submit(packBody(new Array(4000).fill(job))));
+  await group.cluster.advance(5000);
+  await group.finish(group.job(1));
+  const parents = mock.method(BodyReader.prototype, 'parentOf').mock;
+  for (let at = 1; at <= 20; at++) assert.equal((await group.finish(group.job(at)))?.state, 'waiting');
+  assert.ok(parents.callCount() <= 100, `${parents.callCount()} events were looked at`);
+});
 
 test('a job that is claimed many times is read once, and granted once', async ({ mock }) => {
   const group = await TestGroup.create();

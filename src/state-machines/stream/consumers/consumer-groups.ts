@@ -1,6 +1,7 @@
 import { type Counter, LIMITS, present } from '../../../base/index.js';
 import type { Sha256 } from '../../state-machine.js';
 import type { FilterOrigin } from '../channels.js';
+import type { Departure } from '../schedule/departures.js';
 import { type CounterRange, isIn, mergeRanges, without } from './counter-ranges.js';
 import {
   ALL_COUNTERS,
@@ -38,6 +39,7 @@ import {
 } from './group-state.js';
 import { hashedCursors, hasNames, movedCursors, type NamespaceCursor } from './namespace-cursors.js';
 import { usageAfter } from './rate-usage.js';
+import { afterDepartures, withoutScheduledCancelled, withScheduledCancelled } from './scheduled-cancellations.js';
 import { afterAttempts, type WebhookAttempt, withoutLastError, withoutResponse } from './webhooks.js';
 
 /** A consumer group with its long lists as trees, so that a progress update need not copy them. */
@@ -190,7 +192,8 @@ export class ConsumerGroups {
     } else if (change.action === 'reset') {
       const { start: _, ledger: __, cancelled: ___, ...kept } = withExpiring(withCursors(group, []), []);
       const { position, start } = change;
-      this.groups.set(key, { ...kept, ...this.newGenerationAt(position), ...(start && { start }) });
+      const rest = withoutScheduledCancelled(kept, [[position + 1, ALL_COUNTERS[1]]]);
+      this.groups.set(key, { ...rest, ...this.newGenerationAt(position), ...(start && { start }) });
     } else {
       this.groups.delete(key);
       this.#progressed.delete(group.name);
@@ -229,7 +232,25 @@ export class ConsumerGroups {
       next.rateUsage = usageAfter(group.rateUsage, rateUsage, rateLimitOf(group)?.perMs ?? 0);
     next.failed = failedAfter(group, next, progress, this.uncheckedThrough.get(key));
     this.uncheckedThrough.set(key, 0);
-    this.groups.set(key, withCompactLedger(withCancellations(withoutEndedReplays(next, progress), progress)));
+    const ended = withoutEndedReplays(withScheduledCancelled(next, progress.cancelledScheduled), progress);
+    this.groups.set(key, withCompactLedger(withCancellations(ended, progress)));
+  }
+
+  /** Returns a lookup of the generations in which a scheduled job is cancelled. */
+  scheduledCancellations(): (counter: number) => number[] {
+    const groups = [...this.groups.values()].filter(({ cancelledScheduled }) => cancelledScheduled !== undefined);
+    return (counter) =>
+      groups.filter(({ cancelledScheduled = [] }) => isIn(cancelledScheduled, counter)).map((each) => each.generation);
+  }
+
+  /** Call when events leave the schedule. They are only listed if a consumer group has cancelled a scheduled job. */
+  departed(list: () => readonly Departure[]): void {
+    let departures: readonly Departure[] | undefined;
+    for (const [key, group] of this.groups) {
+      if (group.cancelledScheduled === undefined) continue;
+      departures ??= list();
+      this.groups.set(key, afterDepartures(group, departures));
+    }
   }
 
   /** Removes webhook responses and the names of deferred namespaces. Returns whether there were any. */

@@ -48,6 +48,8 @@ export interface GroupProgress {
   readonly unparking?: Unparking;
   /** Adds to the state's field of this name. */
   readonly cancelled?: readonly CounterRange[];
+  /** Adds to the state's field of this name. */
+  readonly cancelledScheduled?: readonly CounterRange[];
   /** The cancelled jobs that this update settles. */
   readonly discarded?: readonly CounterRange[];
   readonly reports?: readonly AttemptReport[];

@@ -110,6 +110,8 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
    * delivered.
    */
   readonly cancelled?: readonly CounterRange[];
+  /** The counters of cancelled jobs that are still scheduled. */
+  readonly cancelledScheduled?: readonly CounterRange[];
   readonly workers?: readonly RecordedWorker[];
 }
 

@@ -345,10 +345,12 @@ export class WorkingSet {
   private add(events: readonly OpenEvent[]): void {
     this.jobs.add(events);
     const { histories, carried, lanes, cancelled } = this;
-    if (cancelled.length > 0) this.cancelled = this.state.cancelled ?? [];
+    // A release adds the due copies of cancelled jobs without a call of `cancel`.
+    const stored = this.state.cancelled ?? [];
+    this.cancelled = stored;
     for (const open of events) {
       if (histories.size > 0) open.history = histories.get(open.key);
-      if (cancelled.length > 0) open.isCancelled = isIn(cancelled, open.key);
+      if (cancelled.length + stored.length > 0) open.isCancelled = isIn(cancelled, open.key) || isIn(stored, open.key);
       if (carried.isSettled(open)) this.dropDuplicate(open);
       else if (lanes.add(open)) this.redeliverWhenDue(open);
       else if (open.lane?.first?.state === 'settling') this.progress.unblock();

@@ -400,8 +400,11 @@ export class Runner {
     this.settlements.erasures++;
     const erased = this.leases.all().filter(({ key }) => counters.has(key));
     for (const member of this.dispatcher.members) {
-      const ids = erased.filter(({ lease }) => lease?.member === member).map((open) => this.leases.idOf(open));
-      if (ids.length > 0) member.port.erased?.(ids);
+      const held = erased.filter(({ lease }) => lease?.member === member);
+      if (held.length === 0) continue;
+      if (member.port.erased !== undefined) member.port.erased(held.map((open) => this.leases.idOf(open)));
+      else if (member.port.cancelled !== undefined)
+        for (const open of held) if (open.state === 'leased') this.settlements.cancel(open);
     }
   }
 

@@ -79,6 +79,7 @@ export class Settlements {
     }
     if (member.lostInSilence > 0) this.options.plan();
     member.lostInSilence = 0;
+    if (member.port.erased === undefined) this.endErased(member, extended);
     const expired = ids.filter((id) => this.leases.heldBy(member, id) === undefined);
     const held = expired.length === 0 ? acknowledged : acknowledged.filter((id) => this.leases.heldBy(member, id));
     const settled = held.map((id) => present(this.leases.get(id), 'the delivery has no lease'));
@@ -115,6 +116,14 @@ export class Settlements {
     member.port.cancelled?.(id);
     this.workingSet.redeliverAfter(0, open);
     this.options.plan();
+  }
+
+  /** A consumer that gets no notices learns of an erasure as of a cancellation: its next extension fails. */
+  private endErased(member: ConsumerState, extended: readonly number[]): void {
+    for (const id of extended) {
+      const open = this.leases.heldBy(member, id);
+      if (open?.isErased === true) this.cancel(open);
+    }
   }
 
   isBeingCancelled({ jobCounter }: OpenEvent): boolean {

@@ -238,6 +238,12 @@ export interface CancelJobRequest {
   stream: string;
   name: string;
   id: string;
+  metadata: Map<string, string>;
+}
+
+export interface CancelJobRequest_MetadataEntry {
+  key: string;
+  value: string;
 }
 
 export interface CancelJobResponse {
@@ -2608,7 +2614,7 @@ export const GetJobResponse: MessageFns<GetJobResponse> = {
 };
 
 function createBaseCancelJobRequest(): CancelJobRequest {
-  return { stream: "", name: "", id: "" };
+  return { stream: "", name: "", id: "", metadata: new Map() };
 }
 
 export const CancelJobRequest: MessageFns<CancelJobRequest> = {
@@ -2622,6 +2628,9 @@ export const CancelJobRequest: MessageFns<CancelJobRequest> = {
     if (message.id !== "") {
       writer.uint32(26).string(message.id);
     }
+    message.metadata.forEach((value, key) => {
+      CancelJobRequest_MetadataEntry.encode({ key: key as any, value }, writer.uint32(34).fork()).join();
+    });
     return writer;
   },
 
@@ -2660,6 +2669,74 @@ export const CancelJobRequest: MessageFns<CancelJobRequest> = {
             }
 
             message.id = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            const entry4 = CancelJobRequest_MetadataEntry.decode(reader, reader.uint32());
+            if (entry4.value !== undefined) {
+              message.metadata.set(entry4.key, entry4.value);
+            }
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCancelJobRequest_MetadataEntry(): CancelJobRequest_MetadataEntry {
+  return { key: "", value: "" };
+}
+
+export const CancelJobRequest_MetadataEntry: MessageFns<CancelJobRequest_MetadataEntry> = {
+  encode(message: CancelJobRequest_MetadataEntry, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.key !== "") {
+      writer.uint32(10).string(message.key);
+    }
+    if (message.value !== "") {
+      writer.uint32(18).string(message.value);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CancelJobRequest_MetadataEntry {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCancelJobRequest_MetadataEntry();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.key = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.value = reader.string();
             continue;
           }
         }
