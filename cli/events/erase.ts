@@ -43,6 +43,7 @@ export function eraseCommand(): Command {
     .option('--id <id>', 'erase the event with this id; repeatable', collect)
     .option('--exclude <glob>', 'keep the events of matching namespaces; repeatable', collect)
     .option('--max-events <number>', 'erase nothing, and exit with 5, if more events match')
+    .option('--accept', 'erase by a tag even if a migration has not added it to all events')
     .option('--reason <text>', 'record why; it is stored and logged, so leave out personal data')
     .option('--backup <dir>', 'erase from one stream of this backup directory or URL instead of from the cluster')
     .option('--backup-key <file>', 'the key of an encrypted --backup URL')
@@ -57,7 +58,7 @@ export function eraseCommand(): Command {
     const settings = new Settings(command);
     const selector = await selectorOf(settings);
     const directory = pathOf(settings, 'backup');
-    for (const name of ['wait', 'reason'])
+    for (const name of ['wait', 'reason', 'accept'])
       if (directory !== undefined && settings.isFlagGiven(name))
         settings.reject(name, 'cannot be combined with --backup');
     for (const name of ['backup-key', 'history', 'purge-now'])
@@ -80,10 +81,10 @@ function maxEventsOf(settings: Settings): number | undefined {
 }
 
 async function eraseLive(settings: Settings, client: FlotillaClient, selector: Selector): Promise<void> {
-  const maxEvents = maxEventsOf(settings);
-  if (!(await mayErase(settings, () => client.erase(selector, { dryRun: true, maxEvents })))) return;
+  const options = { maxEvents: maxEventsOf(settings), accept: settings.flag('accept') };
+  if (!(await mayErase(settings, () => client.erase(selector, { dryRun: true, ...options })))) return;
   const reason = settings.text('reason');
-  const erasure = await withProgress('erasing', () => client.erase(selector, { reason, maxEvents }));
+  const erasure = await withProgress('erasing', () => client.erase(selector, { reason, ...options }));
   const [isJson, waits] = [settings.flag('json'), settings.flag('wait')];
   const outcome = isEmpty(erasure) ? 'matched no events' : `has hidden ${countText(erasure)}`;
   if (!isJson) await printResult(`Erasure ${erasure.id} ${outcome}\n`);

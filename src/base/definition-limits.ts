@@ -12,6 +12,8 @@ export const DEFINITION_LIMITS = {
   migrationSampleEvents: 250,
   /** A node returns this many of a kind's events without a tag. */
   untaggedEvents: 100,
+  /** A client reads up to this many of those pages, which events without an optional tag can fill. */
+  untaggedPages: 20,
   /** For a client's first check, it adds this many of the kind's oldest events, and as many of the newest. */
   tagValueSamples: 8,
   /** Each of those searches ends early after reading this much. */
@@ -22,15 +24,13 @@ export const DEFINITION_LIMITS = {
   tagQueriesMs: 250,
   /** If the node's search is not enough, a client reads this many of the oldest events, and as many of the newest. */
   tagCheckEvents: 1000,
-  /** A client remembers its latest read of this many tags, to check the conditions that rely on them. */
-  rememberedTagReads: 1024,
   /** Each end of a sample stops early after this much data. */
   sampleBytes: 4 * 1024 * 1024,
   /** A call that selects by a tag waits for a new check if the last one is this old. */
   tagCheckMs: 5000,
   /** A check follows this long after a call that did not wait for one. */
   tagCheckDelayMs: 500,
-  /** The result of a read or an append waits this long for a check that can only warn. */
+  /** A call waits this long for a check that is unlikely to find anything. */
   tagCheckWaitMs: 1000,
   /** How long a dry run of an import waits for the definitions. */
   definitionsWaitMs: 3000,

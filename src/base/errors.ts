@@ -139,7 +139,7 @@ export const ERRORS = {
   },
   MIGRATION_NEEDED: {
     ...FAILED_PRECONDITION,
-    meaning: 'Client only: a command or an erasure selects by a tag that stored events lack. Run `migrate()`.',
+    meaning: 'A call selects by a tag that stored events lack. Run `migrate()`.',
   },
   MIGRATION_REFUSED: {
     ...FAILED_PRECONDITION,

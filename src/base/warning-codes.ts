@@ -51,10 +51,6 @@ export const WARNINGS = {
     cause: 'The filter of a consumer group or projection grew after it had passed events that now match.',
     remedy: 'Call `replayMissed()` to handle them, or `dropMissed()` to skip them.',
   },
-  FLOTILLA_MISSING_TAGS: {
-    cause: 'A selection by tag misses events that were stored without the tag.',
-    remedy: '[Run `migrate()`](../guides/changing-events.md#add-a-tag-to-stored-events), or follow the message.',
-  },
   FLOTILLA_NEWER_MIGRATION: {
     cause:
       '`migrate()` found a problem but did not fail, because a later release of the application has already migrated ' +

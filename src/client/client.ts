@@ -78,7 +78,6 @@ import type { ReadOptions } from './read/read-options.js';
 import { type Trace, type TraceOptions, traceEvent } from './read/trace.js';
 import type { EventDefinitions } from './typed/event-definitions.js';
 import type { EventSchemas } from './typed/event-types.js';
-import { OutdatedReads } from './typed/migration/outdated-reads.js';
 import { TagCoverage } from './typed/migration/tag-coverage.js';
 import { TypedClient } from './typed/typed-client.js';
 
@@ -120,7 +119,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
     const pool = inherited?.pool ?? new ConnectionPool(context);
     pool.join(this.closing.signal);
     const onConnected = (address: string): void => this.members.connected(address);
-    const own = Object.assign({}, context, {
+    this.context = Object.assign({}, context, {
       aggregates: new SharedAggregateState(context.aggregateCacheBytes),
       advice: this.advice,
       closing: this.closing.signal,
@@ -128,7 +127,6 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
       pool,
       onConnected,
     });
-    this.context = Object.assign(own, { tagReads: new OutdatedReads(own) });
     this.coverage = new TagCoverage(this.context);
     this.members = new MemberDiscovery(this.context);
     this.access = new Access(this.context);

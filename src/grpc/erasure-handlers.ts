@@ -5,10 +5,11 @@ import type { ErasureUseCases } from '../service/index.js';
 /** Implements proto/flotilla/v1/erasure_service.proto. */
 export function erasureHandlers(erasures: ErasureUseCases): Handlers<typeof proto.ErasureServiceDefinition> {
   return {
-    erase: async ({ ids, filter, limit, ...request }, { caller }) => ({
+    erase: async ({ ids, filter, limit, requireTags, ...request }, { caller }) => ({
       backup: undefined,
       ...(await erasures.erase(caller, {
         ...request,
+        accept: !requireTags,
         ...withoutEmptyLists({ ids }),
         ...(filter && { filter: withoutEmptyLists({ ...filter, anyOf: filter.anyOf.map(withoutEmptyLists) }) }),
         ...(limit && { maxEvents: limit.value }),

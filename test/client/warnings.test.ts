@@ -6,7 +6,7 @@ test('a warning for each of many tenants is limited, and hides no warning of ano
   const emitted = new EmittedWarnings();
   const tenants = Array.from({ length: 1000 }, (_, at) => `tenant-${at}`);
   assert.equal(tenants.filter((key) => emitted.add(key, 'FLOTILLA_ORDER_AMBIGUOUS')).length, 256);
-  assert.equal(emitted.add('email', 'FLOTILLA_MISSING_TAGS'), true);
-  assert.equal(emitted.add('email', 'FLOTILLA_MISSING_TAGS'), false);
+  assert.equal(emitted.add('email', 'FLOTILLA_ORDER_DIFFERS'), true);
+  assert.equal(emitted.add('email', 'FLOTILLA_ORDER_DIFFERS'), false);
   assert.equal(emitted.add('email', 'FLOTILLA_ORDER_TAG'), true);
 });

@@ -5258,6 +5258,7 @@ export interface operations {
                     reason?: string;
                     dryRun?: boolean;
                     maxEvents?: number;
+                    accept?: boolean;
                     incarnation?: string;
                 };
             };

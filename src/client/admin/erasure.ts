@@ -23,7 +23,6 @@ import { warnIfRejected } from '../options/callbacks.js';
 import { optionsCheck } from '../options/option-check.js';
 import { warnOnce } from '../options/warnings.js';
 import { type FilterOptions, filterOf } from '../read/filter-options.js';
-import { warnOfIncompleteTags } from './incomplete-tags.js';
 
 const ERASURE = proto.ErasureServiceDefinition;
 
@@ -37,6 +36,8 @@ export interface ErasureSelector extends FilterOptions {
 }
 
 export interface EraseOptions extends CallOptions {
+  /** Erase by a derived tag even if some events cannot be checked for it. Default: reject with MIGRATION_NEEDED. */
+  readonly accept?: boolean | undefined;
   /** Only count the events. */
   readonly dryRun?: boolean | undefined;
   /**
@@ -87,6 +88,7 @@ const SELECTOR_CHECKS: TermChecks<ErasureSelector> = {
 };
 
 const checkEraseOptions = optionsCheck<EraseOptions>({
+  accept: 'boolean',
   dryRun: 'boolean',
   maxEvents: 'number',
   reason: 'string',
@@ -218,11 +220,11 @@ export async function erase(
     reason,
     dryRun,
     limit,
+    requireTags: findMissed === undefined && options.accept !== true,
     ...selection,
   };
   const send = (each: proto.EraseRequest) => callWithRetry(context, ERASURE, 'erase', each, { signal });
   const { erasure, incarnation, backup } = await (missed ? sendWithIds(send, request, missed) : send(request));
-  if (findMissed === undefined) await warnOfIncompleteTags(context, selector, signal);
   if (backup?.holdsOlderEvents)
     warnOnce(
       'FLOTILLA_UNERASED_BACKUP',

@@ -53,11 +53,11 @@ export class Aggregate<State, Out, In> {
     const signal = options === undefined ? undefined : signalOf(options, checkStateOptions);
     if (options?.asOf !== undefined) {
       // The cache and the snapshots hold the current history, so an earlier state neither uses nor changes them.
-      const { state } = await this.checked(this.reader.readAll({ signal, ...limitOf(options.asOf) }, 0));
+      const { state } = await this.checked(this.reader.readAll({ signal, ...limitOf(options.asOf) }, 0), signal);
       return state as State;
     }
     const load = this.newLoad(signal);
-    await this.checked(load.read());
+    await this.checked(load.read(), signal);
     return load.takeState();
   }
 
@@ -69,8 +69,9 @@ export class Aggregate<State, Out, In> {
    * await cart.change(checkOut, { expectPosition: position });
    */
   async load(options?: CallOptions): Promise<Loaded<State>> {
-    const load = this.newLoad(options === undefined ? undefined : signalOf(options));
-    await this.checked(load.read());
+    const signal = options === undefined ? undefined : signalOf(options);
+    const load = this.newLoad(signal);
+    await this.checked(load.read(), signal);
     return { state: load.takeState(), position: positionOf(load.history) };
   }
 
@@ -106,8 +107,9 @@ export class Aggregate<State, Out, In> {
     );
   }
 
-  private checked<Result>(reading: Promise<Result>): Promise<Result> {
-    return this.reader.fold.model.tagCheck?.warnDuring(reading) ?? reading;
+  private checked<Result>(reading: Promise<Result>, signal: AbortSignal | undefined): Promise<Result> {
+    const checking = this.reader.fold.model.tagCheck?.(signal);
+    return checking === undefined ? reading : Promise.all([reading, checking]).then(([result]) => result);
   }
 
   private newLoad(signal: AbortSignal | undefined): AggregateLoad<State> {

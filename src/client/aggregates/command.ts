@@ -247,7 +247,7 @@ export class Command<In> {
   private checkTags(): Promise<undefined> | undefined {
     let checks: Promise<void>[] | undefined;
     for (const { reader } of this.loads) {
-      const check = reader.fold.model.tagCheck?.requireComplete(this.options.signal);
+      const check = reader.fold.model.tagCheck?.(this.options.signal);
       if (check !== undefined) checks = [...(checks ?? []), check];
     }
     return checks && Promise.all(checks).then(() => undefined);

@@ -6,7 +6,6 @@ import type { Hosts } from './hosts.js';
 import type { IncarnationPin } from './incarnation-pin.js';
 import type { ReadSpreader } from './read-spreader.js';
 import type { RunningWorkers } from './running-workers.js';
-import type { TagReads } from './tag-reads.js';
 
 /** The state shared by all calls of a client. */
 export interface ClientContext {
@@ -30,8 +29,6 @@ export interface ClientContext {
   readonly closing: AbortSignal;
   /** @internal Running workers, which `close()` waits for. */
   readonly workers?: RunningWorkers;
-  /** @internal */
-  readonly tagReads?: TagReads;
   /** @internal */
   readonly advice?: Advice;
   readonly onConnected: (address: string) => void;

@@ -234,7 +234,6 @@ export class ConsumerSession {
   ): Promise<Receipt> {
     const response = { parentId: parseEventId(event.id, 'event.id'), inputs, terms: termsOf(options), defaults };
     const sending = { stream: this.context.stream, cause: event, keepsEvents: options !== undefined };
-    if (options?.after !== undefined) this.context.tagReads?.addCondition(options.expectNone);
     return await appendResponse(response, (events, terms) =>
       traceSend(sending, events, (traced) => this.sendResponse(id, traced, terms)),
     );

@@ -7,6 +7,8 @@ export interface FollowedDefinitions {
   readonly orderKeys: readonly (string | OrderRule)[];
   /** Undefined if there are more definitions than a request may list. */
   readonly definitions: proto.WorkerDefinitions | undefined;
+  /** Rejects if the consumer group or projection does not exist yet, and would skip events that lack a tag. */
+  checkNew?: ((signal: AbortSignal | undefined) => Promise<void>) | undefined;
   /** Throws INVALID_ARGUMENT if the definitions that a filter selects ask for orders that cannot all hold. */
   requireConsistentOrder(filter: proto.Filter | undefined): void;
   /** Whether one of the defined ordering keys can cover several of the namespaces that the filters select. */

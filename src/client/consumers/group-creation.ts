@@ -30,6 +30,7 @@ export async function createGroup(
   const start = startOf(options.start, context.incarnation.first);
   const derivedOrderBy = settings.order === 0 || settings.derivedOrder ? orderRulesOf(entityKeys ?? []) : [];
   if (derivedOrderBy.length > 0) kinds?.requireConsistentOrder(settings.filter);
+  if (kinds?.checkNew !== undefined) await kinds.checkNew(signal);
   // Check first, because the request may grow the stored filter or replace settings.
   if (settings.order === 0 && derivedOrderBy.length > 0 && (growFilter || applySettings))
     requireEntityOrder(target, await findGroup(target, signal), settings.filter);

@@ -262,7 +262,8 @@ export class Worker<Out, In> {
       job.release();
       return;
     }
-    const isUnknown = error instanceof FlotillaError && error.reason === 'UNKNOWN_DEFINITION';
+    const isUnknown =
+      error instanceof FlotillaError && (error.reason === 'UNKNOWN_DEFINITION' || error.code === 'MIGRATION_NEEDED');
     if (isUnknown) job.reportStart();
     if (isUnknown && this.decline(job, 'unreadable', describe(error))) {
       delivery.isSettled = true;

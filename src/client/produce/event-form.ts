@@ -44,16 +44,11 @@ export interface EventForm<Out, In> {
 
 export type TermForm = Pick<EventForm<unknown, never>, 'plainTerms'>;
 
-/** Checks that stored events have the derived tags by which something selects. Most uses make no request. */
-export interface TagCheck {
-  /** Settles like `call`. */
-  warnDuring<Result>(call: Promise<Result>): Promise<Result>;
-  /**
-   * For a command. Warns, or rejects with MIGRATION_NEEDED or the error of a check that could have refused. Returns
-   * undefined if there is nothing to wait for.
-   */
-  requireComplete(signal: AbortSignal | undefined): Promise<void> | undefined;
-}
+/**
+ * Rejects with MIGRATION_NEEDED if a selection misses a stored event that lacks a derived tag, or with the error of the
+ * check. Most uses make no request, and return undefined. A call that accepts stale data waits only briefly.
+ */
+export type TagCheck = (signal: AbortSignal | undefined, mayBeStale?: boolean) => Promise<void> | undefined;
 
 export const UNTYPED_FORM: EventForm<Event, EventInput> = {
   decode: (event) => event,

@@ -106,7 +106,12 @@ export class Producer implements AsyncDisposable {
   ): Promise<Receipt> {
     checkOptions(event, {}, 'event');
     checkText(event.id, 'event.id');
-    const response = { parentId: parseEventId(event.id, 'event.id'), inputs, terms: this.termsOf(options), defaults };
+    const response = {
+      parentId: parseEventId(event.id, 'event.id'),
+      inputs,
+      terms: termsOf(options, this.context.stream),
+      defaults,
+    };
     return await appendResponse(response, (events, terms) => this.appendChecked(events, terms, options?.signal));
   }
 
@@ -161,7 +166,7 @@ export class Producer implements AsyncDisposable {
   submit(makeEvents: () => readonly NewEvent[], options?: AppendOptions, defaults = this.defaults): Promise<Receipt> {
     try {
       const events = makeEvents();
-      const terms = this.termsOf(options);
+      const terms = termsOf(options, this.context.stream);
       return this.appendChecked(
         withDefaults(events, defaults),
         ignoringDefaults(terms, events, defaults),
@@ -170,12 +175,6 @@ export class Producer implements AsyncDisposable {
     } catch (error) {
       return Promise.reject(error);
     }
-  }
-
-  private termsOf(options: AppendOptions | undefined): AppendTerms {
-    const terms = termsOf(options, this.context.stream);
-    if (options?.after !== undefined) this.context.tagReads?.addCondition(options.expectNone);
-    return terms;
   }
 
   private send(events: readonly NewEvent[], terms: AppendTerms, signal: AbortSignal | undefined): Promise<Receipt> {

@@ -156,7 +156,8 @@ export class Instance<Out, Transaction> {
 
   /** Tries to acquire the lease. Stopping does not cancel the call, because that could leak a lease. */
   private async acquire(): Promise<Lease | undefined> {
-    const { context } = this.definition;
+    const { context, kinds } = this.definition;
+    if (this.status === undefined && kinds?.checkNew !== undefined) await kinds.checkNew(this.stop.signal);
     const status = await this.request();
     this.status = status;
     warnOfMissedEvents(status);

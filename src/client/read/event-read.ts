@@ -34,7 +34,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   private readonly options: ReadOptions;
   private readonly pin: ClientContext['incarnation'];
   /** The initial request. */
-  readonly initialRequest: proto.ReadRequest;
+  private readonly initialRequest: proto.ReadRequest;
   /** The counter of the last event delivered or skipped. Initially, the counter of `startAfter` in a forward read. */
   private lastCounter: number | undefined;
   /** The id of the last event delivered or skipped, or empty if there is none. */
@@ -56,7 +56,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   /** If `request` is given, the read takes ownership of it, and uses only the signal and callbacks of `options`. */
   constructor(
-    { stream, incarnation, tagReads }: Pick<ClientContext, 'stream' | 'incarnation' | 'tagReads'>,
+    { stream, incarnation }: Pick<ClientContext, 'stream' | 'incarnation'>,
     options: ReadOptions,
     request = requestOf(stream, options),
   ) {
@@ -71,7 +71,6 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     this.lastCounter = backwards ? undefined : after;
     this.floor = backwards ? (after ?? (startAt === '' ? 0 : parseEventId(startAt, 'startAt').counter - 1)) : 0;
     this.remaining = limit === 0 ? Number.POSITIVE_INFINITY : limit;
-    if ((options.tags ?? options.anyOf) !== undefined && !request.tail) tagReads?.remember(options, this);
   }
 
   get complete(): boolean {

@@ -21,6 +21,7 @@ import { textsOf } from './migration/tag-selection.js';
 export class FollowedKinds implements FollowedDefinitions {
   readonly orderKeys: readonly NonNullable<EventKind['orderKey']>[];
   readonly definitions: proto.WorkerDefinitions | undefined;
+  checkNew: FollowedDefinitions['checkNew'];
   private readonly catalog: EventCatalog;
   private readonly kinds: readonly EventKind[];
   /** The kinds whose ordering keys the consumer group gets. */

@@ -40,12 +40,13 @@ export async function appendTyped(
   const options = catalog.plainTerms(given as AppendOptions | undefined);
   if (options) checkConditions(catalog, options, inputs);
   try {
-    const check = options?.expectNone ? coverage.checkOf(catalog, options.expectNone) : undefined;
-    const sending = send(inputs, options);
-    return await (check?.warnDuring(sending) ?? sending);
+    const check = options?.expectNone ? coverage.checkOf(catalog, options.expectNone, options) : undefined;
+    return await coverage.sendAfter(check?.(options?.signal), () => send(inputs, options));
   } catch (error) {
-    const isReused = error instanceof FlotillaError && error.reason === 'IDEMPOTENCY_KEY_REUSED';
-    if (!isReused || options?.idempotencyKey === undefined) throw error;
+    const mayBeRetry =
+      error instanceof FlotillaError &&
+      (error.reason === 'IDEMPOTENCY_KEY_REUSED' || error.code === 'MIGRATION_NEEDED');
+    if (!mayBeRetry || options?.idempotencyKey === undefined) throw error;
     const receipt = await findReceipt(context, options.idempotencyKey, options.signal);
     if (receipt?.count !== inputs.length) throw error;
     const stored = await eventsOfReceipt(context, receipt, options.signal);

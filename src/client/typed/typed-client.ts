@@ -34,10 +34,10 @@ import type { EventDefinitions } from './event-definitions.js';
 import type { CheckedGlob, EventAt, EventSchemas, InputAt, TemplateOf, TypedEvent } from './event-types.js';
 import { FollowedKinds } from './followed-kinds.js';
 import { ForwardedCalls } from './forwarded-calls.js';
-import { warnOfAddedTags } from './migration/added-tag-warning.js';
 import { requireErasable } from './migration/erasure-check.js';
 import { Migration } from './migration/migrate.js';
 import type { MigrateOptions, MigrationReport } from './migration/migration-report.js';
+import { isNew, requireOriginalTags } from './migration/new-consumers.js';
 import type { TagCoverage } from './migration/tag-coverage.js';
 import type { ParameterNames, Values } from './namespace-template.js';
 import { globOf } from './template-globs.js';
@@ -168,7 +168,8 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
 
   /** Opens a named producer. See {@link FlotillaClient.openProducer}. */
   async openProducer(name: string, options?: CallOptions): Promise<TypedProducer<InputAt<Schemas>>> {
-    return new TypedProducer(await this.client.openProducer(name, options), (call) => this.appendWith(call));
+    const producer = await this.client.openProducer(name, options);
+    return new TypedProducer(producer, (call) => this.appendWith(call), this.coverage);
   }
 
   /**
@@ -223,7 +224,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   ): AsyncGenerator<EventAt<Schemas, Glob>[], void, undefined> {
     const form = this.formOf<Glob>();
     const { options: filter } = this.select(options, checkReadOptions);
-    await this.coverage.checkOf(this.catalog, filter)?.warnDuring(Promise.resolve());
+    await this.checkRead(filter);
     for await (const events of this.client.readBatches(filter)) yield events.map((event) => form.decode(event));
   }
 
@@ -289,9 +290,12 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     const followed = new FollowedKinds(this.catalog, kinds, settings);
     const form = this.formOf<Glob>(kinds);
     const group = new ConsumerGroup(this.context, name, settings, form, followed.orderKeys, followed);
-    const check = this.coverage.checkOf(this.catalog, settings);
-    // The group's own calls report an unavailable cluster.
-    if (check) warnOfAddedTags(this.context, this.catalog, group, settings, check).catch(() => undefined);
+    const { start } = settings;
+    const check = this.coverage.checkOf(this.catalog, settings, typeof start === 'object' ? start : {});
+    if (check !== undefined && start !== 'end')
+      followed.checkNew = async (signal) => {
+        if (await isNew(group, signal)) await requireOriginalTags(this.context, this.catalog, settings, check, signal);
+      };
     return group;
   }
 
@@ -307,8 +311,14 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     options?: TypedFilter<ProjectionOptions, Schemas, IsStrict, Glob>,
   ): Projection<EventAt<Schemas, Glob>> {
     const { options: filter, kinds } = this.follow<ProjectionOptions>(options, checkProjectionOptions);
-    void this.coverage.checkOf(this.catalog, filter)?.warnDuring(Promise.resolve());
-    return new Projection(this.context, name, filter, this.formOf<Glob>(kinds), new FollowedKinds(this.catalog, kinds));
+    const followed = new FollowedKinds(this.catalog, kinds);
+    const projection = new Projection(this.context, name, filter, this.formOf<Glob>(kinds), followed);
+    const check = this.coverage.checkOf(this.catalog, filter);
+    if (check !== undefined)
+      followed.checkNew = async (signal) => {
+        if (await isNew(projection, signal)) await check(signal);
+      };
+    return projection;
   }
 
   /**
@@ -371,7 +381,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     const { context, catalog } = this;
     const terms = catalog.plainTerms(selector as ErasureSelector);
     return await erase(context, terms, options, (signal) =>
-      requireErasable(context, catalog, terms, this.coverage.verified, signal),
+      requireErasable(context, catalog, terms, this.coverage.verified, { accept: options.accept === true, signal }),
     );
   }
 
@@ -381,8 +391,12 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   }
 
   private eventsOf<Glob extends string>(options: ReadOptions): TypedEvents<EventAt<Schemas, Glob>> {
+    return new TypedEvents(this.client.read(options), this.formOf<Glob>(), () => this.checkRead(options));
+  }
+
+  private checkRead(options: ReadOptions): Promise<void> | undefined {
     const check = options.fromNow ? undefined : this.coverage.checkOf(this.catalog, options);
-    return new TypedEvents(this.client.read(options), this.formOf<Glob>(), check);
+    return check?.(options.signal, options.consistency === 'local');
   }
 
   private appendWith(call: FormAppend<unknown>): Promise<Receipt> {

@@ -1,4 +1,4 @@
-import type { EventForm, TagCheck } from '../produce/event-form.js';
+import type { EventForm } from '../produce/event-form.js';
 import type { EventIterator } from '../read/event.js';
 
 /** Iterates over the typed events of a read. */
@@ -6,11 +6,12 @@ export class TypedEvents<Out> implements AsyncIterable<Out>, AsyncIterator<Out, 
   private readonly events: EventIterator;
   private readonly form: EventForm<Out, never>;
   /** Runs with the first call of `next`. */
-  private tagCheck: TagCheck | undefined;
+  private checkTags: (() => Promise<void> | undefined) | undefined;
+  private checking: Promise<void> | undefined;
 
   /** @internal */
-  constructor(events: EventIterator, form: EventForm<Out, never>, tagCheck: TagCheck | undefined) {
-    this.tagCheck = tagCheck;
+  constructor(events: EventIterator, form: EventForm<Out, never>, checkTags: TypedEvents<Out>['checkTags']) {
+    this.checkTags = checkTags;
     this.events = events;
     this.form = form;
   }
@@ -20,12 +21,13 @@ export class TypedEvents<Out> implements AsyncIterable<Out>, AsyncIterator<Out, 
   }
 
   async next(): Promise<IteratorResult<Out, undefined>> {
-    const { tagCheck } = this;
-    this.tagCheck = undefined;
-    const next = await (tagCheck?.warnDuring(this.events.next()) ?? this.events.next());
-    if (next.done === true) return next;
+    this.checking ??= this.checkTags?.();
+    this.checkTags = undefined;
     try {
-      return { done: false, value: this.form.decode(next.value) };
+      const reading = this.events.next();
+      const next = this.checking === undefined ? await reading : (await Promise.all([reading, this.checking]))[0];
+      this.checking = undefined;
+      return next.done === true ? next : { done: false, value: this.form.decode(next.value) };
     } catch (error) {
       // `for await` does not call `return` after `next` throws, so close the read here.
       await this.events.return();

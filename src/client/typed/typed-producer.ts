@@ -3,15 +3,18 @@ import type { FormAppend } from '../produce/event-form.js';
 import type { Producer } from '../produce/producer.js';
 import type { Receipt } from '../produce/receipt.js';
 import type { TypedAppendOptions } from '../produce/typed-query.js';
+import type { TagCoverage } from './migration/tag-coverage.js';
 
 /** A {@link Producer} that checks events against their definitions. */
 export class TypedProducer<In> implements AsyncDisposable {
   readonly name: string;
   private readonly producer: Producer;
   private readonly appendWith: (call: FormAppend<unknown>) => Promise<Receipt>;
+  private readonly coverage: TagCoverage;
 
   /** @internal Created by TypedClient. */
-  constructor(producer: Producer, appendWith: (call: FormAppend<unknown>) => Promise<Receipt>) {
+  constructor(producer: Producer, appendWith: (call: FormAppend<unknown>) => Promise<Receipt>, coverage: TagCoverage) {
+    this.coverage = coverage;
     this.name = producer.name;
     this.producer = producer;
     this.appendWith = appendWith;
@@ -54,7 +57,7 @@ export class TypedProducer<In> implements AsyncDisposable {
 
   /** See {@link Producer.close}. */
   close(): Promise<void> {
-    return this.producer.close();
+    return this.coverage.finish()?.then(() => this.producer.close()) ?? this.producer.close();
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -21,6 +21,7 @@ const ERASE = {
     reason: { type: 'string', description: 'stored and logged, so it must not hold personal data' },
     dryRun: { type: 'boolean', description: 'count the events without erasing them' },
     maxEvents: { type: 'integer', minimum: 0, description: 'erase nothing if more events match' },
+    accept: { type: 'boolean', description: 'erase by a tag even if a migration has not added it to all events' },
     incarnation: { type: 'string', description: 'fail if the stream has a different incarnation' },
   },
   examples: [{ filter: { subtrees: ['/customers/7'] }, dryRun: true }],

@@ -27,6 +27,7 @@ import { uncounted } from '../context/authorize.js';
 import type { Call, Dispatcher, NodeRequest, StreamContext } from '../context/dispatcher.js';
 import { requireCluster } from '../context/members.js';
 import { ancestryOf, findStream, NoLocalReplicaError, requireIncarnation, type Streams } from '../context/streams.js';
+import { requireCompleteTags } from './incomplete-tags.js';
 
 interface ExportErasuresResponse extends Omit<proto.ExportErasuresResponse, 'ancestry' | 'expiredThrough'> {
   expiredThrough: number;
@@ -40,12 +41,14 @@ export interface EraseRequest extends ErasureTerms {
   readonly reason?: string | undefined;
   readonly dryRun?: boolean | undefined;
   readonly maxEvents?: number | undefined;
+  readonly accept?: boolean | undefined;
 }
 
 const REQUEST_CHECKS: TermChecks<EraseRequest> = {
   ...ERASURE_CHECKS,
   incarnation: optionOfType('string'),
   reason: optionOfType('string'),
+  accept: optionOfType('boolean'),
 };
 
 export interface ErasureResponse {
@@ -145,6 +148,7 @@ export class ErasureUseCases {
       filter: filterToProto(filter),
       reason,
       dryRun,
+      accept: request.accept === true,
       ...(maxEvents !== undefined && { maxEvents }),
     };
     const { holders, ...erased } = await this.eraseAtLeader(caller, forwarded);
@@ -213,6 +217,8 @@ async function erase(
   if (Buffer.byteLength(reason) > LIMITS.erasureReasonBytes)
     throw invalidArgument(`reason: must not exceed ${LIMITS.erasureReasonBytes} bytes`);
   requireIncarnation(stream, incarnation);
+  // Nodes of 0.7.0 forward no `accept`.
+  if (request.accept === false) requireCompleteTags(stream.state.definitions, request.filter ?? {});
   const account = caller.principal;
   await stream.index.admit(FORWARDABLE);
   if (request.dryRun !== true)

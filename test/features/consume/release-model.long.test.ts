@@ -65,13 +65,12 @@ async function runSeeds(context: TestContext, warningTimeoutMs: number): Promise
 test('each rule holds and each job runs, or an error or a warning says otherwise', async (context) => {
   const seen = await runSeeds(context, DEADLINE_MS);
   if (SEEDS === 1) return;
-  for (const outcome of ['taken', 'MIGRATION_NEEDED', 'migrate()', 'replayMissed()'])
-    assert.ok(seen.has(outcome), outcome);
+  for (const outcome of ['taken', 'MIGRATION_NEEDED', 'replayMissed()']) assert.ok(seen.has(outcome), outcome);
 });
 
 const PLANTED = [
-  ['migrate() adds no tags', KindSurvey, { tagsToAdd: () => [] }, /the rule was broken/],
-  ['a missing tag is not noticed', TagWatch, { gapAmong: () => undefined }, /a warning names migrate/],
+  ['migrate() adds no tags', KindSurvey, { tagsToAdd: () => [] }, /the rule was broken|lack the tag/],
+  ['a missing tag is not noticed', TagWatch, { throwIfMissed: () => undefined }, /an error names migrate/],
   ['a new kind counts as history', PassedEvents, { beginsKind: () => false }, /a new kind was not delivered/],
 ] as const;
 

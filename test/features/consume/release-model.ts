@@ -139,7 +139,14 @@ export class Application {
       this.registrations.push({ email, version, isTagged: derivesEmail });
       if (!derivesEmail || holders.length === 0) return;
       assert.ok(!holders.some(({ isTagged }) => isTagged), 'the rule was broken');
-      await this.warned('migrate()');
+      // The check is periodic, so it may only refuse a later call.
+      const isRefused = () =>
+        store
+          .aggregate(IsTaken, { email })
+          .read()
+          .then(() => false, isGap);
+      const isGap = ({ code, reason }: FlotillaError) => code === 'MIGRATION_NEEDED' || reason === 'UNKNOWN_DEFINITION';
+      await until('an error names migrate()', isRefused, { timeoutMs: this.world.warningTimeoutMs });
     }
   }
 

@@ -1,18 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startTestCluster } from '../../support/in-memory.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { addresses, importUsers, NEEDED, REGISTERED, release, summaryOf, tagsIn, UNTAGGED } from './fixture.js';
+import { importUsers, NEEDED, REGISTERED, release, summaryOf, tagsIn, UNTAGGED } from './fixture.js';
 
-test('a new tag stops commands until migrate() has added it to the stored events', async (context) => {
+test('a new tag stops commands until migrate() has added it to the stored events', async () => {
   await using cluster = await startTestCluster();
   const { client, connect } = cluster;
-  const warnings = captureWarnings(context);
   assert.deepEqual(summaryOf(await client.typed(UNTAGGED).migrate()), ['DEFINITION_ADDED']);
   const lastId = await importUsers(client, 'ann', 'bob');
   const [deployer, writer] = [release(client).store, release(connect())];
   assert.deepEqual(summaryOf(await deployer.migrate({ dryRun: true })), ['TAG_ADDED email 2']);
-  await Promise.all(addresses(3).map((each) => assert.rejects(writer.register(each), NEEDED)));
+  await Promise.all(['ann', 'bob', 'ann'].map((each) => assert.rejects(writer.register(each), NEEDED)));
   await assert.rejects(
     writer.store.change({ ann: writer.isTaken('ann') }, () => []),
     NEEDED,
@@ -30,5 +28,4 @@ test('a new tag stops commands until migrate() has added it to the stored events
     },
   ]);
   assert.deepEqual([await writer.register('ann'), await writer.register('cy')], [false, true]);
-  assert.equal(warnings.length, 1);
 });

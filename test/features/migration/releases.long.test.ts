@@ -13,31 +13,6 @@ import { addresses, importUsers, NEEDED, REGISTERED, release, summaryOf, tagsIn,
 
 const withStream = await securedNode();
 
-const SELECTIONS: Record<string, (app: ReturnType<typeof release>) => unknown> = {
-  command: ({ register }) => register('ann'),
-  load: ({ isTaken }) => isTaken('ann').load(),
-  'inline aggregate': ({ store }) => store.aggregate({ tags: ['email:ann'] }, 0, (count) => count + 1).read(),
-  read: ({ store }) => toArray(store.read({ tags: { email: 'ann' } })),
-  'read in batches': ({ store }) => toArray(store.readBatches({ anyOf: [{ subtree: '/users', tags: ['email:ann'] }] })),
-  condition: ({ store }) =>
-    store.append([store.event(REGISTERED, { id: 9 }, { email: 'ann' })], { expectNone: { tags: ['email:ann'] } }),
-  projection: ({ store }) => store.projection('view', { tags: { email: 'ann' } }).create(),
-  group: ({ store }) => store.group('mail', { tags: { email: 'ann' } }).create(),
-};
-
-for (const [name, select] of Object.entries(SELECTIONS))
-  test(
-    `without recorded definitions, a missing tag only warns: ${name}`,
-    withStream(async ({ client, context }) => {
-      const warnings = captureWarnings(context);
-      await importUsers(client, 'ann');
-      await select(release(client));
-      await until('it has warned', () => warnings.length > 0);
-      assert.match(warnings.join(), /lack the tag "email".*migrate\(\)/);
-      assert.deepEqual(await client.definitions(), []);
-    }),
-  );
-
 test(
   'a correct program that never migrates gets no warning, and most of its commands wait for no check',
   withStream(async ({ client, context }) => {
@@ -54,16 +29,14 @@ test(
 );
 
 test(
-  'a later gap is reported once the client reads it, and the next migration fills it',
-  withStream(async ({ client, context }) => {
-    const warnings = captureWarnings(context);
+  'a later gap is refused once the client reads it, and the next migration fills it',
+  withStream(async ({ client }) => {
     const { store, register } = release(client);
     await store.migrate();
     for (const each of addresses(5)) await register(each);
     await store.get(await importUsers(client, 'ann'));
+    await assert.rejects(register('ann'), NEEDED);
     assert.ok(await register('bob'));
-    await until('it has warned', () => warnings.length > 0);
-    assert.match(warnings.join(), /migrate\(\)/);
     assert.deepEqual(summaryOf(await store.migrate()), ['TAG_MISSING email 1']);
     assert.equal(await register('ann'), false);
   }),
@@ -255,16 +228,12 @@ test(
 );
 
 test(
-  'a consumer group is warned that it does not see added tags',
-  withStream(async ({ client, context }) => {
-    const warnings = captureWarnings(context);
-    await importUsers(client, 'ann');
-    const { store } = release(client);
-    await store.migrate();
-    await store.group('new', { tags: { email: 'ann' }, start: 'end' }).create();
-    await store.group('all', { tags: { email: 'ann' } }).create();
-    await until('it has warned', () => warnings.length > 0);
-    assert.match(warnings.join(), /^the consumer group "all" selects by the tag "email"[^"]*$/);
+  'an erasure by a caller that may not read needs accept',
+  withStream(async ({ client, connectWith }) => {
+    await release(client).register('ann');
+    const { store } = release(await connectWith({ actions: ['erase'] }));
+    await assert.rejects(store.erase({ tags: { email: 'ann' } }), { ...NEEDED, message: /grant read.*accept: true/ });
+    assert.equal((await store.erase({ tags: { email: 'ann' } }, { accept: true })).events, 1);
   }),
 );
 
@@ -294,17 +263,17 @@ test(
   }),
 );
 
-for (const ending of ['stays idle', 'closes'])
-  test(
-    `a gap just before the last command is reported if the client ${ending}`,
-    withStream(async ({ client, connect, context }) => {
-      const warnings = captureWarnings(context);
-      const { store, register } = release(connect());
-      for (const each of addresses(10)) await register(each);
-      await importUsers(client, 'ann');
-      await register('ann');
-      if (ending === 'closes') await store.close();
-      else await until('it has warned', () => warnings.length > 0);
-      assert.match(warnings.join(), /lack the tag "email"/);
-    }),
-  );
+test(
+  'a gap just before the last call is found while the client is idle',
+  withStream(async ({ client, connect, context }) => {
+    const { isTaken } = release(connect());
+    for (const each of addresses(10)) await isTaken(each).read();
+    const checks = context.mock.method(TagWatch.prototype, 'end');
+    await importUsers(client, 'ann');
+    await isTaken('bob').read();
+    await until('a check has seen it', () =>
+      checks.mock.calls.some(({ arguments: [{ events }] }) => events.length > 0),
+    );
+    await assert.rejects(isTaken('ann').read(), NEEDED);
+  }),
+);

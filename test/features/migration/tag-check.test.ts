@@ -9,7 +9,6 @@ import { Stream } from '../../../src/stream/index.js';
 import { startTestCluster } from '../../support/in-memory.js';
 import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
 import { retain } from '../derived/fixture.js';
 import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED } from './fixture.js';
 
@@ -22,11 +21,13 @@ async function appendTagged(client: FlotillaClient, count: number): Promise<void
 const failSearches = (context: TestContext, code: FlotillaError['code']) =>
   context.mock.method(Stream.prototype, 'untagged', () => Promise.reject(new FlotillaError(code, 'injected'))).mock;
 
+const missing = (id: string) => ({ ...NEEDED, message: new RegExp(`${id}.*migrate\\(\\)`) });
+
 /** Only the users with a coupon get the tag. */
 const optional = (client: FlotillaClient) => release(client, ({ email, coupon }) => ({ email: coupon && email }));
 
 for (const migrates of [false, true])
-  test(`a correct program checks a few events until it has closed, migrated: ${migrates}`, async () => {
+  test(`a correct program checks only a few events, migrated: ${migrates}`, async () => {
     await using cluster = await startTestCluster();
     if (migrates) await release(cluster.client).store.migrate();
     await appendTagged(cluster.client, 2500);
@@ -35,7 +36,6 @@ for (const migrates of [false, true])
       if (typeof email === 'string') seen.add(email);
       return { email };
     });
-    // The third use leaves its check to close().
     for (const email of addresses(3)) await isTaken(email).change(() => []);
     await store.close();
     assert.equal(seen.size, 2 * LIMITS.tagValueSamples);
@@ -52,23 +52,23 @@ test('a command starts its check without waiting for its load', async (context) 
   assert.ok(await release(cluster.client).register('ann'));
 });
 
-test('the first command finds an untagged event in the middle of a long history', async (context) => {
+test('the first command finds an untagged event in the middle of a long history', async () => {
   await using cluster = await startTestCluster();
-  const [{ client }, warnings] = [cluster, captureWarnings(context)];
+  const { client } = cluster;
   await client.typed(UNTAGGED).migrate();
   await appendTagged(client, 1500);
   const id = await importUsers(client, 'ann');
   await appendTagged(client, 1500);
   const { register } = release(client);
-  for (const email of ['ann', 'bob']) await assert.rejects(register(email), NEEDED);
-  assert.match(warnings.join(), new RegExp(`${id}.*migrate\\(\\)`));
+  await assert.rejects(register('ann'), missing(id));
+  assert.ok(await register('bob'));
+  await assert.rejects(register('ann'), missing(id));
   await release(cluster.connect()).store.migrate();
   assert.equal(await register('ann'), false);
 });
 
-test('a command fails with its check, unless the check could only warn', async (context) => {
+test('a call fails with its first check, but not with a later one', async (context) => {
   await using cluster = await startTestCluster();
-  captureWarnings(context);
   await cluster.client.typed(UNTAGGED).migrate();
   await importUsers(cluster.client, 'ann');
   const { register, isTaken } = release(cluster.connect());
@@ -76,7 +76,7 @@ test('a command fails with its check, unless the check could only warn', async (
   const busy = () => Promise.reject(new FlotillaError('TOO_MANY_REQUESTS', 'busy', { retryAfterMs: 3_600_000 }));
   const outage = context.mock.method(Stream.prototype, 'untagged', busy);
   await assert.rejects(register('ann'), { code: 'TOO_MANY_REQUESTS', retryable: true });
-  assert.equal(await isTaken('ann').read(), false);
+  await assert.rejects(isTaken('ann').read(), { code: 'TOO_MANY_REQUESTS' });
   outage.mock.restore();
   await assert.rejects(register('ann'), NEEDED);
   assert.equal((await toArray(cluster.client.read())).length, 1);
@@ -89,21 +89,16 @@ test('a command fails with its check, unless the check could only warn', async (
   await until('the check has failed', () => later.mock.callCount() > 0);
 });
 
-test('without the search, a client reads events, and without the permission it checks nothing', async (context) => {
+test('without the permission, a client checks nothing', async (context) => {
   await using cluster = await startTestCluster();
-  captureWarnings(context);
   await cluster.client.typed(UNTAGGED).migrate();
   await importUsers(cluster.client, 'ann');
-  const old = failSearches(context, 'UPGRADE_NEEDED');
-  await assert.rejects(release(cluster.connect()).register('bob'), NEEDED);
-  old.restore();
   failSearches(context, 'PERMISSION_DENIED');
-  assert.ok(await release(cluster.connect()).register('bob'));
+  assert.ok(await release(cluster.connect()).register('ann'));
 });
 
 test('a command retries its check while the node is not ready', async (context) => {
   await using cluster = await startTestCluster();
-  captureWarnings(context);
   await cluster.client.typed(UNTAGGED).migrate();
   await importUsers(cluster.client, 'ann');
   const { mock } = context.mock.method(Stream.prototype, 'untagged');
@@ -114,83 +109,74 @@ test('a command retries its check while the node is not ready', async (context) 
 for (const isRecorded of [false, true])
   test(`a node without an index does not search a long log, recorded: ${isRecorded}`, async (context) => {
     await using cluster = await startTestCluster();
-    const [{ client }, warnings] = [cluster, captureWarnings(context)];
+    const { client } = cluster;
     if (isRecorded) await client.typed(UNTAGGED).migrate();
     await appendTagged(client, 20);
     const id = await importUsers(client, 'ann');
     await appendTagged(client, 20);
     context.mock.method(EventIndex.prototype, 'isShort', ({ from, to }) => to < from);
-    const unavailable = context.mock.method(EventIndex.prototype, 'query', async () => undefined);
+    context.mock.method(EventIndex.prototype, 'query', async () => undefined);
     const searches = context.mock.method(Stream.prototype, 'untagged');
     const { register } = release(client);
-    if (isRecorded) return await assert.rejects(register('bob'), NEEDED);
-    await register('bob');
+    await assert.rejects(register('ann'), missing(id));
     assert.equal(searches.mock.callCount(), 0);
-    unavailable.mock.restore();
-    await register('cy');
-    await until('it has warned', () => warnings.length > 0);
-    assert.match(warnings.join(), new RegExp(id));
   });
 
-test('events that rightly lack an optional tag do not hide that it is new, or a later gap', async (context) => {
+test('events that rightly lack an optional tag do not hide that it is new, or a later gap', async () => {
   await using cluster = await startTestCluster();
-  const [{ client }, warnings] = [cluster, captureWarnings(context)];
-  await client.typed(UNTAGGED).migrate();
+  const { client } = cluster;
   const others = addresses(2 * LIMITS.untaggedEvents);
   await importUsers(client, ...others, { email: 'ann', coupon: 'x' }, ...others);
   await assert.rejects(optional(client).register('ann'), NEEDED);
   await optional(client).store.migrate();
   const id = await importUsers(client, { email: 'bob', coupon: 'x' });
   await importUsers(client, ...others);
-  await optional(cluster.connect())
-    .isTaken('bob')
-    .change(() => []);
-  assert.match(warnings.join(), new RegExp(id));
+  const { isTaken } = optional(cluster.connect());
+  await assert.rejects(isTaken('bob').read(), missing(id));
+  assert.equal(await isTaken('cy').read(), false);
 });
 
-test('a changed function is checked against the migrated events', async (context) => {
+test('a changed function is checked against the migrated events', async () => {
   await using cluster = await startTestCluster();
-  const [{ client }, warnings] = [cluster, captureWarnings(context)];
+  const { client } = cluster;
   const others = addresses(20).map((email) => ({ email, coupon: 'x' }));
   const id = await importUsers(client, ...others, 'ann');
   await importUsers(client, ...others);
   await optional(client).store.migrate();
-  await release(client, ({ email }) => ({ email: email.trim() })).register('bob');
-  assert.match(warnings.splice(0).join(), new RegExp(id));
+  await assert.rejects(release(client, ({ email }) => ({ email: email.trim() })).register('ann'), missing(id));
   await release(client).store.migrate();
-  await release(client, ({ email }) => ({ email: email.toUpperCase() })).register('CY');
-  assert.match(warnings.join(), /lack the tag "email"/);
+  const upper = release(client, ({ email }) => ({ email: email.toUpperCase() }));
+  await assert.rejects(upper.register('ANN'), missing(id));
+  assert.ok(await upper.register('CY'));
 });
 
-test('a check covers more kinds and bytes than one response holds', async (context) => {
+test('a check covers more kinds and bytes than one response holds', async () => {
   await using cluster = await startTestCluster();
-  const [{ client }, warnings] = [cluster, captureWarnings(context)];
+  const { client } = cluster;
   const names = addresses(LIMITS.tagQueries + 3).map((name) => `/${name}/added`);
   const kind = { data: z.unknown(), tags: () => ({ shop: 1 }) };
   for (const [at, namespace] of names.entries())
     await client.produce({ namespace, data: ['x'.repeat(at < 2 ? LIMITS.readResponseBytes : 1)] });
   const store = client.typed(defineEvents(Object.fromEntries(names.map((name) => [name, kind]))));
-  await store.aggregate({ tags: ['shop:1'] }, 0, (count) => count + 1).change(() => []);
-  assert.equal(warnings.length, names.length);
+  const count = store.aggregate({ tags: ['shop:1'] }, 0, (events) => events + 1);
+  await assert.rejects(count.read(), NEEDED);
+  for (const glob of names) await assert.rejects(toArray(store.read({ glob, tags: ['shop:1'] })), NEEDED);
 });
 
-test('a tag that one branch of another function returns is known, and is checked', async (context) => {
+test('a tag that one branch of another function returns is known, and is checked', async () => {
   await using cluster = await startTestCluster();
-  const [{ client }, warnings] = [cluster, captureWarnings(context)];
+  const { client } = cluster;
   const tagsOf = ({ email, coupon }): TagValues => (coupon === 'firm' ? { email, vat: 'x' } : { email });
   const firm = { email: 'ann', coupon: 'firm' };
   const { store } = release(client, tagsOf);
   await store.produce(store.event(REGISTERED, { id: 1 }, firm));
-  assert.deepEqual([(await toArray(store.read({ tags: { vat: 'x' } }))).length, warnings], [1, []]);
-  await importUsers(client, firm);
-  await toArray(store.read({ tags: { vat: 'x' } }));
-  await until('it has warned', () => warnings.length > 0);
-  assert.match(warnings.join(), /lack the tag "vat"/);
+  assert.equal((await toArray(store.read({ tags: { vat: 'x' } }))).length, 1);
+  const id = await importUsers(client, firm);
+  await assert.rejects(toArray(store.read({ tags: { vat: 'x' } })), missing(id));
 });
 
-test('a command may check one tag of an existing event, and another of its new event', async (context) => {
+test('a command may check one tag of an existing event, and another of its new event', async () => {
   await using cluster = await startTestCluster();
-  const warnings = captureWarnings(context);
   const events = defineEvents({
     '/members/{id}': {
       data: z.object({ email: z.string() }),
@@ -201,16 +187,17 @@ test('a command may check one tag of an existing event, and another of its new e
   const rules = { initial: () => false, evolve: { '/members/{id}': () => true } };
   const inviter = store.aggregate(events.aggregate({ tags: ['user'] }, rules), { user: 1 });
   const address = store.aggregate(events.aggregate({ tags: ['email'] }, rules), { email: 'bob' });
-  await store.change({ inviter, address }, () => [events.event('/members/{id}', { id: 2 }, { email: 'bob' })]);
-  assert.deepEqual(warnings, []);
+  const joined = events.event('/members/{id}', { id: 2 }, { email: 'bob' });
+  assert.equal((await store.change({ inviter, address }, () => [joined]))?.count, 1);
 });
 
-test('a check ignores the events that retention has removed', async (context) => {
+test('a check ignores the events that retention has removed', async () => {
   await using cluster = await startTestCluster();
-  const [{ client }, warnings] = [cluster, captureWarnings(context)];
+  const { client } = cluster;
   await client.typed(UNTAGGED).migrate();
   const id = await importUsers(client, 'ann', 'bob');
   await retain(client, 1);
-  await assert.rejects(release(client).register('cy'), NEEDED);
-  assert.match(warnings.join(), new RegExp(`such as ${id}`));
+  const read = (email: string) => toArray(release(client).store.read({ tags: { email } }));
+  assert.deepEqual(await read('ann'), []);
+  await assert.rejects(read('bob'), missing(id));
 });

@@ -4,16 +4,13 @@ import { canonicalTags, formatEventId, matchesQuery } from '../../../event/index
 import type { ErasureSelector, MissedEvents } from '../../admin/erasure.js';
 import { definitionsByGlob } from '../../admin/recorded-definitions.js';
 import type { ClientContext } from '../../connection/client-context.js';
-import { warnOnce } from '../../options/warnings.js';
 import { type Event, plainEvent } from '../../read/event.js';
 import { filterOf } from '../../read/filter-options.js';
 import type { EventCatalog } from '../event-catalog.js';
 import type { EventKind } from '../event-kind.js';
-import { tracedParameter } from '../tag-trace.js';
-import { tagOf } from '../tag-values.js';
 import { expiredOriginals } from './expired-originals.js';
 import { migratedThrough } from './migrated-through.js';
-import { derive, eventsAfter, forEachKind, nameOfTag, underivableTag } from './stored-events.js';
+import { derive, eventsAfter, forEachKind, nameOfTag, rawTagsOf, underivableTag } from './stored-events.js';
 import { tagSelections } from './tag-selection.js';
 
 /** A range of ids in which an earlier erasure found that no event of a kind lacks a tag. */
@@ -28,6 +25,8 @@ interface Search {
   readonly names: ReadonlySet<string>;
   /** Collects the selected events that fail their definition. */
   readonly invalidIds: string[];
+  /** Whether the caller accepts that some events cannot be checked. */
+  readonly accept: boolean;
   readonly signal: AbortSignal | undefined;
 }
 
@@ -43,13 +42,14 @@ export async function requireErasable(
   catalog: EventCatalog,
   selector: ErasureSelector,
   verified: VerifiedRanges,
-  signal: AbortSignal | undefined,
+  { accept, signal }: Pick<Search, 'accept' | 'signal'>,
 ): Promise<MissedEvents> {
   const invalidIds: string[] = [];
   const selections = tagSelections(catalog.kinds, selector);
   const kinds = [...new Set(selections.flatMap((each) => each.kinds))];
   const names = new Set(selections.flatMap(({ tags }) => tags.map(nameOfTag)).filter((name) => name !== ''));
   if (kinds.length === 0 || names.size === 0) return { invalidIds, expiredIds: [] };
+  const search = { names, invalidIds, accept, signal };
   try {
     const definitions = await definitionsByGlob(context, signal);
     await forEachKind(kinds, async (kind) => {
@@ -62,16 +62,12 @@ export async function requireErasable(
       }
       // Check from the start if a migration accepted invalid events, because it added no tags to them.
       const after = recorded?.invalidIds.length ? '' : (positions.sort()[0] ?? '');
-      await requireNoneMissed(context, kind, selector, verified, { after, names, invalidIds, signal });
+      await requireNoneMissed(context, kind, selector, verified, { after, ...search });
     });
-    return { invalidIds, expiredIds: await missedOriginals(context, kinds, selector, { names, invalidIds, signal }) };
+    return { invalidIds, expiredIds: await missedOriginals(context, kinds, selector, search) };
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.code !== 'PERMISSION_DENIED') throw error;
-    warnOnce(
-      'FLOTILLA_MISSING_TAGS',
-      'an erasure selects by a derived tag, but the caller may not read, so it cannot check that all stored events ' +
-        'have the tag; grant read, or run migrate() before erasing',
-    );
+    if (!accept) throw doubt('stored events that lack a derived tag, because the caller may not read them; grant read');
   }
   return { invalidIds, expiredIds: [] };
 }
@@ -81,7 +77,7 @@ async function missedOriginals(
   context: ClientContext,
   kinds: readonly EventKind[],
   selector: ErasureSelector,
-  { names, invalidIds, signal }: Omit<Search, 'after'>,
+  { names, invalidIds, accept, signal }: Omit<Search, 'after'>,
 ): Promise<string[]> {
   const { ids, filter, testsOrigin } = compileErasureSelector({
     ids: [selector.ids ?? []].flat(),
@@ -100,7 +96,7 @@ async function missedOriginals(
     if (derived.kind === 'newer') continue;
     const { tags, isGuess } =
       derived.kind === 'valid' ? { tags: derived.missing, isGuess: false } : rawTagsOf(kind, event, names);
-    if (!matchesWith(tags)) warnIfUnderivable(context, kind, event, names);
+    if (!matchesWith(tags)) requireDerivable(context, kind, event, accept ? [] : names);
     else if (isGuess) throw refusal(kind, event, 'correct the definition, which fails on their copies');
     else if (missed.add(event.id).size + invalidIds.length > LIMITS.erasureIds)
       throw refusal(kind, event, `more than ${LIMITS.erasureIds} remain only as copies, so narrow the selector`);
@@ -108,34 +104,17 @@ async function missedOriginals(
   return [...missed];
 }
 
-/** The tags of an event that fails its definition. They are a guess if the `tags` function fails too. */
-function rawTagsOf(kind: EventKind, event: Event, names: ReadonlySet<string>): { tags: string[]; isGuess: boolean } {
-  const tagsFrom = (valuesOf: (name: string) => unknown): string[] =>
-    [...names]
-      .filter((name) => !event.tags.some((tag) => nameOfTag(tag) === name))
-      .flatMap((name) =>
-        [valuesOf(name)]
-          .flat()
-          .filter((value) => typeof value === 'string' || typeof value === 'number')
-          .map((value) => tagOf(name, String(value))),
-      );
-  try {
-    const values = kind.unvalidatedTagValuesOf(event);
-    return { tags: tagsFrom((name) => values[name]), isGuess: false };
-  } catch {
-    const params = kind.match(event.namespace);
-    return { tags: tagsFrom((name) => kind.tags && params?.[tracedParameter(kind.tags, name) ?? '']), isGuess: true };
+/** Such an event may be anyone's. */
+function requireDerivable({ stream }: ClientContext, kind: EventKind, event: Event, names: Iterable<string>): void {
+  for (const name of names) {
+    const problem = underivableTag(kind, event, name, stream);
+    if (problem !== undefined) throw doubt(problem);
   }
 }
 
-/** Such an event may be anyone's, so a refusal would block every erasure. */
-function warnIfUnderivable(context: ClientContext, kind: EventKind, event: Event, names: ReadonlySet<string>): void {
-  for (const name of names) {
-    const problem = underivableTag(kind, event, name, context.stream);
-    if (problem === undefined) continue;
-    const key = `erasure ${context.incarnation.first} ${kind.template.glob} ${name}`;
-    warnOnce('FLOTILLA_MISSING_TAGS', `an erasure may not cover ${problem}`, key);
-  }
+function doubt(problem: string): FlotillaError {
+  const message = `the erasure may miss ${problem}. To erase the other events anyway, pass accept: true`;
+  return new FlotillaError('MIGRATION_NEEDED', `${message}. Nothing was erased`);
 }
 
 async function requireNoneMissed(
@@ -143,7 +122,7 @@ async function requireNoneMissed(
   kind: EventKind,
   selector: ErasureSelector,
   verified: VerifiedRanges,
-  { after, names, invalidIds, signal }: Search,
+  { after, names, invalidIds, accept, signal }: Search,
 ): Promise<void> {
   const earlier = verified.get(kind);
   const resumes = earlier?.incarnation === context.incarnation.first && earlier.after === after;
@@ -169,7 +148,7 @@ async function requireNoneMissed(
         continue;
       }
       const { tags, isGuess } = rawTagsOf(kind, event, names);
-      if (!isMissed(event, tags)) warnIfUnderivable(context, kind, event, names);
+      if (!isMissed(event, tags)) requireDerivable(context, kind, event, accept ? [] : names);
       else if (isGuess || invalidIds.push(event.id) > LIMITS.erasureIds)
         throw refusal(kind, event, 'correct the definition, which fails on them, and run migrate()');
     }

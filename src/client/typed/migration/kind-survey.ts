@@ -42,6 +42,8 @@ export class KindSurvey {
   readonly standing: Standing;
   /** The number of scanned events that lack some tag. */
   untagged = 0;
+  /** The consumers that would select some of those events by their added tags, but do not get them. */
+  readonly skippedBy = new Set<string>();
   private readonly validatesAll: boolean;
   private readonly tags = new Map<string, TagSurvey>();
   private readonly failures = new Map<
@@ -116,9 +118,10 @@ export class KindSurvey {
     for (const tag of this.tags.values()) tag.events = 0;
   }
 
-  scan(event: Event): void {
+  /** Returns the tags that the event needs. */
+  scan(event: Event): readonly string[] {
     const derived = this.inspect(event);
-    if (derived.kind !== 'valid' || derived.missing.length === 0 || this.isUnstable) return;
+    if (derived.kind !== 'valid' || derived.missing.length === 0 || this.isUnstable) return [];
     this.untagged++;
     for (const name of new Set(derived.missing.map(nameOfTag))) {
       const tag = this.tags.get(name);
@@ -126,6 +129,7 @@ export class KindSurvey {
       tag.events++;
       tag.last = event.id;
     }
+    return derived.missing;
   }
 
   tagsToAdd(event: Event): readonly string[] {
@@ -157,7 +161,7 @@ export class KindSurvey {
 
   problems(stream: string): MigrationProblem[] {
     const { template } = this.description;
-    return [...this.failures].map(([code, { id, cause, ids }]) => {
+    const failures = [...this.failures].map(([code, { id, cause, ids }]): MigrationProblem => {
       const [what, remedy] = REMEDIES[code];
       const erase = erasureAdvice(id, stream);
       // A fingerprint omits the code of functions, so even the recorded definition may be at fault.
@@ -169,6 +173,11 @@ export class KindSurvey {
       const message = `${template}: ${what} at least ${counted(ids.size)}, such as ${id} (${cause}); ${advice}`;
       return { code, template, events: ids.size, message };
     });
+    if (this.skippedBy.size === 0) return failures;
+    const message =
+      `${template}: the events that get a tag would not reach ${[...this.skippedBy].join(', ')}, which ` +
+      'select by it; rebuild a projection after the migration, and let a consumer group or webhook select by template';
+    return [...failures, { code: 'TAG_IN_USE', template, message }];
   }
 
   /** The definition to record once the events up to `taggedThrough` have their tags. */

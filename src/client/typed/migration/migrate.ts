@@ -5,6 +5,7 @@ import { definitionsByGlob } from '../../admin/recorded-definitions.js';
 import { callWithRetry } from '../../connection/call-with-retry.js';
 import type { ClientContext } from '../../connection/client-context.js';
 import { signalOf, throwIfAborted } from '../../connection/signals.js';
+import { changeJobs, listJobs } from '../../consumers/group-jobs.js';
 import { wordOf } from '../../options/arguments.js';
 import { warnIfRejected } from '../../options/callbacks.js';
 import { optionsCheck } from '../../options/option-check.js';
@@ -13,12 +14,11 @@ import type { Event } from '../../read/event.js';
 import type { EventCatalog } from '../event-catalog.js';
 import type { EventKind } from '../event-kind.js';
 import type { UntypedClient } from '../untyped-client.js';
+import { skippingConsumers, typeProblems } from './affected-consumers.js';
 import { withRenameHint } from './definition-changes.js';
 import { KindSurvey } from './kind-survey.js';
 import { type MigrateOptions, type MigrationProblem, type MigrationReport, PROBLEM_CODES } from './migration-report.js';
-import { outdatedProjectionCheck } from './outdated-projections.js';
 import { endIdOf, eventsAfter, forEachKind, sampleAfter } from './stored-events.js';
-import { typeProblems } from './type-consumers.js';
 
 const checkMigrateOptions = optionsCheck<MigrateOptions>({
   dryRun: 'boolean',
@@ -44,6 +44,7 @@ export class Migration {
   private endId = '';
   private checked = 0;
   private tagged = 0;
+  private skipping: Awaited<ReturnType<typeof skippingConsumers>> | undefined;
 
   constructor(client: UntypedClient, context: ClientContext, catalog: EventCatalog, options: MigrateOptions) {
     this.signal = signalOf(options, checkMigrateOptions);
@@ -85,7 +86,20 @@ export class Migration {
     const untagged = surveys.filter((survey) => survey.untagged > 0);
     const totalEvents = untagged.reduce((sum, survey) => sum + survey.untagged, 0);
     for (const [after, some] of byScanStart(untagged)) await this.tag(some, after, totalEvents);
+    if (totalEvents > 0) await this.retryDeclined();
     return { changes, problems };
+  }
+
+  /** A worker declines a job whose handler needed the migration. */
+  private async retryDeclined(): Promise<void> {
+    const { client, context, signal } = this;
+    for (const { name, declined } of await client.groups({ signal })) {
+      const jobs = declined > 0 ? await listJobs(context, name, { signal }) : [];
+      const ids = jobs.filter(({ state }) => state === 'declined').map(({ id }) => id);
+      // The list is limited, so retry all jobs if it lacks some.
+      if (declined > 0)
+        await changeJobs(context, name, 'retryJobs', ids.length < declined ? { signal } : { ids, signal });
+    }
   }
 
   private async sample(survey: KindSurvey): Promise<void> {
@@ -105,7 +119,12 @@ export class Migration {
     for (const [after, some] of byScanStart(surveys)) {
       for (const survey of some) survey.beginScan();
       for await (const events of this.eventsOf(some, after)) {
-        for (const [survey, event] of events) survey.scan(event);
+        for (const [survey, event] of events) {
+          const missing = survey.scan(event);
+          if (missing.length === 0) continue;
+          this.skipping ??= await skippingConsumers(this.client, this.signal);
+          for (const name of this.skipping(event, missing)) survey.skippedBy.add(name);
+        }
         this.checked += events.length;
         warnIfRejected(
           'onProgress',
@@ -120,7 +139,6 @@ export class Migration {
   private async tag(surveys: readonly KindSurvey[], after: string, totalEvents: number): Promise<void> {
     const { context, signal } = this;
     const page: { id: string; tags: readonly string[] }[] = [];
-    const checkProjections = outdatedProjectionCheck(await this.client.projections({ signal }), context.stream);
     let [calls, searches, lastCounter] = [0, 0, Number.NEGATIVE_INFINITY];
     const send = async (events: typeof page): Promise<void> => {
       throwIfAborted(signal);
@@ -135,7 +153,6 @@ export class Migration {
         for (const [survey, event] of events) {
           const tags = survey.tagsToAdd(event);
           if (tags.length === 0) continue;
-          checkProjections(event, tags);
           searches += Math.min(1, (event.counter - lastCounter) / LIMITS.linkGapEvents);
           lastCounter = event.counter;
           if (page.push({ id: event.id, tags }) < EVENTS_PER_CALL && searches < LIMITS.linkSearches) continue;

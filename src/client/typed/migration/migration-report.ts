@@ -42,6 +42,8 @@ export const PROBLEM_CODES = [
   'INVALID_TAGS',
   /** The type changes, but a consumer, channel or webhook that the caller can list selects only the old one. */
   'TYPE_IN_USE',
+  /** A consumer group or webhook selects events by a tag that they only get now, or a projection has passed them. */
+  'TAG_IN_USE',
 ] as const;
 
 /** A change that would break stored events or running consumers. */

@@ -8,7 +8,8 @@ import type { Event } from '../../read/event.js';
 import { EventRead } from '../../read/event-read.js';
 import type { ReadOptions } from '../../read/read-options.js';
 import type { EventKind } from '../event-kind.js';
-import { tagsOf } from '../tag-values.js';
+import { tracedParameter } from '../tag-trace.js';
+import { tagOf, tagsOf } from '../tag-values.js';
 
 /** What a definition makes of a stored event. */
 export type Derived =
@@ -56,6 +57,30 @@ export function underivableTag(kind: EventKind, event: Event, name: string, stre
     `stored ${kind.template.text} events whose tag "${name}" cannot be derived, such as ${event.id} ` +
     `(${derived.cause}); correct the definition and run migrate(), or, ${erasureAdvice(event.id, stream)}`
   );
+}
+
+/** The tags of an event that fails its definition. They are a guess if the `tags` function fails too. */
+export function rawTagsOf(
+  kind: EventKind,
+  event: Event,
+  names: ReadonlySet<string>,
+): { tags: string[]; isGuess: boolean } {
+  const tagsFrom = (valuesOf: (name: string) => unknown): string[] =>
+    [...names]
+      .filter((name) => !event.tags.some((tag) => nameOfTag(tag) === name))
+      .flatMap((name) =>
+        [valuesOf(name)]
+          .flat()
+          .filter((value) => typeof value === 'string' || typeof value === 'number')
+          .map((value) => tagOf(name, String(value))),
+      );
+  try {
+    const values = kind.unvalidatedTagValuesOf(event);
+    return { tags: tagsFrom((name) => values[name]), isGuess: false };
+  } catch {
+    const params = kind.match(event.namespace);
+    return { tags: tagsFrom((name) => kind.tags && params?.[tracedParameter(kind.tags, name) ?? '']), isGuess: true };
+  }
 }
 
 /** Empty if the tag has no name. */

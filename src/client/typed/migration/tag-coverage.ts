@@ -8,11 +8,11 @@ import type { EventKind } from '../event-kind.js';
 import type { VerifiedRanges } from './erasure-check.js';
 import { forEachKind, nameOfTag } from './stored-events.js';
 import { fetchTagSamples } from './tag-samples.js';
-import { tagSelections } from './tag-selection.js';
+import { type Gains, gainsOf, tagSelections } from './tag-selection.js';
 import { TagWatch } from './tag-watch.js';
 
 /**
- * Tells the application when it selects by a derived tag that stored events lack. An application may create a typed
+ * Refuses the calls that select by a derived tag that stored events lack. An application may create a typed
  * view for each request, so all views of a client share one instance.
  */
 export class TagCoverage {
@@ -20,43 +20,48 @@ export class TagCoverage {
   private readonly context: ClientContext;
   /** The watch is undefined if the kind does not derive that name. */
   private readonly watches = new WeakMap<EventKind, Map<string, TagWatch | undefined>>();
-  private readonly aggregates = new WeakMap<EventCatalog, TagCheck | undefined>();
+  private readonly aggregates = new WeakMap<EventCatalog, readonly TagWatch[]>();
   /** The watches that were used without a check. One follows shortly, even if there is no further use. */
   private readonly deferred = new Set<TagWatch>();
   private timer: NodeJS.Timeout | undefined;
-  private background: Promise<void> | undefined;
+  /** Settles when the last append that waits for a check, or behind one that does, has been sent or refused. */
+  private held: Promise<void> | undefined;
   private isWatching = false;
 
   constructor(context: ClientContext) {
     this.context = context;
   }
 
-  /** Runs the deferred checks of a client that is closing. Returns undefined if there are none. */
+  /** Returns undefined unless appends are waiting for a check. */
   finish(): Promise<void> | undefined {
-    const checking = this.checkDeferred();
-    const comparing = this.context.tagReads?.check();
-    if ((checking ?? comparing) === undefined) return undefined;
-    return briefly(Promise.all([checking, comparing]));
+    return this.held;
   }
 
   /** Returns undefined unless the plain terms of a filter or a condition select by a derived tag. */
-  checkOf({ kinds }: EventCatalog, terms: unknown): TagCheck | undefined {
-    if (typeof terms !== 'object') return undefined;
-    const watches = tagSelections(kinds, terms).flatMap((selection) =>
-      selection.kinds.flatMap((kind) => selection.tags.flatMap((tag) => this.watchOf(kind, nameOfTag(tag)) ?? [])),
-    );
-    if (watches.length === 0) return undefined;
-    const distinct = [...new Set(watches)];
-    return {
-      warnDuring: (call) => this.warnDuring(distinct, call),
-      requireComplete: (signal) => this.requireComplete(distinct, signal),
-    };
+  checkOf(catalog: EventCatalog, terms: unknown, range?: object): TagCheck | undefined {
+    return this.checkWith(this.watchesOf(catalog, terms), terms, range);
   }
 
-  /** Like {@link checkOf}, but computed once, because all aggregates of a definition select by the same names. */
+  /** Like {@link checkOf}, but faster, because all aggregates of a definition select by the same names. */
   checkOfAggregate(handled: EventCatalog, terms: unknown): TagCheck | undefined {
-    if (!this.aggregates.has(handled)) this.aggregates.set(handled, this.checkOf(handled, terms));
-    return this.aggregates.get(handled);
+    const watches = this.aggregates.get(handled) ?? this.watchesOf(handled, terms);
+    this.aggregates.set(handled, watches);
+    return this.checkWith(watches, terms);
+  }
+
+  /** Sends an append after its check, without letting later appends overtake it. */
+  sendAfter<Result>(checking: Promise<void> | undefined, send: () => Promise<Result>): Promise<Result> {
+    if ((checking ?? this.held) === undefined) return send();
+    const turn = Promise.allSettled([this.held, checking]).then(async () => {
+      await checking;
+      return { sending: send() };
+    });
+    const release = (): void => {
+      if (this.held === held) this.held = undefined;
+    };
+    const held: Promise<void> = turn.then(release, release);
+    this.held = held;
+    return turn.then(({ sending }) => sending);
   }
 
   observe(catalog: EventCatalog, template: string, event: Event): void {
@@ -66,6 +71,13 @@ export class TagCoverage {
 
   reset({ kinds }: EventCatalog): void {
     for (const kind of kinds) for (const watch of this.watches.get(kind)?.values() ?? []) watch?.reset();
+  }
+
+  private watchesOf({ kinds }: EventCatalog, terms: unknown): TagWatch[] {
+    const watches = tagSelections(kinds, terms).flatMap((selection) =>
+      selection.kinds.flatMap((kind) => selection.tags.flatMap((tag) => this.watchOf(kind, nameOfTag(tag)) ?? [])),
+    );
+    return [...new Set(watches)];
   }
 
   private watchOf(kind: EventKind, name: string): TagWatch | undefined {
@@ -78,62 +90,56 @@ export class TagCoverage {
     return watch;
   }
 
-  private warnDuring<Result>(watches: readonly TagWatch[], call: Promise<Result>): Promise<Result> {
-    const checking = this.start(watches, false);
-    if (checking === undefined) return call;
-    // Wait briefly, so that a script gets its warning before it closes the client.
-    return call.then(async (result) => {
-      await briefly(checking);
-      return result;
-    });
+  private checkWith(watches: readonly TagWatch[], terms: unknown, range?: object): TagCheck | undefined {
+    if (watches.length === 0) return undefined;
+    let compiled: Gains | undefined;
+    const gains: Gains = (event, added) => {
+      compiled ??= gainsOf(terms as object, range);
+      return compiled(event, added);
+    };
+    return (signal, mayBeStale = false) => {
+      for (const watch of watches) watch.doubt(gains);
+      if (!this.start(watches) && watches.every(({ isSettled }) => isSettled)) return undefined;
+      const settling = this.settle(watches);
+      const isBrief = mayBeStale || !watches.some(({ needsAnswer }) => needsAnswer);
+      return abortable(isBrief ? briefly(settling) : settling, signal, 'CANCELLED').then(() => {
+        for (const { failure } of mayBeStale ? [] : watches) if (failure !== undefined) throw failure;
+        for (const watch of watches) watch.throwIfMissed(gains);
+      });
+    };
   }
 
-  private requireComplete(watches: readonly TagWatch[], signal: AbortSignal | undefined): Promise<void> | undefined {
-    if (this.start(watches, true) === undefined && watches.every(({ isSettled }) => isSettled)) return undefined;
-    const checks = Promise.all(watches.map(({ checking }) => checking));
-    const waiting: Promise<unknown> = watches.some(({ mayRefuse }) => mayRefuse) ? checks : briefly(checks);
-    return abortable(waiting, signal, 'CANCELLED').then(() => {
-      for (const watch of watches) watch.throwIfIncomplete();
-    });
+  private async settle(watches: readonly TagWatch[]): Promise<void> {
+    await Promise.all(watches.map(({ checking }) => checking));
+    // A check that was already in flight may not have covered the newest doubt.
+    const open = watches.filter(({ isSettled, failure }) => !isSettled && failure === undefined);
+    this.check(open.filter(({ checking }) => checking === undefined));
+    await Promise.all(open.map(({ checking }) => checking));
   }
 
-  private start(watches: readonly TagWatch[], isCommand: boolean): Promise<void> | undefined {
-    const due = watches.filter((watch) => watch.use(isCommand));
+  /** Returns whether it has started a check. */
+  private start(watches: readonly TagWatch[]): boolean {
+    const due = watches.filter((watch) => watch.use());
     for (const watch of watches) if (!due.includes(watch)) this.deferred.add(watch);
-    if (this.deferred.size > 0) this.defer();
-    return due.length === 0 ? undefined : this.check(due);
+    if (this.deferred.size > 0) this.timer ??= setTimeout(() => this.checkDeferred(), LIMITS.tagCheckDelayMs).unref();
+    this.check(due);
+    return due.length > 0;
   }
 
-  private defer(): void {
-    this.timer ??= setTimeout(() => {
-      this.timer = undefined;
-      if (this.background === undefined) void this.checkDeferred();
-      else this.defer();
-    }, LIMITS.tagCheckDelayMs).unref();
-  }
-
-  private checkDeferred(): Promise<void> | undefined {
-    clearTimeout(this.timer);
-    this.timer = undefined;
-    if (this.deferred.size === 0) return this.background;
+  private checkDeferred(): void {
     const watches = [...this.deferred];
+    this.timer = undefined;
     this.deferred.clear();
-    // Let the checks in flight finish first, because they may have started before this use of the tag.
-    this.background = Promise.all([this.background, ...watches.map(({ checking }) => checking)]).then(async () => {
-      await this.check(watches.filter(({ checking, mayWarn }) => checking === undefined && mayWarn));
-      this.background = undefined;
-    });
-    return this.background;
+    if (!this.context.closing.aborted) this.check(watches.filter(({ isIdle }) => isIdle));
   }
 
-  private check(due: readonly TagWatch[]): Promise<void> {
+  private check(due: readonly TagWatch[]): void {
+    if (due.length === 0) return;
     for (const watch of due) this.deferred.delete(watch);
     const checking = checkAll(this.context, due).then(() => {
       for (const watch of due) watch.checking = undefined;
-      return this.context.tagReads?.check();
     });
     for (const watch of due) watch.checking = checking;
-    return checking;
   }
 }
 

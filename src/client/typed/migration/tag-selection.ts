@@ -1,4 +1,12 @@
-import { literalGlob, mayMatchTemplate } from '../../../event/index.js';
+import {
+  canonicalTags,
+  compileQuery,
+  literalGlob,
+  matchesQuery,
+  mayMatchTemplate,
+  parseEventId,
+} from '../../../event/index.js';
+import type { Event } from '../../read/event.js';
 import type { EventKind } from '../event-kind.js';
 
 /** One alternative of a filter or a condition that requires tags. */
@@ -26,6 +34,44 @@ export function tagSelections(
       hasTags && (patterns.length === 0 || patterns.some((each) => mayMatchTemplate(each, template.glob))),
   );
   return Array.isArray(anyOf) ? tagSelections(kinds, anyOf, tags) : [{ tags, kinds }];
+}
+
+/** Whether a selection includes an event only if it gets some more tags. */
+export type Gains = (
+  event: Pick<Event, 'namespace' | 'type' | 'tags' | 'counter'>,
+  added: readonly string[],
+) => boolean;
+
+/** Takes the same terms as {@link tagSelections}, and observes their range of ids. It ignores `where` and times. */
+export function gainsOf(terms: object, range: object = terms): Gains {
+  const items = [terms].flat().filter((item) => typeof item === 'object');
+  const queries = items.map((item) => compileQuery(queryTermsOf(item)));
+  const counterOf = (key: string): number | undefined => {
+    const id: unknown = Reflect.get(range, key);
+    return typeof id === 'string' && id !== '' ? parseEventId(id, key).counter : undefined;
+  };
+  const after = counterOf('after') ?? counterOf('startAfter') ?? (counterOf('startAt') ?? 1) - 1;
+  const before = counterOf('endBefore') ?? (counterOf('endAt') ?? Number.POSITIVE_INFINITY) + 1;
+  return ({ namespace, type, tags, counter }, added) => {
+    const isSelected = (all: readonly string[]): boolean =>
+      queries.some((query) => matchesQuery(query, { namespace, type, tags: canonicalTags(all) }));
+    return counter > after && counter < before && isSelected([...tags, ...added]) && !isSelected(tags);
+  };
+}
+
+function queryTermsOf(item: object): Parameters<typeof compileQuery>[0] {
+  const texts = (...keys: string[]): string[] => textsOf(...keys.map((key) => Reflect.get(item, key)));
+  const { anyOf = [], ignoreCase }: { anyOf?: readonly object[]; ignoreCase?: boolean } = item;
+  return {
+    globs: texts('glob', 'globs'),
+    subtrees: texts('subtree', 'subtrees'),
+    templates: texts('templates'),
+    exclude: texts('exclude'),
+    types: texts('type', 'types'),
+    tags: texts('tags'),
+    anyOf: anyOf.map(queryTermsOf),
+    ignoreCase,
+  };
 }
 
 export function textsOf(...values: unknown[]): string[] {

@@ -1,34 +1,37 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../../base/index.js';
 import type { proto } from '../../../codecs/index.js';
 import type { ClientContext } from '../../connection/client-context.js';
-import { warnOnce } from '../../options/warnings.js';
 import type { Event } from '../../read/event.js';
-import type { ReadStarted } from '../../read/read-options.js';
 import type { EventKind } from '../event-kind.js';
 import { recordedThrough } from './migrated-through.js';
-import { eventsAfter, lacksTag, nameOfTag, sampleAfter, underivableTag } from './stored-events.js';
+import { derive, eventsAfter, lacksTag, nameOfTag, rawTagsOf, sampleAfter } from './stored-events.js';
 import { fetchTagSamples, type TagSample } from './tag-samples.js';
+import type { Gains } from './tag-selection.js';
 
-type Finding =
-  | { readonly kind: 'checked'; readonly through: string }
-  | { readonly kind: 'missing'; readonly id: string };
+/** A stored event, without its data, and the derived tags that it lacks. */
+interface Gap extends Pick<Event, 'id' | 'counter' | 'namespace' | 'type' | 'tags'> {
+  readonly missing: readonly string[];
+}
 
-/** What one client knows about whether the stored events of one kind have one derived tag. */
+/** What one client knows about the stored events of one kind that lack one derived tag. */
 export class TagWatch {
   /** The check in flight, which never rejects. */
   checking: Promise<void> | undefined;
+  /** The error of the last check, if calls depended on it. */
+  failure: FlotillaError | undefined;
   private readonly context: ClientContext;
   private readonly kind: EventKind;
   private readonly name: string;
-  private state: Finding | { readonly kind: 'unknown' | 'denied' } = { kind: 'unknown' };
-  /** The incarnation that `state` describes. */
+  /** The id up to which `gaps` is complete. Undefined before the first check. */
+  private through: string | undefined;
+  /** By id. One more than a page means that there are too many to list. */
+  private readonly gaps = new Map<string, Gap>();
+  private isDenied = false;
   private incarnation = '';
   private recorded: proto.Definition | undefined;
-  /** The error of the last check, if that could have refused a command. */
-  private failure: FlotillaError | undefined;
   private uses = 0;
   private checkedMs = 0;
-  /** Set if the client has read an event without the tag since the last check. */
+  /** An event that lacked the tag when it was last seen. A check must read it again. */
   private suspectId: string | undefined;
 
   constructor(context: ClientContext, kind: EventKind, name: string) {
@@ -37,72 +40,88 @@ export class TagWatch {
     this.name = name;
   }
 
-  /** Whether a command can go ahead on what is known, while another call checks the newest events. */
+  /** Whether a call can go ahead on what is known, while another call checks the newest events. */
   get isSettled(): boolean {
-    if (this.suspectId !== undefined || this.failure !== undefined) return false;
-    return this.state.kind === 'checked' || !this.mayRefuse;
+    return this.isDenied || (this.through !== undefined && this.suspectId === undefined && this.failure === undefined);
   }
 
-  /** Whether another check could give a first warning. */
-  get mayWarn(): boolean {
-    return this.state.kind === 'checked' || this.state.kind === 'unknown';
+  /** Whether a call must wait for its check however long that takes, and fail with it. */
+  get needsAnswer(): boolean {
+    // Until a migration has added the tag to a recorded definition, old instances are likely to append without it.
+    const isPending = this.recorded !== undefined && (this.recordedTag?.pending ?? true);
+    return !this.isDenied && (this.through === undefined || this.suspectId !== undefined || isPending);
   }
 
-  get mayRefuse(): boolean {
-    return this.state.kind === 'unknown' || (this.state.kind !== 'denied' && this.isPending);
-  }
-
-  /** Whether the definition was recorded without the tag, and no migration has finished adding it. */
-  private get isPending(): boolean {
-    return this.recorded !== undefined && (this.recordedTag?.pending ?? true);
+  /** Whether a check can start. */
+  get isIdle(): boolean {
+    return this.checking === undefined && !this.isDenied;
   }
 
   private get recordedTag(): proto.DefinitionTag | undefined {
     return this.recorded?.tags.find(({ name }) => name === this.name);
   }
 
+  private get isFull(): boolean {
+    return this.gaps.size > LIMITS.untaggedEvents;
+  }
+
   /** Counts a use, and returns whether it should start a check. The gaps between checks double, up to a time limit. */
-  use(isCommand: boolean): boolean {
-    if (this.checking !== undefined || this.state.kind === 'denied') return false;
+  use(): boolean {
+    if (!this.isIdle) return false;
     const uses = ++this.uses;
-    if ((uses & (uses - 1)) === 0 || (isCommand && !this.isSettled)) return true;
+    if ((uses & (uses - 1)) === 0 || !this.isSettled) return true;
     return Math.abs(performance.now() - this.checkedMs) > LIMITS.tagCheckMs;
   }
 
   /** Takes note of an event that the application has read. Only a check can confirm that it still lacks the tag. */
   observe(event: Event): void {
-    if (this.state.kind !== 'checked' || this.suspectId !== undefined) return;
+    if (this.through === undefined || this.suspectId !== undefined || event.id <= this.through) return;
     if (event.tags.some((tag) => nameOfTag(tag) === this.name)) return;
-    if (event.id > this.state.through && lacksTag(this.kind, event, this.name)) this.suspectId = event.id;
+    if (lacksTag(this.kind, event, this.name)) this.suspectId = event.id;
+  }
+
+  /** If a selection would be refused, the next check finds out whether a migration has closed the gap. */
+  doubt(gains: Gains): void {
+    if (this.gaps.size > 0) this.suspectId ??= this.missedBy(gains)?.id;
   }
 
   /** Makes the next use start from the recorded definitions. */
   reset(): void {
-    this.state = { kind: 'unknown' };
+    this.through = undefined;
+    this.gaps.clear();
     this.uses = 0;
     this.suspectId = undefined;
   }
 
-  throwIfIncomplete(): void {
-    if (this.state.kind === 'missing' && this.isPending)
-      throw new FlotillaError('MIGRATION_NEEDED', `${this.describeGap(this.state.id)}. Nothing was appended`);
-    if (this.failure !== undefined) throw this.failure;
+  throwIfMissed(gains: Gains): void {
+    const gap = this.missedBy(gains);
+    if (gap === undefined) return;
+    throw new FlotillaError(
+      'MIGRATION_NEEDED',
+      `${this.isFull ? `more than ${LIMITS.untaggedEvents} ` : ''}stored ${this.kind.template.text} events, such as ` +
+        `${gap.id}, lack the tag "${this.name}" that their definition derives, so selecting by it misses them; ` +
+        `run migrate() on the stream "${this.context.stream}" to add it`,
+    );
   }
 
   /** Starts a check, and returns what to ask the node. */
   begin(): proto.TagQuery {
-    if (this.state.kind !== 'unknown' && this.incarnation !== this.context.incarnation.first) this.reset();
-    return this.queryAfter(this.state.kind === 'checked' ? this.state.through : undefined);
+    if (this.through !== undefined && this.incarnation !== this.context.incarnation.first) this.reset();
+    return this.queryAfter(this.through);
   }
 
   /** Ends a check with the node's answer. Never rejects. */
-  async end(sample: TagSample): Promise<void> {
+  async end(given: TagSample): Promise<void> {
     try {
-      const sampled = await this.checkSample(sample);
-      const finding = sampled.kind === 'missing' ? sampled : ((await this.earlierGap()) ?? sampled);
-      if (finding.kind === 'missing') this.warnOfGap(finding.id);
-      this.state = finding;
+      let sample = given;
+      const { suspectId } = this;
+      if (suspectId !== undefined && !(await this.confirm(suspectId))) {
+        this.reset();
+        sample = await this.sampleAfter(undefined);
+      }
+      this.through = await this.checkSample(sample);
       this.incarnation = this.context.incarnation.first;
+      if (this.suspectId === suspectId) this.suspectId = undefined;
       this.settle(undefined);
     } catch (error) {
       this.fail(error);
@@ -112,16 +131,20 @@ export class TagWatch {
   fail(error: unknown): void {
     const failure = toFlotillaError(error);
     // Stop checking if the caller lacks the permission to read, because a retry would fail too.
-    if (failure.code === 'PERMISSION_DENIED') this.state = { kind: 'denied' };
+    this.isDenied = failure.code === 'PERMISSION_DENIED';
     // Start over if a restore has lost the event at which the check continued.
-    if (failure.code === 'POSITION_MISMATCH') this.reset();
-    this.settle(this.mayRefuse ? failure : undefined);
+    if (failure.code === 'POSITION_MISMATCH' || this.isDenied) this.reset();
+    this.settle(this.needsAnswer ? failure : undefined);
   }
 
   private settle(failure: FlotillaError | undefined): void {
     this.failure = failure;
     this.checkedMs = performance.now();
-    if (failure === undefined) this.suspectId = undefined;
+  }
+
+  private missedBy(gains: Gains): Gap | undefined {
+    const gaps = [...this.gaps.values()];
+    return this.isFull ? gaps.at(-1) : gaps.find((gap) => gains(gap, gap.missing));
   }
 
   private queryAfter(after: string | undefined): proto.TagQuery {
@@ -129,75 +152,67 @@ export class TagWatch {
     return { glob: this.kind.template.glob, tagName: this.name, start };
   }
 
-  private async checkSample(first: TagSample): Promise<Finding> {
-    const { context, kind, name, state } = this;
+  private async sampleAfter(after: string | undefined): Promise<TagSample> {
+    return (await fetchTagSamples(this.context, [this.queryAfter(after)]))[0] as TagSample;
+  }
+
+  /** Whether an event still lacks the tag. */
+  private async confirm(id: string): Promise<boolean> {
+    const { context, kind } = this;
+    const options = { glob: kind.template.glob, endAt: id, backwards: true, limit: 1 } as const;
+    for await (const events of eventsAfter(context, '', { ...options, consistency: 'confirmed' }))
+      if (events.length > 0) return events[0]?.id === id && this.collect(events) > 0;
+    return false;
+  }
+
+  /** Collects the gaps, and returns the id up to which it has looked. */
+  private async checkSample(first: TagSample): Promise<string> {
+    const { context, kind, name, through } = this;
     this.recorded = first.definition;
-    const after = state.kind === 'checked' ? state.through : recordedThrough(kind, name, this.recorded);
-    let sample = first;
-    let gap = this.gapAmong(sample.events, after);
-    if (gap === undefined && state.kind !== 'checked' && after < (this.recordedTag?.completeThrough ?? '')) {
-      // Sample from the start. The node skipped the migrated events, but the migration ran another `tags` function.
-      [sample = first] = await fetchTagSamples(context, [this.queryAfter('')]);
-      gap = this.gapAmong(sample.events, after);
+    const after = through ?? recordedThrough(kind, name, this.recorded);
+    const found = this.collect(first.events);
+    // The node skipped the migrated events, but the migration may have run another `tags` function.
+    const isOutdated = through === undefined && after < (this.recordedTag?.completeThrough ?? '');
+    // Events that rightly lack an optional tag can fill a page. Reading on for every later check would cost too much.
+    let hasMore = isOutdated || (first.hasMore && (this.needsAnswer || found > 0));
+    for (let pages = 0, from = after; hasMore && !this.isFull && pages < LIMITS.untaggedPages; pages++) {
+      const page = await this.sampleAfter(from);
+      this.collect(page.events);
+      from = page.events.at(-1)?.id ?? '';
+      hasMore = page.hasMore && from !== '';
     }
-    if (gap !== undefined) return gap;
-    // Events that rightly lack an optional tag can fill the page. Only a new tag is worth the cost of reading further.
-    const isNew = this.isPending && (this.recordedTag !== undefined || kind.mayDerive(name));
-    if (isNew && (sample.hasMore || sample.isUnindexed)) return await this.checkEnds(after);
-    return { kind: 'checked', through: sample.isUnindexed ? after : sample.endId };
+    // The index does not list the events whose tag has an outdated value.
+    const hasOldValues = [...this.gaps.values()].some(({ tags }) => tags.some((tag) => nameOfTag(tag) === name));
+    if (through === undefined && (hasOldValues || first.isUnindexed))
+      for await (const event of sampleAfter(context, kind, hasOldValues ? '' : after, {
+        limit: LIMITS.tagCheckEvents,
+      })) {
+        if (this.isFull) break;
+        this.collect([event]);
+      }
+    return first.isUnindexed ? after : first.endId;
   }
 
-  /** Reads the oldest and the newest events after an id. */
-  private async checkEnds(after: string): Promise<Finding> {
-    let through: string | undefined;
-    const onStarted = ({ endId = '' }: ReadStarted): void => {
-      through ??= endId;
-    };
-    const options = { limit: LIMITS.tagCheckEvents, onStarted };
-    for await (const event of sampleAfter(this.context, this.kind, after, options)) {
-      const gap = this.gapAmong([event], after);
-      if (gap !== undefined) return gap;
-    }
-    return { kind: 'checked', through: through ?? after };
-  }
-
-  /** Reads an event again that was seen without the tag, because a sample need not include it. */
-  private async earlierGap(): Promise<Finding | undefined> {
-    const endAt = this.state.kind === 'missing' ? this.state.id : this.suspectId;
-    if (endAt === undefined) return undefined;
-    const options = { glob: this.kind.template.glob, endAt, backwards: true, limit: 1 };
-    for await (const events of eventsAfter(this.context, '', options))
-      if (events.length > 0) return this.gapAmong(events, endAt);
-    return undefined;
-  }
-
-  /** Also warns of the invalid events after an id. Earlier ones were accepted by a migration, or have been reported. */
-  private gapAmong(events: readonly Event[], after: string): Finding | undefined {
-    const { kind, name } = this;
+  /** Remembers the events that lack the tag, and returns their number. */
+  private collect(events: readonly Event[]): number {
+    let count = 0;
     for (const event of events) {
-      if (kind.match(event.namespace) === undefined) continue;
-      if (lacksTag(kind, event, name)) return { kind: 'missing', id: event.id };
-      const problem = event.id > after ? underivableTag(kind, event, name, this.context.stream) : undefined;
-      if (problem !== undefined) this.warn(`selecting by a tag misses ${problem}`, 'invalid');
+      const missing = this.missingTagsOf(event);
+      if (!missing.some((tag) => nameOfTag(tag) === this.name)) continue;
+      const { id, counter, namespace, type, tags } = event;
+      if (!this.isFull) this.gaps.set(id, { id, counter, namespace, type, tags, missing });
+      count++;
     }
-    return undefined;
+    return count;
   }
 
-  private warnOfGap(id: string): void {
-    const tag = this.recordedTag;
-    // A gap after a later migration is a new one, and needs another warning.
-    this.warn(this.describeGap(id), tag?.pending === false ? tag.completeThrough : '');
-  }
-
-  private warn(message: string, key: string): void {
-    const { context, kind, name } = this;
-    warnOnce('FLOTILLA_MISSING_TAGS', message, `${context.incarnation.first} ${kind.template.glob} ${name} ${key}`);
-  }
-
-  private describeGap(id: string): string {
-    return (
-      `stored ${this.kind.template.text} events, such as ${id}, lack the tag "${this.name}" that their definition ` +
-      `derives, so selecting by it misses them; run migrate() on the stream "${this.context.stream}" to add it`
-    );
+  /** The raw data of an invalid event counts too, unless a migration has accepted it. */
+  private missingTagsOf(event: Event): readonly string[] {
+    const { kind, name } = this;
+    if (kind.match(event.namespace) === undefined) return [];
+    const derived = derive(kind, event);
+    if (derived.kind === 'valid') return derived.missing;
+    const isAccepted = event.id <= recordedThrough(kind, name, this.recorded);
+    return derived.kind === 'newer' || isAccepted ? [] : rawTagsOf(kind, event, new Set([name])).tags;
   }
 }

@@ -17,6 +17,7 @@ export interface EraseRequest {
   reason: string;
   dryRun: boolean;
   limit: { $case: "maxEvents"; value: number } | undefined;
+  requireTags: boolean;
 }
 
 export interface EraseResponse {
@@ -90,7 +91,16 @@ export interface ExportErasuresResponse {
 }
 
 function createBaseEraseRequest(): EraseRequest {
-  return { stream: "", incarnation: "", ids: [], filter: undefined, reason: "", dryRun: false, limit: undefined };
+  return {
+    stream: "",
+    incarnation: "",
+    ids: [],
+    filter: undefined,
+    reason: "",
+    dryRun: false,
+    limit: undefined,
+    requireTags: false,
+  };
 }
 
 export const EraseRequest: MessageFns<EraseRequest> = {
@@ -117,6 +127,9 @@ export const EraseRequest: MessageFns<EraseRequest> = {
       case "maxEvents":
         writer.uint32(56).int64(message.limit.value);
         break;
+    }
+    if (message.requireTags !== false) {
+      writer.uint32(64).bool(message.requireTags);
     }
     return writer;
   },
@@ -188,6 +201,14 @@ export const EraseRequest: MessageFns<EraseRequest> = {
             }
 
             message.limit = { $case: "maxEvents", value: longToNumber(reader.int64()) };
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.requireTags = reader.bool();
             continue;
           }
         }

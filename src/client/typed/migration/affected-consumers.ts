@@ -1,11 +1,46 @@
 import { FlotillaError } from '../../../base/index.js';
 import { mayMatchTemplate } from '../../../event/index.js';
+import type { Event } from '../../read/event.js';
 import type { FilterInfo } from '../../read/filter-options.js';
 import type { UntypedClient } from '../untyped-client.js';
 import type { KindSurvey } from './kind-survey.js';
 import type { MigrationProblem } from './migration-report.js';
+import { gainsOf } from './tag-selection.js';
 
-type Consumer = FilterInfo & { readonly name: string };
+type Consumer = FilterInfo & {
+  readonly name: string;
+  readonly checkpoint?: string | undefined;
+  readonly instance?: unknown;
+};
+
+async function consumersOf(client: UntypedClient, signal?: AbortSignal): Promise<Record<string, readonly Consumer[]>> {
+  return {
+    'consumer group': await client.groups({ signal }).catch(noneIfDenied),
+    projection: await client.projections({ signal }).catch(noneIfDenied),
+    channel: await client.channels({ signal }).catch(noneIfDenied),
+    webhook: await client.webhooks({ signal }).catch(noneIfDenied),
+  };
+}
+
+/** Returns a function that names the consumers that select an event only by its added tags, and so never get it. */
+export async function skippingConsumers(
+  client: UntypedClient,
+  signal: AbortSignal | undefined,
+): Promise<(event: Event, added: readonly string[]) => string[]> {
+  const byTags = Object.entries(await consumersOf(client, signal)).flatMap(([what, list]) =>
+    list
+      .filter(({ tags, anyOf }) => what !== 'channel' && (tags ?? anyOf) !== undefined)
+      .map((consumer) => ({ what, consumer, gains: gainsOf(consumer) })),
+  );
+  // A projection sees the added tags of the events ahead. An active instance may be ahead of the checkpoint.
+  const isAhead = ({ checkpoint = '', instance }: Consumer, { id }: Event): boolean => !instance && id > checkpoint;
+  return (event, added) =>
+    byTags
+      .filter(
+        ({ what, consumer, gains }) => !(what === 'projection' && isAhead(consumer, event)) && gains(event, added),
+      )
+      .map(({ what, consumer }) => `the ${what} "${consumer.name}"`);
+}
 
 /** Finds the stored filters that would stop receiving a kind of event because its type changes. */
 export async function typeProblems(
@@ -17,12 +52,7 @@ export async function typeProblems(
     standing === 'new' && recorded?.type && recorded.type !== type ? [{ template, from: recorded.type, to: type }] : [],
   );
   if (changes.length === 0) return [];
-  const lists: Record<string, readonly Consumer[]> = {
-    'consumer group': await client.groups({ signal }).catch(noneIfDenied),
-    projection: await client.projections({ signal }).catch(noneIfDenied),
-    channel: await client.channels({ signal }).catch(noneIfDenied),
-    webhook: await client.webhooks({ signal }).catch(noneIfDenied),
-  };
+  const lists = await consumersOf(client, signal);
   return changes.flatMap(({ template, from, to }) => {
     const loses = ({ glob, type, anyOf = [] }: Consumer): boolean => {
       const types = [...type, ...anyOf.flatMap((item) => item.types ?? [])];
