@@ -75,7 +75,8 @@ export class UnnamedImport implements ImportRun {
     const { dryRun } = this.job;
     const signal = dryRun ? AbortSignal.timeout(DRY_RUN_TIMEOUT_MS) : this.job.signal;
     this.receivers ??= this.client.receivers({ signal }).catch((error) => {
-      if (!(error instanceof FlotillaError) || !dryRun) throw error;
+      // If the server is not a node, the append reports that.
+      if (!(error instanceof FlotillaError) || (!dryRun && error.code !== 'FOREIGN_NODE')) throw error;
       if (error.code === 'UNREACHABLE' || signal.aborted)
         warn('no node responded, so consumer groups and webhooks were not checked');
       return undefined;
