@@ -66,10 +66,14 @@ export async function assertVersion6(client: FlotillaClient, expected: ExpectedV
   if (imports !== undefined) assertContains(asJson(await client.imports()), imports);
   for (const { name, cursor, count } of imports ?? []) {
     if (name === FILE_IMPORT) continue;
-    const { total } = await client.import(name, async function* (stored) {
-      assert.deepEqual(stored, cursor);
-      yield { cursor: count + 1, event: { namespace: '/after/import' } };
-    });
+    const { total } = await client.import(
+      name,
+      async function* (stored) {
+        assert.deepEqual(stored, cursor);
+        yield { cursor: count + 1, event: { namespace: '/after/import' } };
+      },
+      { onReceivers: () => true },
+    );
     assert.equal(total, count + 1);
   }
   if (ticking !== undefined) await assertTicking(client, ticking);

@@ -79,10 +79,14 @@ async function assertJobs(client: FlotillaClient, { group: name, failed, ...summ
 /** Returns the data that the run has stored. */
 async function continueImport(client: FlotillaClient, name: string): Promise<unknown[]> {
   const { lastId } = await client.stream();
-  const { total } = await client.import(name, async function* (after = 0) {
-    for (const [n, cursor] of CURSORS.entries())
-      if (cursor > after) yield { cursor, event: { namespace: `/${name}`, data: { n } } };
-  });
+  const { total } = await client.import(
+    name,
+    async function* (after = 0) {
+      for (const [n, cursor] of CURSORS.entries())
+        if (cursor > after) yield { cursor, event: { namespace: `/${name}`, data: { n } } };
+    },
+    { onReceivers: () => true },
+  );
   assert.equal(total, CURSORS.length);
   return (await toArray(client.read({ startAfter: lastId }))).map((event) => event.json());
 }

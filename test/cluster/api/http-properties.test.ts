@@ -231,7 +231,9 @@ test(
     await call(named('seekProjection'), { startAfter: '1.1', filter: { globs: ['/a'] } });
     await call(named('SkipProjectionEvent'), { eventId: '3.1' });
     await call(named('Erase'), { ids: ['3.1'] });
-    await cluster.client({ stream: 'one' }).import('one', () => [{ cursor: 1, event: { namespace: '/imported' } }]);
+    await cluster
+      .client({ stream: 'one' })
+      .import('one', () => [{ cursor: 1, event: { namespace: '/imported' } }], { onReceivers: () => true });
     // Tokens require a cluster key and are covered by tokens.test.ts.
     left.delete(named('CreateToken'));
     for (const route of left) if (route.method === 'GET') await call(route);

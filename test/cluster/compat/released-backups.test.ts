@@ -111,9 +111,13 @@ async function useProjection(client: FlotillaClient, name: string): Promise<void
 }
 
 async function useImportAndSchedule(client: FlotillaClient, name: string): Promise<void> {
-  await client.import(name, async function* () {
-    yield { cursor: 1, event: { namespace: '/history', occurredAt: '2020-01-01T09:00:00Z' } };
-  });
+  await client.import(
+    name,
+    async function* () {
+      yield { cursor: 1, event: { namespace: '/history', occurredAt: '2020-01-01T09:00:00Z' } };
+    },
+    { onReceivers: () => true },
+  );
   await client.recurring(name).set({ everyMs: 86_400_000, event: { namespace: '/due' } });
 }
 

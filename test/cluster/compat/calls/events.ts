@@ -80,7 +80,8 @@ async function useImports(client: FlotillaClient): Promise<void> {
     for (let day = cursor + 1; day <= 2; day++)
       yield { cursor: day, event: { namespace: `/history/${day}`, occurredAt: `2020-01-0${day}T09:00:00Z` } };
   }
-  for (const imported of [2, 0]) assert.equal((await client.import('history', rowsAfter)).imported, imported);
+  for (const imported of [2, 0])
+    assert.equal((await client.import('history', rowsAfter, { onReceivers: () => true })).imported, imported);
   assert.equal((await client.verifyImport('history', rowsAfter)).matched, 2);
   assert.deepEqual(
     (await toArray(client.read({ occurredUntil: '2020-01-02' }))).map(({ occurredAt }) => occurredAt),
