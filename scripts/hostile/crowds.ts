@@ -85,6 +85,7 @@ export async function silentMembers(attack: Attack): Promise<void> {
           group,
           leaderOnly: false,
           worker: undefined,
+          lateWorker: undefined,
           tracksLeases: false,
           packed: false,
           incarnation: '',

@@ -74,9 +74,17 @@ export const CONSUMER_LIMITS = {
   workerCloseMs: 2000,
   /** How long a stopping worker waits for the leader to confirm its last acks and nacks. */
   workerLeaveMs: 5000,
-  /** The longest lease of a worker with `maxRunMs`, which is also the longest that a new leader waits for it. */
+  /** How long the handlers that a stop has aborted get to return. */
+  abortedHandlerMs: 2000,
+  /** The default `maxRunMs`, if the consumer group has the default `ackTimeoutMs`. */
+  maxRunMs: 15 * 60 * 1000,
+  /** The longest lease that a worker renews, which is also the longest that new leaders wait for it. */
   workerLeaseMs: 30_000,
-  /** The workers with `maxRunMs` in one consumer group. Each has a record in the replicated state. */
+  /** How long a planned change of leader waits for jobs that it would repeat. */
+  handoverMs: 3000,
+  /** How long it waits before it records their workers instead. Short jobs end by then, and cost no write. */
+  handoverRecordMs: 250,
+  /** The workers with long jobs in one consumer group. Each has a record in the replicated state. */
   recordedWorkers: 1000,
   workerIdLength: 64,
 } as const;

@@ -49,7 +49,7 @@ export interface ChannelSecurity {
   readonly runningBatches?: Set<object>;
   /** @internal Lets a test cluster move the time of long jobs. */
   readonly jobClock?: JobClock;
-  /** @internal For each worker with `maxRunMs`, a function that ends its stop timeout and waits until it has left. */
+  /** @internal For each worker, a function that ends its stop timeout and waits until it has left. */
   readonly longWorkers?: Set<() => Promise<void>>;
 }
 

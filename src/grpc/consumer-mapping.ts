@@ -4,7 +4,7 @@ import type { MemberAnswer, NewBatch, NumberedSettlement, Receipt } from '../ser
 import { type Delivery, ExpiredDeliveries, type Nack } from '../stream/index.js';
 
 export function settlementFromProto(
-  { requestId, answers, append, cancelCredit }: proto.Settlement,
+  { requestId, answers, append, cancelCredit, wantsClaims }: proto.Settlement,
   batchOf: (append: proto.AppendRequest) => NewBatch,
 ): NumberedSettlement {
   const batch = append && batchOf(append);
@@ -32,6 +32,7 @@ export function settlementFromProto(
   const isDeferrable = answers.length > 0 && answers.every(({ outcome }) => outcome?.$case === 'handled');
   extended.push(...held);
   const settlement = { requestId, cancelsCredit: cancelCredit, batch, acknowledged, extended, held, refused };
+  if (wantsClaims) return { ...settlement, wantsClaims };
   return isDeferrable ? Object.assign(settlement, { isDeferrable }) : settlement;
 }
 

@@ -222,6 +222,10 @@ function uncompressed(append: proto.AppendRequest): proto.AppendRequest {
 function consumeResponseToProto(answer: MemberAnswer, isPacked: boolean): proto.ConsumeResponse {
   if (answer.kind === 'settled') return settledToProto(answer);
   if (answer.kind === 'deliveries') return deliveriesToProto(answer.deliveries, isPacked);
+  if (answer.kind === 'claims') {
+    const claims = answer.claims.map(([deliveryId, claim]) => ({ deliveryId, claim }));
+    return responseOf({ $case: 'claims', value: { claims } });
+  }
   if (answer.kind === 'expired')
     return responseOf({
       $case: 'expired',

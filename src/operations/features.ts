@@ -31,6 +31,8 @@ export const FEATURES = {
   },
 
   // Leases
+  lateRecords: { version: VERSION_9, name: 'recording a worker at its first renewal' },
+  absenceCountdown: { version: VERSION_9, name: 'committing the wait for an absent worker' },
 
   // Single jobs
   cancelledScheduledJobs: { version: VERSION_9, name: 'cancelling a scheduled job for one consumer group' },

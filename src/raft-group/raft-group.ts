@@ -41,8 +41,11 @@ export interface GroupListener {
   changed?(): void;
   /** Called on the leader after the nodes' clocks were compared. */
   clocksCompared?(): void;
-  /** Called before a leadership transfer, which waits for the returned promise. It must resolve soon. */
-  yielding?(): Promise<unknown> | undefined;
+  /**
+   * Called before a leadership transfer, which waits for the returned promise. It must resolve soon. `ended` is aborted
+   * after the attempt, unless the node is shutting down.
+   */
+  yielding?(ended: AbortSignal): Promise<unknown> | undefined;
   /** Called when this replica stops. */
   stopped?(): void;
 }
@@ -450,9 +453,18 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   /** Transfers leadership to `to` or to the best successor. Resolves to whether this node stepped down in time. */
   async transferLeadership(timeoutMs: number, to?: ActorId): Promise<boolean> {
+    const ended = new AbortController();
+    try {
+      const preparing = this.listeners.flatMap((listener) => listener.yielding?.(ended.signal) ?? []);
+      if (preparing.length > 0) await Promise.all(preparing);
+      return await this.transfer(timeoutMs, to);
+    } finally {
+      if (!this.proposer.isLeaving) ended.abort();
+    }
+  }
+
+  private async transfer(timeoutMs: number, to: ActorId | undefined): Promise<boolean> {
     const { core, clock, inbox } = this.parts;
-    const preparing = this.listeners.flatMap((listener) => listener.yielding?.() ?? []);
-    if (preparing.length > 0) await Promise.all(preparing);
     if (this.stopped || !core.transferLeadership(to, clock.nowMs())) return false;
     const over = this.parts.roles.changed();
     inbox.post();

@@ -19,6 +19,7 @@ export type {
   Delivery,
   Nack,
   Settlement,
+  WorkerJoin,
   WorkerJoined,
 } from './consumers/base/consumer.js';
 export { ExpiredDeliveries } from './consumers/base/consumer.js';

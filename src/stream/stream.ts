@@ -198,9 +198,12 @@ export class Stream {
         ({ firstCounter } = begin);
       },
       clocksCompared: () => logTime.check(),
-      yielding: () => {
-        const flushed = this.deferred.flush();
-        return flushed && withTimeout(LIMITS.progressFlushMs, flushed, clock);
+      yielding: (ended) => {
+        const flush = (): Promise<unknown> | undefined => {
+          const flushed = this.deferred.flush();
+          return flushed && withTimeout(LIMITS.progressFlushMs, flushed, clock);
+        };
+        return this.consumers.handover.begin(ended)?.then(flush) ?? flush();
       },
       stopped: () => {
         void this.deferred.flush();

@@ -1,4 +1,3 @@
-import { inspect } from 'node:util';
 import type { JobState } from '../../base/index.js';
 import { invalidArgument, LIMITS } from '../../base/index.js';
 import { proto } from '../../codecs/index.js';
@@ -10,12 +9,12 @@ import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';
 import { warnIfRejected } from '../options/callbacks.js';
 import { optionsCheck, withoutApplied } from '../options/option-check.js';
-import { warn } from '../options/warnings.js';
 import type { EventForm } from '../produce/event-form.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Event } from '../read/event.js';
 import type { Delivery } from './delivery.js';
 import { deliveryLoop, type LoopOptions } from './delivery-loop.js';
+import { warnOfFirstFailure, warnOfFirstTimeout } from './failure-warnings.js';
 import type { FollowedDefinitions } from './followed-definitions.js';
 import { createGroup } from './group-creation.js';
 import { type GroupInfo, infoOf } from './group-info.js';
@@ -42,7 +41,7 @@ import {
 } from './group-options.js';
 import { durationOf } from './numbers.js';
 import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions, unpark } from './parked-events.js';
-import { type FailureKind, Worker, type WorkerOptions } from './worker.js';
+import { Worker, type WorkerOptions } from './worker.js';
 
 const GROUP = proto.GroupServiceDefinition;
 
@@ -53,12 +52,14 @@ export interface RunOptions<Out = Event, In = EventInput> {
   readonly signal?: AbortSignal | undefined;
   /**
    * How long running handlers may continue after a stop. Their signals are then aborted, and their events are returned
-   * without using up an attempt. Default: the group's `ackTimeoutMs`, of which `close()` waits at most 2 s.
+   * without using up an attempt. By default, a stop by `signal` lets them run until their `maxRunMs`, or else for the
+   * group's `ackTimeoutMs`, and `close()` waits at most 2 s.
    */
   readonly stopTimeoutMs?: number | undefined;
   /**
-   * How long a handler may run, instead of the group's `ackTimeoutMs`. The worker renews the job's lease meanwhile, and
-   * keeps it through reconnects and changes of leader.
+   * How long a handler may run. The worker renews the job's lease meanwhile, and keeps it through reconnects and
+   * changes of leader. Default: 15 minutes, and a lease outlasts its leader once the handler has run for 3 s. If the
+   * group has another `ackTimeoutMs` than the default, that is the limit instead, and leases are not renewed.
    *
    * @example
    * await client.group('ocr').run(recognize, { maxRunMs: 20 * 60_000 });
@@ -67,8 +68,8 @@ export interface RunOptions<Out = Event, In = EventInput> {
   /** Identifies this consumer to operators, such as a host name. Up to 100 characters. */
   readonly consumerName?: string | undefined;
   /**
-   * Called when the handler throws or its acknowledgement fails; an unsettled event is redelivered. By default, the
-   * handler's first error and first timeout print a warning, and interruptions such as a leader change do not.
+   * Called when the handler throws or times out, or its acknowledgement fails; an unsettled event is redelivered. By
+   * default, the first error and first timeout print a warning, and interruptions such as a leader change do not.
    */
   readonly onFailure?: ((error: unknown, delivery: Delivery<Out, In>) => void) | undefined;
 }
@@ -313,7 +314,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     const { concurrency = this.options.concurrency ?? CONCURRENCY, consumerName = this.options.consumerName } = options;
     const onFailure: WorkerOptions<Out, In>['onFailure'] =
       given === undefined
-        ? warnOfFirstFailure(this.name, maxRunMs !== undefined)
+        ? warnOfFirstFailure(this.name)
         : (error, delivery) => warnIfRejected('onFailure', given(error, delivery));
     if (!Number.isSafeInteger(concurrency) || concurrency < 1 || concurrency > LIMITS.groupMemberEvents)
       throw invalidArgument(`concurrency: ${concurrency} is not a number from 1 to ${LIMITS.groupMemberEvents}`);
@@ -331,7 +332,8 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     checkLoopOptions(withoutApplied(options, this.options, GROUP_OPTION_KEYS));
     const { prefetch = this.options.prefetch, consumerName = this.options.consumerName } = options;
     const { signal, stopTimeoutMs, maxRunMs } = options;
-    return deliveryLoop((worker) => this.work(worker), { prefetch, consumerName, signal, stopTimeoutMs, maxRunMs });
+    const loop = { prefetch, consumerName, signal, stopTimeoutMs, maxRunMs };
+    return deliveryLoop((worker) => this.work({ ...worker, onFailure: warnOfFirstTimeout(this.name) }), loop);
   }
 
   private async work(options: WorkerOptions<Out, In>): Promise<void> {
@@ -350,31 +352,4 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
       if (options.signal?.aborted !== true) throw error;
     }
   }
-}
-
-const CONSEQUENCES: Readonly<Record<Exclude<FailureKind, 'interrupted' | 'no-space'>, string>> = {
-  timeout: ' within ackTimeoutMs, so it will be redelivered; set maxRunMs, raise ackTimeoutMs or call extend()',
-  none: ', which will be redelivered',
-  sent: ' whose delivery may already be settled; if it is not, the event will be redelivered',
-  confirmed:
-    ' whose delivery was already settled, so this failure causes no retry; settle a delivery last, and pass it to ' +
-    'only one command',
-};
-
-const LONG_TIMEOUT = ' in time, so it will be redelivered; raise maxRunMs, and do not block the event loop';
-
-/** The default `onFailure`. Without a warning, parked events would be the only sign of a bug in a handler. */
-function warnOfFirstFailure(
-  group: string,
-  isLong: boolean,
-): (error: unknown, delivery: unknown, kind: FailureKind) => void {
-  const warned = new Set<FailureKind>();
-  return (error, _, kind) => {
-    if (kind === 'interrupted' || kind === 'no-space' || warned.has(kind)) return;
-    warned.add(kind);
-    const detail = error instanceof Error ? error.stack : inspect(error);
-    const consequence = isLong && kind === 'timeout' ? LONG_TIMEOUT : CONSEQUENCES[kind];
-    const message = `a consumer in group ${group} failed to handle an event${consequence}`;
-    warn('FLOTILLA_HANDLER_FAILED', message, `${detail}\nSet onFailure to be notified of every failure.`);
-  };
 }

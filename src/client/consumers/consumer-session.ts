@@ -22,7 +22,7 @@ import { emitGroupWarnings } from './group-warnings.js';
 
 export interface ConsumerSessionEvents {
   /** Called when the join is sent. */
-  claim(): proto.JoinWorker | undefined;
+  claim(): Pick<proto.JoinGroup, 'worker' | 'lateWorker'>;
   joined(incarnation: string, worker: proto.WorkerJoined | undefined): void;
   /** Called before `joined`, and whenever the order may have changed. */
   ordered(settings: Pick<proto.GroupSettings, 'order' | 'orderBy' | 'rateLimit'>): void;
@@ -37,7 +37,7 @@ export interface ConsumerSessionEvents {
 export type Failures = ReadonlyMap<number, FlotillaError>;
 
 /** The settlement types that are batched per event loop turn, in the order in which they are sent. */
-const VERBS = ['hold', 'extend', 'handled', 'done', 'release', 'decline'] as const;
+const VERBS = ['extend', 'handled', 'done', 'release', 'decline'] as const;
 type Verb = (typeof VERBS)[number];
 
 interface Batch {
@@ -66,7 +66,10 @@ const NO_FAILURES: Failures = new Map();
 /** One session of a consumer with the leader of its stream. */
 export class ConsumerSession {
   ackTimeoutMs = 0;
-  private workerLeaseMs: number | undefined;
+  /** The length of a lease that the worker renews. */
+  leaseMs: number = LIMITS.workerLeaseMs;
+  /** By delivery id, the claims that arrived after their deliveries. */
+  claims: ReadonlyMap<number, string> | undefined;
   private readonly context: ClientContext;
   private readonly address: string;
   private call: DuplexCall<proto.ConsumeRequest> | undefined;
@@ -103,10 +106,6 @@ export class ConsumerSession {
     return this.context.stream;
   }
 
-  get leaseMs(): number {
-    return this.workerLeaseMs ?? this.ackTimeoutMs;
-  }
-
   get wasBlocked(): boolean {
     return this.failureDetector?.wasBlocked ?? false;
   }
@@ -138,7 +137,7 @@ export class ConsumerSession {
       this.failureDetector = FailureDetector.watching(call.connection, watched);
       this.openedMs = this.failureDetector.runningMs;
       const value = { stream: context.stream, packed: true, tracksLeases: true, followsChanges: true, ...join };
-      call.send({ request: { $case: 'join', value: { worker: events.claim(), ...value } }, credit: 0 });
+      call.send({ request: { $case: 'join', value: { ...events.claim(), ...value } }, credit: 0 });
     } catch (error) {
       this.endWith(toFlotillaError(error));
     }
@@ -200,9 +199,10 @@ export class ConsumerSession {
     return result;
   }
 
-  answerAll(verb: Verb, ids: readonly number[]): Promise<Failures> {
-    const [result = Promise.resolve(NO_FAILURES)] = ids.map((id) => this.answer(verb, id));
-    return result;
+  /** Sends a renewal at once, because a handler may block each further turn of the event loop. Never rejects. */
+  async renew(verb: 'hold' | 'extend', ids: readonly number[], wantsClaims: boolean): Promise<Failures> {
+    const answers = answersFor(ids, { $case: verb, value: true });
+    return this.failuresOf(ids, await this.request({ answers, wantsClaims }));
   }
 
   decline(id: number, reason: string): Promise<Failures> {
@@ -300,13 +300,16 @@ export class ConsumerSession {
       this.context.incarnation.observe(incarnation);
       this.state = 'joined';
       this.ackTimeoutMs = ackTimeoutMs;
-      this.workerLeaseMs = message.worker?.leaseMs;
+      this.leaseMs = message.worker?.leaseMs ?? this.leaseMs;
       if (response.value.settings !== undefined) events.ordered(response.value.settings);
       events.joined(incarnation, message.worker);
     } else if (response?.$case === 'settings') events.ordered(response.value);
     else if (response?.$case === 'settled') this.settled(response.value);
     else if (response?.$case === 'ackTimeoutMs') this.ackTimeoutMs = response.value;
-    else if (response?.$case === 'expired') {
+    else if (response?.$case === 'claims') {
+      this.claims = new Map(response.value.claims.map(({ deliveryId, claim }) => [deliveryId, claim]));
+      this.probe();
+    } else if (response?.$case === 'expired') {
       const { deliveryIds, erasedIds, cancelled } = response.value;
       if (erasedIds.length > 0) events.erased(erasedIds);
       if (cancelled) this.cancelled = [...deliveryIds, ...this.cancelled].slice(0, LIMITS.groupMemberEvents);
@@ -395,11 +398,11 @@ export class ConsumerSession {
   }
 
   private submit(
-    { answers = [], append, cancelCredit = false }: Partial<proto.Settlement>,
+    { answers = [], append, cancelCredit = false, wantsClaims = false }: Partial<proto.Settlement>,
     resolve: PendingRequest['resolve'],
   ): void {
     if (this.state !== 'joined' && this.state !== 'stopping') return void resolve({ failure: connectionLost() });
-    const value = { requestId: String(++this.lastRequest), answers, append, cancelCredit };
+    const value = { requestId: String(++this.lastRequest), answers, append, cancelCredit, wantsClaims };
     this.requests.set(value.requestId, { sentMs: this.failureDetector?.runningMs ?? 0, resolve });
     this.call?.send({ request: { $case: 'settlement', value }, credit: this.takeCredit() });
   }

@@ -6,7 +6,8 @@ import type { WorkerOptions } from './worker.js';
 export interface LoopOptions {
   /**
    * The number of additional events to buffer. A buffered event's timeout does not run, and waiting does not count as
-   * an attempt. Up to 999, and ignored under a rate limit. Default: 1.
+   * an attempt. An iteration that takes over 500 ms returns them to other workers. Up to 999, and ignored under a rate
+   * limit. Default: 1.
    */
   readonly prefetch?: number | undefined;
   /** Aborting this signal ends the loop when the next event is requested. */
@@ -19,7 +20,7 @@ export interface LoopOptions {
   readonly consumerName?: string | undefined;
 }
 
-type Run<Out, In> = (options: WorkerOptions<Out, In>) => Promise<void>;
+type Run<Out, In> = (options: Omit<WorkerOptions<Out, In>, 'onFailure'>) => Promise<void>;
 
 /** A delivery that the loop is handling. */
 interface Turn<Out, In> {
@@ -75,7 +76,6 @@ async function* yieldDeliveries<Out, In>(
     stopTimeoutMs,
     maxRunMs,
     consumerName,
-    onFailure: () => undefined,
   });
   const end = (): void => hand(undefined);
   void running.then(end, end);

@@ -24,7 +24,7 @@ export interface Delivered {
   readonly id: number;
   readonly attempt: number;
   readonly event: Event;
-  /** With it, a worker keeps the job after a reconnect. Absent without `maxRunMs`. */
+  /** With it, a worker keeps the job after a reconnect. Absent unless `maxRunMs` is set. */
   readonly claim?: string;
 }
 
@@ -74,8 +74,8 @@ export class Delivery<Out = Event, In = EventInput> {
   }
 
   /**
-   * Aborted when this consumer loses the event: at the acknowledgement timeout, on a disconnect, leader change or
-   * reset, or at the deadline of a stop. Another consumer may then be handling the event. If the job was cancelled or
+   * Aborted when this consumer loses the event: at its timeout, when its lease ends, on a reset, or at the deadline of
+   * a stop. Another consumer may then be handling the event. If the job was cancelled or
    * erased, `signal.reason` is an error with the reason JOB_CANCELLED.
    *
    * @example
@@ -118,7 +118,7 @@ export class Delivery<Out = Event, In = EventInput> {
     return this.settle(() => this.actions.refuse({ parkedFor: String(reason) }), options);
   }
 
-  /** Restarts the acknowledgement timeout. With `maxRunMs`, it only prolongs a job that is about to time out. */
+  /** Renews the lease, and gives the handler at least another `ackTimeoutMs`, even beyond `maxRunMs`. */
   async extend(options: CallOptions = {}): Promise<void> {
     const signal = signalOf(options);
     throwIfAborted(signal);

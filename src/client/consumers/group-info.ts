@@ -20,7 +20,7 @@ export interface GroupInfo extends FilterInfo {
   readonly generation: number;
   /** Whether deliveries are paused. */
   readonly paused: boolean;
-  /** Set while deliveries wait for disk space. They resume automatically, and `paused` does not change. */
+  /** Set while deliveries wait for disk space or an absent worker. They resume automatically. */
   readonly blockedReason?: string;
   /** The number of events after the group's position, matching or not, plus parked events being replayed. */
   readonly lag: number;

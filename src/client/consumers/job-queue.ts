@@ -4,6 +4,7 @@ import { Ordering } from '../../event/index.js';
 import { type ConsumerSession, connectionLost, leaseExpired } from './consumer-session.js';
 import type { Delivered } from './delivery.js';
 import { Job } from './job.js';
+import { LongJob } from './long-job.js';
 import type { LongJobs } from './long-jobs.js';
 
 export interface JobQueueOptions {
@@ -12,14 +13,17 @@ export interface JobQueueOptions {
   readonly prefetch: number;
   /** Calls the handler. Returns true if it is still running; `finished` must then be called later. */
   readonly start: (job: Job) => boolean;
-  /** Set with `maxRunMs`. It then decides when a running job loses its lease. */
-  readonly long: LongJobs | undefined;
+  /** Called when a job may have lost its lease while its handler runs. */
+  readonly onLost: (job: Job) => void;
+  readonly long: LongJobs;
 }
 
 /** The delay before a handler's start is reported to the leader. Handlers that finish sooner are not reported. */
 const START_REPORT_MS = 5;
 /** How long an event waits for an earlier handler of its key before it is released to other workers. */
 const BLOCKED_MS = 1000;
+/** How long prefetched events wait for a slow handler before they are released to other workers. */
+const SLOW_HANDLER_MS = 500;
 /** How much of the leader's lease grace period may elapse before a handler starts, and again after it times out. */
 const SLACK_MS = LIMITS.leaseGraceMs / 2;
 /** A long job starts with at least this part of its lease, so that it can outlast a failover. */
@@ -46,6 +50,7 @@ export class JobQueue {
   /** True if prefetched events have waited too long. Prefetching is then off until a handler returns. */
   private isStalled = false;
   private isStopping = false;
+  private lastStartMs = 0;
   private timer: NodeJS.Timeout | undefined;
   private timerMs = Number.POSITIVE_INFINITY;
 
@@ -55,7 +60,17 @@ export class JobQueue {
   }
 
   get isIdle(): boolean {
-    return this.running.size === 0 && (this.options.long?.size ?? 0) === 0;
+    return this.running.size === 0 && this.options.long.size === 0;
+  }
+
+  get hasHandlers(): boolean {
+    return this.running.size > 0;
+  }
+
+  /** When a stop has nothing more to wait for. Long jobs may run beyond `limitMs`. */
+  stopEndMs(limitMs: number): number {
+    const ends = Array.from(this.running, (job) => job.stopEndMs(limitMs));
+    return Math.max(this.options.long.isAnswering ? Number.POSITIVE_INFINITY : 0, ...ends);
   }
 
   joined(session: ConsumerSession): void {
@@ -76,16 +91,16 @@ export class JobQueue {
   add(deliveries: readonly Delivered[], session: ConsumerSession): void {
     const nowMs = performance.now();
     const confirmedMs = session.wasBlocked ? Number.NEGATIVE_INFINITY : nowMs;
-    const dueMs = nowMs + session.leaseMs / 2;
+    const dueMs = nowMs + Math.min(session.ackTimeoutMs, session.leaseMs) / 2;
     const { long } = this.options;
     for (const delivered of deliveries) {
-      const job = long?.create(delivered, session) ?? new Job(delivered, session);
+      const job = long.create(delivered, session) ?? new Job(delivered, session);
       job.confirmedMs = job.leaseLeft < FRESH_LEASE ? Number.NEGATIVE_INFINITY : confirmedMs;
       job.dueMs = dueMs;
       this.waiting.push(job);
     }
-    this.checkAt(dueMs);
     this.proceed();
+    if (this.waiting.length > 0) this.checkAt(Math.min(dueMs, nowMs + SLOW_HANDLER_MS));
   }
 
   finished(job: Job): void {
@@ -102,16 +117,24 @@ export class JobQueue {
   lose(reason: FlotillaError, ids?: ReadonlySet<number>): void {
     const isLost = ({ delivered }: Job): boolean => ids?.has(delivered.id) ?? true;
     this.takeUnstarted(isLost);
-    for (const job of this.running) if (job.answer !== 'confirmed' && isLost(job)) job.lose(reason);
-    this.options.long?.lose(reason, isLost);
+    this.loseStarted(reason, isLost);
     this.proceed();
   }
 
-  /** Call when a session has ended. Only long jobs that have started outlast it. */
+  /** Call when a session has ended. Only started jobs with a claim outlast it. */
   closed(reason: FlotillaError): void {
     this.takeUnstarted(() => true);
-    if (this.options.long === undefined) this.lose(connectionLost(reason));
-    else this.options.long.closed(reason);
+    this.options.long.closed();
+    this.loseStarted(connectionLost(reason), (job) => !(job instanceof LongJob) || job.claim === undefined);
+  }
+
+  private loseStarted(reason: FlotillaError, isLost: (job: Job) => boolean): void {
+    this.options.long.lose(reason, isLost);
+    for (const job of this.running) {
+      if (job.answer === 'confirmed' || !isLost(job)) continue;
+      job.lose(reason);
+      this.options.onLost(job);
+    }
   }
 
   /** Gives back the deliveries of erased events, or aborts their handlers if they have started. */
@@ -136,7 +159,7 @@ export class JobQueue {
       job.release();
       job.lose(reason);
     }
-    this.options.long?.lose(reason, () => true);
+    this.options.long.stop(reason);
     clearTimeout(this.timer);
     this.timerMs = Number.NEGATIVE_INFINITY;
   }
@@ -145,7 +168,7 @@ export class JobQueue {
     const { concurrency, long } = this.options;
     const slots = concurrency + (this.isStalled ? 0 : this.prefetch) - this.running.size;
     // A long job is renewed and claimed until its answer is confirmed, and a request names a limited number of jobs.
-    const room = long === undefined ? slots : LIMITS.groupMemberEvents - long.size - this.blocked.length;
+    const room = LIMITS.groupMemberEvents - long.size - this.blocked.length;
     this.session?.want(Math.min(slots, room) - this.waiting.length);
   }
 
@@ -175,11 +198,15 @@ export class JobQueue {
       return;
     }
     job.start(nowMs);
+    this.lastStartMs = nowMs;
+    // The leader cannot tell a redelivery that runs from one that waits for a hung handler.
+    if (job.delivered.attempt > 1) job.reportStart();
     if (!this.options.start(job)) {
       job.finish();
       return;
     }
     this.running.add(job);
+    job.continues();
     this.countBusy(job, 1);
     this.checkAt(nowMs + START_REPORT_MS);
   }
@@ -189,8 +216,7 @@ export class JobQueue {
     this.isRenewing = true;
     const jobs = this.waiting.drain();
     for (const job of jobs) this.waiting.push(job);
-    const ids = jobs.map(({ delivered }) => delivered.id);
-    const failures = await (this.options.long?.renew(session, 'hold', jobs) ?? session.answerAll('hold', ids));
+    const failures = await this.options.long.renew(session, 'hold', jobs);
     this.takeUnstarted(({ delivered }) => failures.has(delivered.id));
     const nowMs = performance.now();
     for (const job of jobs) job.confirmedMs = nowMs;
@@ -209,8 +235,9 @@ export class JobQueue {
     this.timerMs = Number.POSITIVE_INFINITY;
     const nowMs = performance.now();
     for (const job of this.running)
-      if (this.options.long === undefined) this.checkRunning(job, nowMs);
-      else job.reportStart();
+      if (job instanceof LongJob) job.reportStart();
+      else this.checkRunning(job, nowMs);
+    if (this.waiting.length > 0 && this.running.size >= this.options.concurrency) this.checkSlow(nowMs);
     for (const job of this.takeUnstarted((each) => !this.keepsWaiting(each, nowMs))) {
       job.release();
       this.isStalled = true;
@@ -218,21 +245,28 @@ export class JobQueue {
     this.proceed();
   }
 
+  private checkSlow(nowMs: number): void {
+    const dueMs = this.lastStartMs + SLOW_HANDLER_MS;
+    if (nowMs < dueMs) {
+      this.checkAt(dueMs);
+      return;
+    }
+    for (const job of this.waiting.drain()) job.release();
+    this.isStalled = true;
+  }
+
   private checkRunning(job: Job, nowMs: number): void {
-    const { session, delivered } = job;
     if (job.lost !== undefined || job.answer === 'confirmed') return;
     if (job.answer === 'sent') job.dueMs = Math.max(job.dueMs, nowMs + SLACK_MS);
     if (nowMs < job.dueMs) {
       job.reportStart();
       this.checkAt(job.dueMs);
-    } else if (nowMs - job.dueMs > SLACK_MS) {
-      // Another handler may have blocked the process, so let the leader decide which event is charged an attempt.
-      job.lose(leaseExpired());
-    } else {
-      const error = `the handler did not finish within ${session.ackTimeoutMs} ms`;
-      session.refuse(delivered.id, { afterMs: 1, error }).catch(() => undefined);
-      job.lose(new FlotillaError('DELIVERY_EXPIRED', `${error}; set maxRunMs, raise ackTimeoutMs or call extend()`));
+      return;
     }
+    // Another handler may have blocked the process, so let the leader decide which event is charged an attempt.
+    if (nowMs - job.dueMs > SLACK_MS) job.lose(leaseExpired());
+    else job.timeOut(job.session.ackTimeoutMs, 'set maxRunMs, raise ackTimeoutMs or call extend()');
+    this.options.onLost(job);
   }
 
   private keepsWaiting(job: Job, nowMs: number): boolean {

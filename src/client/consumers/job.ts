@@ -3,7 +3,7 @@ import type { Metadata } from '../options/metadata.js';
 import type { AppendOptions } from '../produce/append-options.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
-import { type ConsumerSession, leaseExpired } from './consumer-session.js';
+import { type ConsumerSession, type Failures, leaseExpired } from './consumer-session.js';
 import type { Delivered, DeliveryActions, Nack } from './delivery.js';
 
 /** A worker's record of one delivery, from its arrival until its handler returns. */
@@ -19,8 +19,12 @@ export class Job implements DeliveryActions {
   lost: FlotillaError | undefined = undefined;
   /** Set once the event is erased. The lease lasts until the handler returns, which keeps the order of its key. */
   erased: FlotillaError | undefined = undefined;
-  /** Whether the acknowledgement timeout had passed when the handler settled the event or lost it. */
-  isOverdue = false;
+  /** Set if the handler's time was up, or the event loop had been blocked, when it settled the event or lost it. */
+  overdue: 'timeout' | 'blocked' | undefined = undefined;
+  /** The argument of a handler that did not return at once. */
+  delivery: unknown = undefined;
+  /** Whether its timeout has been reported, which a handler that fails later must not repeat. */
+  isReported = false;
   /** Whether the last settlement failed because of the leader or the connection. */
   hasLostLeader = false;
   /** Whether the leader has refused a settlement for lack of disk space. */
@@ -61,6 +65,16 @@ export class Job implements DeliveryActions {
     this.dueMs = nowMs + this.session.ackTimeoutMs;
   }
 
+  /** Call if the handler did not return at once. */
+  continues(): void {
+    // Only a long job is renewed.
+  }
+
+  /** When a stop that waits for handlers gives up on this one, if it gives up on other jobs at `limitMs`. */
+  stopEndMs(limitMs: number): number {
+    return this.overdue !== undefined && this.lost !== undefined ? 0 : limitMs;
+  }
+
   /** Call when the handler has returned. */
   finish(): void {
     // Only a long job keeps a lease beyond that.
@@ -70,6 +84,13 @@ export class Job implements DeliveryActions {
     if (this.isOpen) this.checkDue();
     this.lost ??= reason;
     this.controller?.abort(this.lost);
+  }
+
+  /** Fails the attempt, which then waits for the consumer group's backoff. */
+  timeOut(limitMs: number, remedy: string): void {
+    const error = `the handler did not finish within ${limitMs} ms`;
+    this.session.refuse(this.delivered.id, { error }).catch(() => undefined);
+    this.lose(new FlotillaError('DELIVERY_EXPIRED', `${error}; ${remedy}`));
   }
 
   erase(): void {
@@ -99,9 +120,14 @@ export class Job implements DeliveryActions {
   }
 
   /** Queues the automatic acknowledgement after a handler returns. The leader may defer its commit. */
-  acknowledgeBatched(): ReturnType<ConsumerSession['answer']> {
+  acknowledgeBatched(): Promise<Failures> {
     this.beginSettlement();
     return this.session.answer('handled', this.delivered.id);
+  }
+
+  /** Sends a failed {@link acknowledgeBatched} again. Returns undefined if that is not possible. */
+  acknowledgeAgain(_failure: FlotillaError): Promise<Failures> | undefined {
+    return undefined;
   }
 
   /** Repeated calls share one result. */
@@ -136,7 +162,7 @@ export class Job implements DeliveryActions {
   }
 
   protected checkDue(): void {
-    this.isOverdue = performance.now() >= this.dueMs;
+    this.overdue = performance.now() >= this.dueMs ? 'timeout' : undefined;
   }
 
   protected beginSettlement(): void {

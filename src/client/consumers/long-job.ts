@@ -11,20 +11,30 @@ export interface LongJobOwner {
   readonly clock: JobClock;
   readonly maxRunMs: number;
   add(job: LongJob): void;
+  /** Call when a job is neither running nor being settled any longer. */
   remove(job: LongJob): void;
+  /** Like `remove`, if the handler returned before its answer was confirmed. */
+  answered(job: LongJob): void;
+  renew(session: ConsumerSession, verb: 'extend', jobs: readonly Job[]): Promise<Failures>;
 }
 
-/** A job of a worker with `maxRunMs`. It can move to a later session. Its times are on the owner's clock. */
+/** A job whose lease is renewed. With a claim, it can move to a later session. Its times are on the owner's clock. */
 export class LongJob extends Job {
   /** When the leader may give the job to another worker, unless a renewal is confirmed first. */
   leaseEndsMs: number;
+  startedMs = Number.POSITIVE_INFINITY;
   runEndsMs = Number.POSITIVE_INFINITY;
   /** When this process was last able to check the job. */
   checkedMs = Number.POSITIVE_INFINITY;
+  /** The time between the last two checks. */
+  blockedMs = 0;
+  /** Whether the job waits for a response to its answer. */
+  isAnswering = false;
   private isRunning = false;
-  private isAnswering = false;
+  /** Whether an answer has used {@link send}, which has then repeated it as often as possible. */
+  private wasSent = false;
   private readonly owner: LongJobOwner;
-  private onMoved: () => void = () => undefined;
+  private onMoved: (() => void)[] | undefined = undefined;
 
   constructor(delivered: Delivered, session: ConsumerSession, owner: LongJobOwner, leaseEndsMs: number) {
     super(delivered, session);
@@ -37,44 +47,68 @@ export class LongJob extends Job {
     return this.lost === undefined && (this.isAnswering || (this.isRunning && this.answer === 'none'));
   }
 
+  get claim(): string | undefined {
+    return this.delivered.claim ?? this.session.claims?.get(this.delivered.id);
+  }
+
   override get leaseLeft(): number {
+    if (this.delivered.claim === undefined) return 1;
     return Math.max(0, this.leaseEndsMs - this.owner.clock.nowMs()) / this.session.leaseMs;
   }
 
   override start(nowMs: number): void {
-    const { owner } = this;
+    const { clock, maxRunMs } = this.owner;
     this.isRunning = true;
-    this.dueMs = nowMs + owner.maxRunMs;
-    this.checkedMs = owner.clock.nowMs();
-    this.runEndsMs = this.checkedMs + owner.maxRunMs;
-    owner.add(this);
+    this.dueMs = nowMs + maxRunMs;
+    this.startedMs = clock.nowMs();
+    this.checkedMs = this.startedMs;
+    this.runEndsMs = this.startedMs + maxRunMs;
+    if (this.delivered.claim === undefined) this.leaseEndsMs = this.startedMs + this.session.leaseMs;
+  }
+
+  override continues(): void {
+    this.owner.add(this);
+  }
+
+  override stopEndMs(limitMs: number): number {
+    // A job that still has its lease loses it at its timeout.
+    if (this.isHeld) return Number.POSITIVE_INFINITY;
+    return this.lost === undefined ? this.dueMs : Math.min(this.dueMs, super.stopEndMs(limitMs));
   }
 
   override finish(): void {
     this.isRunning = false;
-    if (!this.isHeld) this.owner.remove(this);
+    if (this.isHeld) return;
+    this.owner.remove(this);
+    this.notify();
   }
 
   /** Call when a leader has accepted the job's claim. */
   moveTo(session: ConsumerSession, id: number): void {
+    this.delivered = { ...this.delivered, id, claim: this.claim ?? '' };
     this.session = session;
-    this.delivered = { ...this.delivered, id };
-    this.onMoved();
+    this.notify();
   }
 
   override lose(reason: FlotillaError): void {
     super.lose(reason);
-    this.onMoved();
+    this.notify();
   }
 
-  override async acknowledgeBatched(): Promise<Failures> {
+  /** Without a claim, the job shares the promise of its batch. */
+  override acknowledgeBatched(): Promise<Failures> {
+    if (this.claim === undefined) return super.acknowledgeBatched();
     this.beginSettlement();
-    try {
-      await this.send(() => this.sendAcknowledgement('handled'));
-      return new Map();
-    } catch (error) {
-      return new Map([[this.delivered.id, toFlotillaError(error)]]);
-    }
+    return this.failuresOf(this.send(() => this.sendAcknowledgement('handled')));
+  }
+
+  /** A planned change of leader may have sent the claim while the acknowledgement was in flight. */
+  override acknowledgeAgain(failure: FlotillaError): Promise<Failures> | undefined {
+    if (this.wasSent || this.lost !== undefined || !this.mayRepeat(failure)) return undefined;
+    const failed = this.session;
+    const attempt = (): Promise<void> =>
+      this.session === failed ? Promise.reject(failure) : this.sendAcknowledgement('handled');
+    return this.failuresOf(this.send(attempt));
   }
 
   override async extend(): Promise<void> {
@@ -83,44 +117,77 @@ export class LongJob extends Job {
     const { ackTimeoutMs } = this.session;
     this.runEndsMs = Math.max(this.runEndsMs, this.owner.clock.nowMs() + ackTimeoutMs);
     this.dueMs = Math.max(this.dueMs, performance.now() + ackTimeoutMs);
+    await this.untilAnswered(async () => {
+      if (!this.isHeld || this.isAnswering) return;
+      const [failure] = (await this.owner.renew(this.session, 'extend', [this])).values();
+      if (failure !== undefined && this.answer === 'none') throw failure;
+    });
   }
 
   /** A lease that ends because the event loop is blocked is no mere interruption, since it would end again. */
   protected override checkDue(): void {
     const nowMs = this.owner.clock.nowMs();
-    this.isOverdue = nowMs >= this.runEndsMs || nowMs - this.checkedMs > this.session.leaseMs / 2;
+    const wasBlocked = Math.max(this.blockedMs, nowMs - this.checkedMs) > this.session.leaseMs / 2;
+    if (nowMs >= this.runEndsMs) this.overdue = 'timeout';
+    else this.overdue = wasBlocked ? 'blocked' : undefined;
   }
 
   /** An accepted claim proves that the earlier attempts had no effect, so the answer is then sent again. */
   protected override async send<Result>(attempt: () => Promise<Result>): Promise<Result> {
     this.isAnswering = true;
+    this.wasSent = true;
+    this.owner.add(this);
     try {
-      for (;;) {
-        const { session } = this;
-        try {
-          return await attempt();
-        } catch (error) {
-          await this.awaitNextSession(session, error);
-        }
-      }
+      return await this.untilAnswered(attempt);
     } finally {
       this.isAnswering = false;
+      this.notify();
       // A running handler can settle its job again after a rejection.
-      if (!this.isRunning) this.owner.remove(this);
+      if (!this.isRunning) this.owner.answered(this);
     }
   }
 
-  /** Throws unless the answer can be sent again. */
+  private async failuresOf(acknowledged: Promise<void>): Promise<Failures> {
+    try {
+      await acknowledged;
+      return new Map();
+    } catch (error) {
+      return new Map([[this.delivered.id, toFlotillaError(error)]]);
+    }
+  }
+
+  private async untilAnswered<Result>(attempt: () => Promise<Result>): Promise<Result> {
+    for (;;) {
+      const { session } = this;
+      try {
+        return await attempt();
+      } catch (error) {
+        await this.awaitNextSession(session, error);
+      }
+    }
+  }
+
+  private mayRepeat(failure: FlotillaError): boolean {
+    const isInterrupted = isLeaderLost(failure) || (failure.code === 'DELIVERY_EXPIRED' && !failure.reason);
+    return isInterrupted && this.claim !== undefined;
+  }
+
+  /** Throws unless the request can be sent again. */
   private async awaitNextSession(session: ConsumerSession, error: unknown): Promise<void> {
     const failure = toFlotillaError(error);
-    const isInterrupted = isLeaderLost(failure) || (failure.code === 'DELIVERY_EXPIRED' && !failure.reason);
-    if (!isInterrupted || this.delivered.claim === undefined) throw error;
+    if (!this.mayRepeat(failure)) throw error;
     const timer = setTimeout(() => session.restart(), SESSION_END_MS);
-    while (this.session === session && this.lost === undefined)
+    while (this.session === session && this.isHeld)
       await new Promise<void>((resolve) => {
-        this.onMoved = resolve;
+        this.onMoved = [...(this.onMoved ?? []), resolve];
       });
     clearTimeout(timer);
     if (this.lost !== undefined) throw failure.uncertain && this.lost.reason !== 'JOB_CANCELLED' ? error : this.lost;
+  }
+
+  private notify(): void {
+    if (this.onMoved === undefined) return;
+    for (const resolve of this.onMoved) resolve();
+    this.onMoved = undefined;
   }
 }

@@ -1,20 +1,23 @@
 import { randomBytes } from 'node:crypto';
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, GROUP_SETTINGS, LIMITS } from '../../base/index.js';
 import type { proto } from '../../codecs/index.js';
 import type { JobClock } from '../../grpc-transport/index.js';
-import { type ConsumerSession, connectionLost, type Failures, jobCancelled, leaseExpired } from './consumer-session.js';
+import { type ConsumerSession, type Failures, jobCancelled, leaseExpired } from './consumer-session.js';
 import type { Delivered } from './delivery.js';
 import type { Job } from './job.js';
 import { LongJob, type LongJobOwner } from './long-job.js';
 
 export interface LongJobsOptions {
-  readonly maxRunMs: number;
+  /** Without it, the worker is recorded late, and its jobs are long only under the default `ackTimeoutMs`. */
+  readonly maxRunMs: number | undefined;
   readonly clock: JobClock | undefined;
-  /** Called when a job is neither running nor being settled any longer. */
-  readonly onRemoved: () => void;
+  /** Called when a job's answer has an outcome after its handler has returned. */
+  readonly onAnswered: () => void;
+  readonly onLost: (job: Job) => void;
 }
 
 const RENEWALS_PER_LEASE = 10;
+const DEFAULT_ACK_TIMEOUT_MS = GROUP_SETTINGS.ackTimeoutMs.default;
 
 const REAL_CLOCK: JobClock = {
   nowMs: () => performance.now(),
@@ -25,27 +28,31 @@ const REAL_CLOCK: JobClock = {
 };
 
 /**
- * Renews and claims the leases of a worker with `maxRunMs`. A lease counts from when its last confirmed renewal was
- * sent, so it ends here before it ends on any leader.
+ * Renews and claims the leases of a worker. A lease counts from when its last confirmed renewal was sent, so it ends
+ * here before it ends on any leader. All jobs share one timer, and none is renewed in its first tenth of a lease.
  */
 export class LongJobs implements LongJobOwner {
   readonly clock: JobClock;
   readonly maxRunMs: number;
-  private readonly onRemoved: () => void;
+  private readonly options: LongJobsOptions;
   private readonly id = randomBytes(16).toString('base64url');
   /** The jobs that have started, and are running or being settled. */
   private readonly jobs = new Set<LongJob>();
+  /** The jobs whose leases end unless the next I/O confirms a renewal. */
+  private readonly expiring = new Set<LongJob>();
   /** The jobs of the last join, in the order of their claims. */
   private claimed: readonly LongJob[] = [];
   private session: ConsumerSession | undefined;
   /** When the session's last confirmed renewal was sent. */
   private confirmedMs = Number.NEGATIVE_INFINITY;
-  private renewAtMs = Number.POSITIVE_INFINITY;
+  private renewedMs = Number.NEGATIVE_INFINITY;
+  private hasJoined = false;
+  private isStopped = false;
   private timer: { readonly dueMs: number; cancel(): void } | undefined;
 
   constructor(options: LongJobsOptions) {
-    this.maxRunMs = options.maxRunMs;
-    this.onRemoved = options.onRemoved;
+    this.options = options;
+    this.maxRunMs = options.maxRunMs ?? LIMITS.maxRunMs;
     this.clock = options.clock ?? REAL_CLOCK;
   }
 
@@ -53,36 +60,44 @@ export class LongJobs implements LongJobOwner {
     return this.jobs.size;
   }
 
+  get isAnswering(): boolean {
+    return this.held().some(({ isAnswering }) => isAnswering);
+  }
+
   /** The leader that sent a delivery may already be deposed, so the delivery itself renews nothing. */
-  create(delivered: Delivered, session: ConsumerSession): LongJob {
-    const sinceMs = delivered.claim === undefined ? this.clock.nowMs() : this.confirmedMs;
-    return new LongJob(delivered, session, this, sinceMs + session.leaseMs);
+  create(delivered: Delivered, session: ConsumerSession): LongJob | undefined {
+    if (this.options.maxRunMs === undefined && session.ackTimeoutMs !== DEFAULT_ACK_TIMEOUT_MS) return undefined;
+    return new LongJob(delivered, session, this, this.confirmedMs + session.leaseMs);
   }
 
   add(job: LongJob): void {
     this.jobs.add(job);
-    this.renewAtMs = Math.min(this.renewAtMs, this.clock.nowMs() + intervalOf(job.session));
-    this.checkAt(Math.min(this.renewAtMs, job.runEndsMs, job.leaseEndsMs));
+    this.checkAt(Math.min(job.startedMs + intervalOf(job.session), job.runEndsMs, job.leaseEndsMs));
   }
 
   remove(job: LongJob): void {
     this.jobs.delete(job);
-    if (this.jobs.size === 0) this.stopTimer();
-    this.onRemoved();
+  }
+
+  answered(job: LongJob): void {
+    this.remove(job);
+    this.options.onAnswered();
   }
 
   /** Call when the join is sent. */
-  claim(): proto.JoinWorker {
+  claim(): Pick<proto.JoinGroup, 'worker' | 'lateWorker'> {
     this.check();
-    this.claimed = this.held().filter(({ delivered }) => delivered.claim !== undefined);
-    return { id: this.id, claims: this.claimed.map(({ delivered }) => delivered.claim ?? '') };
+    this.claimed = this.held().filter(({ claim }) => claim !== undefined);
+    const worker = { id: this.id, claims: this.claimed.map(({ claim }) => claim ?? '') };
+    const isLate = this.options.maxRunMs === undefined;
+    return { worker: isLate ? undefined : worker, lateWorker: isLate ? worker : undefined };
   }
 
   joined(session: ConsumerSession, worker: proto.WorkerJoined | undefined): void {
     const cancelled = new Set(worker?.cancelled);
     for (const [position, job] of this.claimed.entries()) {
       const id = worker?.deliveryIds[position] ?? 0;
-      if (id === 0) job.lose(cancelled.has(position) ? jobCancelled() : leaseExpired());
+      if (id === 0) this.end(job, cancelled.has(position) ? jobCancelled() : leaseExpired());
       else if (job.isHeld) job.moveTo(session, id);
       else void session.answer('release', id);
     }
@@ -90,14 +105,21 @@ export class LongJobs implements LongJobOwner {
     this.session = session;
     this.confirmedMs = Number.NEGATIVE_INFINITY;
     // Any request tells the leader that the refused jobs are aborted.
-    if (worker !== undefined) session.probe();
-    this.renewAtMs = Number.NEGATIVE_INFINITY;
+    if (worker !== undefined || this.hasJoined) session.probe();
+    this.hasJoined = true;
+    const held = this.held();
+    if (held.length > 0) void this.renew(session, 'extend', held);
     this.check();
   }
 
-  closed(reason: FlotillaError): void {
+  closed(): void {
     this.session = undefined;
-    this.lose(connectionLost(reason), ({ delivered }) => delivered.claim === undefined);
+  }
+
+  stop(reason: FlotillaError): void {
+    this.isStopped = true;
+    this.timer?.cancel();
+    this.lose(reason, () => true);
   }
 
   lose(reason: FlotillaError, isLost: (job: Job) => boolean): void {
@@ -108,7 +130,8 @@ export class LongJobs implements LongJobOwner {
   async renew(session: ConsumerSession, verb: 'hold' | 'extend', jobs: readonly Job[]): Promise<Failures> {
     const sentMs = this.clock.nowMs();
     const ids = jobs.map(({ delivered }) => delivered.id);
-    const failures = await session.answerAll(verb, ids);
+    const isOld = (job: Job): boolean => job instanceof LongJob && sentMs >= job.startedMs + intervalOf(session);
+    const failures = await session.renew(verb, ids, this.options.maxRunMs === undefined && jobs.some(isOld));
     for (const [position, job] of jobs.entries()) {
       if (failures.has(ids[position] ?? 0) || !(job instanceof LongJob)) continue;
       job.leaseEndsMs = Math.max(job.leaseEndsMs, sentMs + session.leaseMs);
@@ -122,35 +145,50 @@ export class LongJobs implements LongJobOwner {
   }
 
   private check(): void {
-    const { session } = this;
     const nowMs = this.clock.nowMs();
     for (const job of this.held()) {
-      if (nowMs >= job.leaseEndsMs) job.lose(notRenewed(job.session.leaseMs));
-      else if (job.isOpen && nowMs >= job.runEndsMs) this.timeOut(job);
+      if (this.expiring.has(job)) continue;
+      job.blockedMs = nowMs - job.checkedMs;
       job.checkedMs = nowMs;
+      if (nowMs >= job.leaseEndsMs) this.expire(job);
+      else if (job.isOpen && nowMs >= job.runEndsMs) {
+        job.timeOut(this.maxRunMs, 'raise maxRunMs');
+        this.options.onLost(job);
+      }
     }
     const held = this.held();
     const [first] = held;
-    if (first === undefined) {
-      this.stopTimer();
-      return;
-    }
-    if (nowMs >= this.renewAtMs) {
-      this.renewAtMs = nowMs + intervalOf(first.session);
-      if (session !== undefined) void this.renew(session, 'extend', held);
+    if (first === undefined) return;
+    const intervalMs = intervalOf(first.session);
+    const oldestMs = Math.min(...held.map(({ startedMs }) => startedMs));
+    if (nowMs >= Math.max(this.renewedMs, oldestMs) + intervalMs) {
+      this.renewedMs = nowMs;
+      if (this.session !== undefined) void this.renew(this.session, 'extend', held);
     }
     const endsMs = held.map((job) => Math.min(job.leaseEndsMs, job.isOpen ? job.runEndsMs : job.leaseEndsMs));
-    this.checkAt(Math.min(this.renewAtMs, ...endsMs));
+    this.checkAt(Math.min(Math.max(this.renewedMs, oldestMs) + intervalMs, ...endsMs));
   }
 
-  private timeOut(job: LongJob): void {
-    const error = `the handler did not finish within ${this.maxRunMs} ms`;
-    job.lose(new FlotillaError('DELIVERY_EXPIRED', `${error}; raise maxRunMs`));
-    job.session.refuse(job.delivered.id, { afterMs: 1, error }).catch(() => undefined);
+  private expire(job: LongJob): void {
+    const { leaseMs } = job.session;
+    this.expiring.add(job);
+    const end = (): void => {
+      this.expiring.delete(job);
+      if (job.isHeld && this.clock.nowMs() >= job.leaseEndsMs) this.end(job, notRenewed(leaseMs, job.blockedMs));
+    };
+    // Timers run before I/O, so a confirmation that arrived while the event loop was blocked is still unread.
+    if (job.blockedMs > 2 * intervalOf(job.session) && job.blockedMs < leaseMs) setImmediate(end);
+    else end();
   }
 
+  private end(job: LongJob, reason: FlotillaError): void {
+    job.lose(reason);
+    this.options.onLost(job);
+  }
+
+  /** The timer is left running when the last job ends, which is cheaper than a new one for each job. */
   private checkAt(dueMs: number): void {
-    if (this.timer !== undefined && this.timer.dueMs <= dueMs) return;
+    if (this.isStopped || (this.timer !== undefined && this.timer.dueMs <= dueMs)) return;
     this.timer?.cancel();
     const timer = this.clock.after(Math.max(1, Math.ceil(dueMs - this.clock.nowMs())), () => {
       this.timer = undefined;
@@ -158,19 +196,14 @@ export class LongJobs implements LongJobOwner {
     });
     this.timer = { dueMs, cancel: () => timer.cancel() };
   }
-
-  private stopTimer(): void {
-    this.timer?.cancel();
-    this.timer = undefined;
-    this.renewAtMs = Number.POSITIVE_INFINITY;
-  }
 }
 
 function intervalOf({ leaseMs }: ConsumerSession): number {
-  return Math.min(leaseMs, LIMITS.workerLeaseMs) / RENEWALS_PER_LEASE;
+  return leaseMs / RENEWALS_PER_LEASE;
 }
 
-function notRenewed(leaseMs: number): FlotillaError {
-  const why = 'no leader could be reached or the event loop was blocked';
+function notRenewed(leaseMs: number, blockedMs: number): FlotillaError {
+  const why =
+    blockedMs > leaseMs / 2 ? `the event loop was blocked for ${Math.round(blockedMs)} ms` : 'no leader confirmed it';
   return new FlotillaError('DELIVERY_EXPIRED', `the lease was not renewed for ${leaseMs} ms, because ${why}`);
 }

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { FlotillaError, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { excerpt, type NamespaceFilter, shorten } from '../../event/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { RetryState } from '../connection/retry-state.js';
@@ -13,13 +13,15 @@ import { Delivery } from './delivery.js';
 import type { FollowedDefinitions } from './followed-definitions.js';
 import type { Job } from './job.js';
 import { JobQueue } from './job-queue.js';
+import { LongJob } from './long-job.js';
 import { LongJobs } from './long-jobs.js';
 
 /**
- * `interrupted`: a failover, a reset or a closed client is the cause. `timeout`: the handler outlasted its lease.
- * `no-space`: a disk is nearly full. Otherwise the handler threw, and this is the state of the delivery's settlement.
+ * `interrupted`: a failover, a reset or a closed client is the cause. `timeout`: the handler outlasted `ackTimeoutMs`,
+ * or `maxRunMs` for `run-timeout`. `blocked`: a blocked event loop kept the lease from being renewed. `no-space`: a
+ * disk is nearly full. Otherwise the handler threw, and this is the state of the delivery's settlement.
  */
-export type FailureKind = 'interrupted' | 'timeout' | 'no-space' | Job['answer'];
+export type FailureKind = 'interrupted' | 'timeout' | 'run-timeout' | 'blocked' | 'no-space' | Job['answer'];
 
 export interface WorkerOptions<Out, In> {
   readonly handler: (delivery: Delivery<Out, In>) => unknown;
@@ -52,18 +54,23 @@ interface Acknowledgements<Out, In> {
 }
 
 const ERROR_LENGTH = 512;
+const STOP_POLL_MS = 50;
 
 /** The lifecycle of a consumer, for both `run()` and the loop: it follows the leader, runs handlers, and stops. */
 export class Worker<Out, In> {
   private readonly group: WorkerGroup<Out, In>;
   private readonly options: WorkerOptions<Out, In>;
   private readonly jobs: JobQueue;
-  private readonly long: LongJobs | undefined;
+  private readonly long: LongJobs;
   private readonly stopping = new AbortController();
   /** Aborted when a stopping worker's handlers have finished or the stop timeout has expired. */
   private readonly drained = new AbortController();
   /** Aborted when the worker needs no further session. Long jobs need one until they have drained. */
   private readonly leaving = new AbortController();
+  /** Aborted when the handlers that the stop has aborted need no more time. */
+  private readonly returned = new AbortController();
+  /** When the worker was stopped by anything but its signal, which limits the wait for long jobs too. */
+  private closedMs = Number.POSITIVE_INFINITY;
   private readonly declineWarning: DeclineWarning;
   private session: ConsumerSession | undefined;
   /** The last session that a leader confirmed. */
@@ -77,12 +84,13 @@ export class Worker<Out, In> {
     this.options = options;
     this.declineWarning = new DeclineWarning(group.context, group.name, this.stopping.signal);
     const clock = group.context.cluster.security.jobClock;
-    const onRemoved = (): void => {
+    const onAnswered = (): void => {
       this.jobs.requestJobs();
       this.checkDrained();
     };
-    this.long = maxRunMs === undefined ? undefined : new LongJobs({ maxRunMs, clock, onRemoved });
-    this.jobs = new JobQueue({ concurrency, prefetch, long: this.long, start: (job) => this.start(job) });
+    const onLost = (job: Job): void => this.reportTimeout(job);
+    this.long = new LongJobs({ maxRunMs, clock, onAnswered, onLost });
+    this.jobs = new JobQueue({ concurrency, prefetch, long: this.long, onLost, start: (job) => this.start(job) });
   }
 
   /** Resolves after the signal is aborted or the client is closed. Rejects if the worker cannot continue. */
@@ -90,13 +98,14 @@ export class Worker<Out, In> {
     const working = this.work();
     const { workers, cluster } = this.group.context;
     const ended = working.catch(() => undefined);
-    workers?.add({ stop: () => this.stop(), ended, hasStopTimeout: this.options.stopTimeoutMs !== undefined });
+    workers?.add({ stop: () => this.close(), ended, hasStopTimeout: this.options.stopTimeoutMs !== undefined });
     const { longWorkers } = cluster.security;
     const returnJobs = (): Promise<void> => {
       this.drained.abort();
+      this.returned.abort();
       return ended;
     };
-    if (this.long !== undefined) longWorkers?.add(returnJobs);
+    longWorkers?.add(returnJobs);
     void ended.then(() => longWorkers?.delete(returnJobs));
     return working;
   }
@@ -104,7 +113,7 @@ export class Worker<Out, In> {
   private async work(): Promise<void> {
     const release = onAbort([this.options.signal], () => this.stop());
     const following = this.follow().catch((error: unknown) => {
-      if (!this.stopping.signal.aborted) this.stop({ error });
+      if (!this.stopping.signal.aborted) this.close({ error });
       this.jobs.lose(connectionLost(toFlotillaError(error)));
     });
     await new Promise<void>((resolve) => onAbort([this.stopping.signal], resolve));
@@ -112,22 +121,35 @@ export class Worker<Out, In> {
     await this.drain();
     this.leaving.abort();
     this.jobs.abandon();
-    await this.session?.leave();
+    const ends = [this.returned.signal, this.group.context.closing];
+    await Promise.all([this.session?.leave(), this.jobs.hasHandlers && pause(LIMITS.abortedHandlerMs, ends)]);
     await following;
     if (this.failure !== undefined) throw this.failure.error;
   }
 
-  private stop(failure?: { readonly error: unknown }): void {
+  private close(failure?: { readonly error: unknown }): void {
     this.failure ??= failure;
+    this.closedMs = Math.min(this.closedMs, performance.now());
+    this.stop();
+  }
+
+  private stop(): void {
     this.stopping.abort();
-    if (this.long === undefined) this.leaving.abort();
     this.session?.cancelCredit();
     this.jobs.stop();
   }
 
   private async drain(): Promise<void> {
     if (this.jobs.isIdle) return;
-    await pause(this.options.stopTimeoutMs ?? this.joined?.ackTimeoutMs ?? 0, [this.drained.signal]);
+    const { stopTimeoutMs } = this.options;
+    const { signal } = this.drained;
+    if (stopTimeoutMs !== undefined) await pause(stopTimeoutMs, [signal]);
+    else {
+      const ackTimeoutMs = this.joined?.ackTimeoutMs ?? 0;
+      const limitMs = performance.now() + ackTimeoutMs;
+      const endMs = (): number => Math.min(this.closedMs + ackTimeoutMs, this.jobs.stopEndMs(limitMs));
+      while (!signal.aborted && performance.now() < endMs()) await pause(STOP_POLL_MS, [signal]);
+    }
     this.drained.abort();
   }
 
@@ -144,13 +166,13 @@ export class Worker<Out, In> {
       const join = { group, leaderOnly: context.followLeader && !retry.isRelayed, incarnation, consumerName };
       const failure = await session.follow(join, retry.attemptTimeoutMs(), {
         ordered: (settings) => this.jobs.ordered(settings),
-        claim: () => this.long?.claim(),
+        claim: () => this.long.claim(),
         joined: (joined, worker) => {
           incarnation = joined;
           retry.recordResponse();
           retry.progress();
           this.joined = session;
-          this.long?.joined(session, worker);
+          this.long.joined(session, worker);
           if (this.stopping.signal.aborted) session.cancelCredit();
           this.jobs.joined(session);
         },
@@ -172,6 +194,7 @@ export class Worker<Out, In> {
     try {
       const result = this.handle(job, delivery);
       if (typeof result === 'object' && result !== null && 'then' in result) {
+        job.delivery = delivery;
         void this.finish(job, delivery, result);
         return true;
       }
@@ -223,7 +246,9 @@ export class Worker<Out, In> {
   }
 
   private checkDrained(): void {
-    if (this.jobs.isIdle && this.stopping.signal.aborted) this.drained.abort();
+    if (!this.stopping.signal.aborted) return;
+    if (this.jobs.isIdle) this.drained.abort();
+    if (this.drained.signal.aborted && !this.jobs.hasHandlers) this.returned.abort();
   }
 
   private succeed(job: Job, delivery: Delivery<Out, In>): void {
@@ -233,7 +258,10 @@ export class Worker<Out, In> {
       return;
     }
     delivery.isSettled = true;
-    const result = job.acknowledgeBatched();
+    this.awaitConfirmation(job, delivery, job.acknowledgeBatched());
+  }
+
+  private awaitConfirmation(job: Job, delivery: Delivery<Out, In>, result: Promise<Failures>): void {
     if (this.acknowledging?.result === result) {
       this.acknowledging.jobs.push(job);
       this.acknowledging.deliveries.push(delivery);
@@ -250,13 +278,26 @@ export class Worker<Out, In> {
     for (const [at, job] of together.jobs.entries()) {
       const [failure, delivery] = [failures.get(job.delivered.id), together.deliveries[at]];
       if (failure === undefined || delivery === undefined) continue;
+      const again = job.acknowledgeAgain(failure);
+      if (again !== undefined) {
+        this.awaitConfirmation(job, delivery, again);
+        continue;
+      }
       job.rejected(failure);
       delivery.isSettled = failure.uncertain;
       this.fail(job, delivery, failure);
     }
   }
 
+  /** Does not wait for the handler, which may never return. */
+  private reportTimeout(job: Job): void {
+    if (job.overdue === undefined || job.answer !== 'none' || job.delivery === undefined) return;
+    this.fail(job, job.delivery as Delivery<Out, In>, job.lost);
+    job.isReported = true;
+  }
+
   private fail(job: Job, delivery: Delivery<Out, In>, error: unknown): void {
+    if (job.isReported) return;
     if (job.erased !== undefined || job.lost?.reason === 'JOB_CANCELLED') {
       job.reportStart();
       job.release();
@@ -273,7 +314,7 @@ export class Worker<Out, In> {
     try {
       this.options.onFailure(error, delivery, kind);
     } catch (thrown) {
-      this.stop({ error: thrown });
+      this.close({ error: thrown });
     }
     if (!job.isOpen) return;
     delivery.isSettled = true;
@@ -288,7 +329,8 @@ export class Worker<Out, In> {
 
   private kindOf(job: Job, error: unknown): FailureKind {
     // Libraries report an aborted signal with errors of any type. A bug shows again when the event is redelivered.
-    if (job.lost !== undefined) return job.isOverdue ? 'timeout' : 'interrupted';
+    if (job.lost !== undefined)
+      return job.overdue === 'timeout' && job instanceof LongJob ? 'run-timeout' : (job.overdue ?? 'interrupted');
     if (job.hasLostLeader) return 'interrupted';
     if (job.lacksSpace && job.isOpen) return 'no-space';
     return this.group.context.closing.aborted && isCancellation(error) ? 'interrupted' : job.answer;

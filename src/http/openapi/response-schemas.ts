@@ -251,7 +251,7 @@ const PROGRESS = {
   releasedKeys: count('ordering keys that those events held'),
 };
 
-const BLOCKED = { blockedReason: text('why deliveries have paused until there is disk space') } as const;
+const BLOCKED = { blockedReason: text('why deliveries wait for disk space or an absent worker') } as const;
 
 export const GROUP = object(
   {

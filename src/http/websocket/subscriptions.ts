@@ -178,6 +178,7 @@ export class GroupSubscription implements Subscription {
       case 'expired':
       case 'changed':
       case 'settings':
+      case 'claims':
         return undefined;
       case 'joined':
         socket.allowSilence(answer.group.settings.ackTimeoutMs);

@@ -52,7 +52,7 @@ export class Proposer<C extends Command, M extends StateMachine> {
   private awaitsSuccessor = false;
   /** Rejects the commands that wait for the next leader if no leader appears in time. */
   private waitTimer: Timer | undefined;
-  private isLeaving = false;
+  isLeaving = false;
   private stopped = false;
 
   constructor(parts: Proposer<C, M>['parts'], queue: AdmissionQueue<C, M>) {

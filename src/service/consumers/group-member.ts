@@ -81,6 +81,12 @@ type RelayedResponse =
       readonly hasLongDelay?: true;
     };
 
+/** Sent on behalf of a worker, which ignores the response because it has no request with this id. */
+const CLAIMS_REQUEST: NumberedSettlement = {
+  ...{ requestId: '0', acknowledged: [], refused: [], extended: [], batch: undefined },
+  ...{ cancelsCredit: true, wantsClaims: true },
+};
+
 /** One consumer's session, on the node that it is connected to. */
 export class MemberSession {
   private readonly options: MemberSessionOptions;
@@ -89,6 +95,8 @@ export class MemberSession {
   /** Set once the node is shutting down. */
   private dismissal: FlotillaError | undefined;
   private defersCommits = false;
+  /** Whether the session is relayed for a worker whose young jobs have no claims yet. */
+  private relaysLateWorker = false;
   /** The number of settlements that are awaiting a response. */
   private openSettlements = 0;
   private onAnswered: () => void = () => undefined;
@@ -137,11 +145,15 @@ export class MemberSession {
       });
   }
 
-  /** Ends the session because the node is shutting down. Deferred acknowledgements get their responses first. */
+  /**
+   * Ends the session because the node is shutting down. Deferred acknowledgements get their responses first, and a
+   * relayed worker the claims with which it keeps its jobs.
+   */
   stop(error: FlotillaError): void {
+    if (this.relaysLateWorker) void this.onRequest({ settlement: CLAIMS_REQUEST, credit: 0 });
     this.dismissal = error;
-    if (!this.defersCommits || this.openSettlements === 0) this.endWith(error);
-    else setTimeout(this.endWith, LIMITS.progressFlushMs, error).unref();
+    if (this.openSettlements === 0 || !(this.defersCommits || this.relaysLateWorker)) this.endWith(error);
+    else setTimeout(this.endWith, this.relaysLateWorker ? LIMITS.closeMs : LIMITS.progressFlushMs, error).unref();
   }
 
   private onRequest(request: MemberRequest): Promise<void> | undefined {
@@ -158,9 +170,10 @@ export class MemberSession {
   private submit(request: MemberRequest): Promise<void> | undefined {
     const { settlement } = request;
     this.defersCommits ||= settlement?.isDeferrable === true;
-    const isLast = this.dismissal !== undefined && settlement !== undefined;
     const blocked = this.joined?.submit(
-      isLast ? { settlement: { ...settlement, isDeferrable: false }, credit: 0 } : request,
+      this.dismissal === undefined
+        ? request
+        : { settlement: settlement && { ...settlement, isDeferrable: false }, credit: 0 },
     );
     // Stop reading from a consumer that does not read its responses.
     return (
@@ -198,9 +211,11 @@ export class MemberSession {
       requireAccess(stream, group, { caller, operation: OPERATIONS.consume, streamName: name, scope });
       requireOpenGroup(stream, group);
     };
-    const worker = request.worker && {
-      id: `${caller.accountRef ?? ''} ${request.worker.id}`,
-      claims: request.worker.claims,
+    const given = request.worker ?? request.lateWorker;
+    const worker = given && {
+      id: `${caller.accountRef ?? ''} ${given.id}`,
+      claims: given.claims,
+      isLate: request.worker === undefined,
       isInProcess: isInProcess(caller),
       authorize,
     };
@@ -249,6 +264,7 @@ export class MemberSession {
       ...(tracksLeases && {
         kind: 'tracking',
         expired: (ids) => void this.send({ kind: 'expired', ids }),
+        claims: (claims) => void this.send({ kind: 'claims', claims }),
         erased: (erasedIds) => void this.send({ kind: 'expired', ids: [], erasedIds }),
         cancelled: (id) => void this.send({ kind: 'expired', ids: [id], isCancelled: true }),
         changed: (ackTimeoutMs) => void this.send({ kind: 'changed', ackTimeoutMs }),
@@ -310,6 +326,7 @@ export class MemberSession {
         return undefined;
       },
     };
+    this.relaysLateWorker = request.lateWorker !== undefined;
     void this.follow(relay, stream);
     if (stream !== undefined) void this.endWithLeadership(stream, to, leaving.signal);
   }
@@ -403,17 +420,20 @@ export class MemberSession {
   }
 }
 
-function checkJoin({ consumerName = '', worker, tracksLeases }: JoinRequest): void {
+function checkJoin({ consumerName = '', tracksLeases, ...request }: JoinRequest): void {
   if (consumerName.length > LIMITS.consumerNameLength || hasControls(consumerName))
     throw invalidArgument(
       `join.consumer_name: must be at most ${LIMITS.consumerNameLength} characters, without control characters`,
     );
+  const worker = request.worker ?? request.lateWorker;
   if (worker === undefined) return;
-  if (tracksLeases !== true) throw invalidArgument('join.worker: requires tracks_leases');
+  if (request.worker && request.lateWorker) throw invalidArgument('join.late_worker: cannot be combined with worker');
+  const field = request.worker === undefined ? 'join.late_worker' : 'join.worker';
+  if (tracksLeases !== true) throw invalidArgument(`${field}: requires tracks_leases`);
   if (worker.id === '' || worker.id.length > LIMITS.workerIdLength)
-    throw invalidArgument(`join.worker.id: must have 1 to ${LIMITS.workerIdLength} characters`);
+    throw invalidArgument(`${field}.id: must have 1 to ${LIMITS.workerIdLength} characters`);
   if (worker.claims.length > LIMITS.groupMemberEvents)
-    throw invalidArgument(`join.worker.claims: exceeds the limit of ${LIMITS.groupMemberEvents} jobs per consumer`);
+    throw invalidArgument(`${field}.claims: exceeds the limit of ${LIMITS.groupMemberEvents} jobs per consumer`);
 }
 
 /** Adapts a call relayed by another node to a `MemberStream`. */

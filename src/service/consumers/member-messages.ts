@@ -1,6 +1,6 @@
 import type { FlotillaError } from '../../base/index.js';
 import type { GroupSettings } from '../../state-machines/stream/index.js';
-import type { Delivery, Settlement, WorkerJoined } from '../../stream/index.js';
+import type { Delivery, Settlement, WorkerJoin, WorkerJoined } from '../../stream/index.js';
 import type { NewBatch, Receipt } from '../produce/append-admission.js';
 import type { GroupInfo } from './group-info.js';
 import type { JobResponse } from './responses.js';
@@ -24,7 +24,8 @@ export interface JoinRequest {
   readonly tracksLeases?: boolean;
   readonly followsChanges?: boolean;
   readonly consumerName?: string;
-  readonly worker?: { readonly id: string; readonly claims: readonly string[] } | undefined;
+  readonly worker?: Pick<WorkerJoin, 'id' | 'claims'> | undefined;
+  readonly lateWorker?: Pick<WorkerJoin, 'id' | 'claims'> | undefined;
 }
 
 /** A message from a consumer. */
@@ -61,6 +62,8 @@ export type MemberAnswer =
       readonly skipped?: number;
       readonly blockedReason?: string;
     }
+  /** Sent only to consumers that set `lateWorker`. */
+  | { readonly kind: 'claims'; readonly claims: readonly (readonly [deliveryId: number, claim: string])[] }
   | { readonly kind: 'deliveries'; readonly deliveries: readonly Delivery[] }
   | {
       readonly kind: 'settled';

@@ -40,6 +40,7 @@ import type { Job } from './base/jobs.js';
 import type { AppendProgress } from './base/progress-committer.js';
 import { type CountedLog, findsMatch } from './base/tally.js';
 import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
+import { Handover } from './running/handover.js';
 import { haveSameFilterAndOrder, LocalGroup, unknownGroup } from './running/local-group.js';
 import type { PullConsumer, PullLimits } from './running/pull-consumer.js';
 import type { Runner, RunnerStats } from './running/runner.js';
@@ -69,6 +70,7 @@ type IsVisible = (event: { readonly namespace: string }) => boolean;
 
 /** Manages the consumer groups of a stream on this node. They run only on the stream's leader. */
 export class Consumers {
+  readonly handover: Handover;
   readonly unfinished: UnfinishedEvents;
   readonly single: SingleJobs;
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun' | 'activeVersion'> & {
@@ -98,6 +100,9 @@ export class Consumers {
     this.options = options;
     this.append = append;
     this.running = new RunningGroups(options);
+    this.handover = new Handover(options.clock, () =>
+      [...this.running.all.values()].flatMap(({ runner }) => runner ?? []),
+    );
     this.unfinished = new UnfinishedEvents(this.log, options.clock);
     this.single = new SingleJobs({
       ...options,
@@ -130,7 +135,12 @@ export class Consumers {
   /** Like {@link statsOf}, but waits up to `waitMs` for the backlog to be counted. */
   async count(state: ConsumerGroup, waitMs: number): Promise<ConsumerGroupStats> {
     const local = this.localOf(state);
-    const stats = { ...local.runnerStats(state), ...(await local.backlogOf(state).count(state, waitMs)) };
+    const blockedReason = local.workers.waitReason;
+    const stats = {
+      ...(blockedReason && { blockedReason }),
+      ...local.runnerStats(state),
+      ...(await local.backlogOf(state).count(state, waitMs)),
+    };
     if (local.runner !== undefined) return stats;
     // Without a runner the keys are unknown, but a held key normally has one parked event.
     const heldKeys = state.settings.holdOnPark ? stats.parked : 0;
@@ -220,6 +230,7 @@ export class Consumers {
       log: this.log,
       append: (...entry) => this.append(...entry),
       electedMs: () => this.electedMs ?? this.options.clock.nowMs(),
+      handover: this.handover,
       onAhead: this.running.schedulePositions,
       onStopped: () => this.running.all.delete(name),
     });
@@ -422,7 +433,7 @@ export class Consumers {
   async join(name: string, port: ConsumerPort, worker?: WorkerJoin): Promise<ConsumerHandle> {
     // Ensures that a new leader has applied all entries from earlier terms.
     await this.options.group.confirmReadIndex();
-    if (worker !== undefined) {
+    if (worker !== undefined && (worker.isLate !== true || worker.claims.length > 0)) {
       const state = this.stateOf(name);
       worker.authorize();
       const runner = (): Promise<Runner> => this.runnerOf(name);
@@ -431,7 +442,10 @@ export class Consumers {
     }
     for (;;) {
       const runner = await this.runnerOf(name);
-      if (!runner.isSuspended) return runner.join(port);
+      if (runner.isSuspended) continue;
+      if (worker === undefined) return runner.join(port);
+      worker.authorize();
+      return runner.joinWorker(port, worker).handle;
     }
   }
 

@@ -1,4 +1,4 @@
-import { ignoreFailure } from '../../base/index.js';
+import { ignoreFailure, LIMITS } from '../../base/index.js';
 import type { ConsumerGroup } from '../../state-machines/stream/index.js';
 import type { ScannedLog } from '../lookup/log-scan.js';
 import type { ConsumerHandle, ConsumerPort, WorkerJoin } from './base/consumer.js';
@@ -25,10 +25,9 @@ export function joinWorker(group: JoinedGroup, port: ConsumerPort, worker: Worke
 
 async function joinNow(group: JoinedGroup, port: ConsumerPort, worker: WorkerJoin): Promise<ConsumerHandle> {
   const { state, local, log } = group;
-  const { id, claims } = worker;
-  const leave = (): Promise<void> => local.workers.leave(id);
+  const { id, claims, isLate } = worker;
   try {
-    const record = await local.workers.enter(worker, workerLeaseMsOf(state.settings));
+    const record = await local.workers.enter(worker, isLate ? LIMITS.workerLeaseMs : workerLeaseMsOf(state.settings));
     const signer = { secret: record.secret, generation: state.generation };
     // An answer of the last session may still fail, which leaves its job with the worker.
     if (claims.length > 0) await local.runner?.drain();
@@ -42,19 +41,10 @@ async function joinNow(group: JoinedGroup, port: ConsumerPort, worker: WorkerJoi
     const { generation } = log.group.state.machine.groups.get(state.name) ?? {};
     if (generation !== state.generation || !local.workers.has(record) || runner !== local.runner)
       throw changedGroup(state.name);
-    const { handle, deliveryIds } = runner.rejoin(port, record, jobs);
-    let left: Promise<void> | undefined;
-    return {
-      ...handle,
-      worker: { leaseMs: record.leaseMs, deliveryIds, cancelled },
-      leave: () => {
-        void handle.leave();
-        left ??= leave();
-        return left;
-      },
-    };
+    const { handle, deliveryIds } = runner.joinWorker(port, worker, { record, jobs });
+    return { ...handle, worker: { leaseMs: record.leaseMs, deliveryIds, cancelled } };
   } catch (error) {
-    void leave();
+    void local.workers.leave(id);
     throw error;
   }
 }

@@ -143,7 +143,7 @@ test('a consumer uses a third node when the leader and another node are unreacha
         joins.push(leaderOnly);
         if (leaderOnly) throw new FlotillaError('NOT_LEADER', 'elsewhere', { leader: `127.0.0.1:${leaderPort}` });
         void stream.send(response('joined', GROUP));
-        const deliveries = [{ deliveryId: 7, attempt: 1, event: EVENT }];
+        const deliveries = [{ deliveryId: 7, attempt: 1, event: EVENT, claim: '' }];
         return stream.send(response('deliveries', { deliveries }));
       }
       if (request?.$case !== 'settlement') return undefined;
@@ -240,7 +240,7 @@ test('an acknowledgement that a responsive node never confirms has an unknown ou
   const address = await serve(context, async (stream) => {
     const send = ($case, value) => stream.send(response($case, value, { tracksLeases: true, followsChanges: true }));
     await send('joined', GROUP);
-    await send('deliveries', { deliveries: [{ deliveryId: 7, attempt: 1, event: EVENT }] });
+    await send('deliveries', { deliveries: [{ deliveryId: 7, attempt: 1, event: EVENT, claim: '' }] });
     await stream.receive(({ request }) =>
       request?.$case === 'settlement' && request.value.answers.length === 0
         ? send('settled', { requestId: request.value.requestId, expiredIds: [] })

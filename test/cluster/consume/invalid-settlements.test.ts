@@ -57,6 +57,7 @@ async function joinAndSettle(
           value: {
             requestId,
             cancelCredit: false,
+            wantsClaims: false,
             answers: outcomes.map((outcome) => ({ deliveryId, more: 0, outcome })),
             append: stream === undefined ? undefined : appendTo(stream),
           },

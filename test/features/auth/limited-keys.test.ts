@@ -95,6 +95,7 @@ test('a restricted API key stays within its permissions', async (context) => {
           const answers = [{ deliveryId, more: 0, outcome: { $case: 'done', value: true } as const }];
           const value = {
             cancelCredit: false,
+            wantsClaims: false,
             requestId: '1',
             answers,
             append: { ...append, packed: undefined, producer: undefined, idempotencyKey: '', contentDigest: undefined },

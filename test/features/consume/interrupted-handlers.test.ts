@@ -80,7 +80,8 @@ test('a handler that times out is reported, and so is its first error', async (c
   await third.promise;
   await cluster.client.close();
   await running;
-  assert.deepEqual(errors, ['AbortError: The operation was aborted', 'TypeError: a bug']);
+  assert.match(errors[0], /the handler did not finish within 300 ms/);
+  assert.deepEqual(errors.slice(1), ['TypeError: a bug']);
 });
 
 for (const form of ['handler', 'loop'])

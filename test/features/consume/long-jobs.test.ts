@@ -186,7 +186,8 @@ test(
     const group = client.group('g', { glob: '/jobs/*', ackTimeoutMs: 400 });
     const stop = startWorker(group, block, { ...LONG, onFailure: undefined });
     await reaches(group, { acknowledged: 1 });
-    assert.match(warnings.join(), /raise maxRunMs, and do not block the event loop/);
+    assert.match(warnings.join(), /the event loop was blocked until its lease ended/);
+    assert.doesNotMatch(warnings.join(), /maxRunMs/);
     await stop();
   }),
 );

@@ -27,6 +27,8 @@ export interface TestConsumer {
   readonly handle: ConsumerHandle;
   /** Deliveries that the test has not taken yet. */
   readonly inbox: Delivery[];
+  /** By delivery id, the claims that a worker has received after their deliveries. */
+  readonly claims: Map<number, string>;
 }
 
 /** The consumer group `a` on in-memory nodes. */
@@ -87,10 +89,14 @@ export class TestGroup {
 
   async join(credit = 1000, kind?: ConsumerPort['kind'], worker?: WorkerJoin): Promise<TestConsumer> {
     const inbox: Delivery[] = [];
+    const claims = new Map<number, string>();
     const port: ConsumerPort = {
       address: '',
       kind,
       deliver: (some) => void inbox.push(...some),
+      claims: (all) => {
+        for (const [id, claim] of all) claims.set(id, claim);
+      },
       follows: () => true,
       ended: () => undefined,
     };
@@ -98,7 +104,7 @@ export class TestGroup {
     const handle = await (worker ? this.finish(joining) : this.run(joining));
     handle.grant(credit);
     await this.cluster.settle();
-    return { handle, inbox };
+    return { handle, inbox, claims };
   }
 
   async settle({ handle }: TestConsumer, answers: Partial<Settlement>): Promise<void> {
@@ -170,6 +176,13 @@ export class TestGroup {
     const selector = compileErasureSelector({ filter: { globs: [glob] } });
     const erasing = this.stream.eraser.erase({ selector, account: '', reason: '' });
     await Promise.all([erasing, this.cluster.advance(500)]);
+  }
+
+  async transfer(): Promise<void> {
+    const to = (this.leader % 3) + 1;
+    await this.finish(this.stream.group.transferLeadership(1000, actorId(to)));
+    this.leader = to;
+    await this.cluster.propagateCommit();
   }
 
   async failOver(): Promise<void> {

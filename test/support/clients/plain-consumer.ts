@@ -92,6 +92,7 @@ export class PlainConsumer {
       const done = { deliveryId: delivery.deliveryId, more: 0, outcome: { $case: 'done', value: true } } as const;
       const value = {
         cancelCredit: false,
+        wantsClaims: false,
         requestId: String(++this.lastRequest),
         answers: [done],
         append: undefined,

@@ -24,7 +24,7 @@ import {
   withMissedDropped,
   withSettled,
 } from './filter-ledger.js';
-import type { GroupChange, GroupProgress, LedgerChange, Unparking } from './group-records.js';
+import type { GroupChange, GroupProgress, LedgerChange, Unparking, WorkersChange } from './group-records.js';
 import {
   type ConsumerGroup,
   type FailedEvent,
@@ -32,7 +32,6 @@ import {
   type GroupSettings,
   groupKey,
   isWebhook,
-  type RecordedWorker,
   rateLimitOf,
   settledThrough,
   type WebhookGroup,
@@ -400,9 +399,14 @@ function afterLedgerChange(group: StoredGroup, change: LedgerChange, sha256: Sha
 
 function withWorkers(
   { workers: before = [], ...group }: StoredGroup,
-  { removed, added }: { readonly removed: readonly string[]; readonly added?: RecordedWorker },
+  { removed, added, absent }: WorkersChange,
 ): StoredGroup {
-  const workers = before.filter(({ id }) => !removed.includes(id)).concat(added ?? []);
+  const left = new Map(absent);
+  const counted = before.map((worker) => {
+    const leftMs = left.get(worker.id);
+    return leftMs === undefined ? worker : { ...worker, leftMs };
+  });
+  const workers = counted.filter(({ id }) => !removed.includes(id)).concat(added ?? []);
   return workers.length === 0 ? group : { workers, ...group };
 }
 

@@ -99,7 +99,7 @@ export type GroupChange =
       readonly expiring?: readonly number[];
       readonly plannedLoss?: PlannedLoss;
       /** Removes the records with these ids, and then adds one. All other fields are ignored. */
-      readonly workers?: { readonly removed: readonly string[]; readonly added?: RecordedWorker };
+      readonly workers?: WorkersChange;
       /** See {@link ERROR_ERASURE_MARK}. */
       readonly erasesErrors?: true;
     }
@@ -135,4 +135,11 @@ export function encodeProgress(progress: GroupProgress): Uint8Array {
 
 export function decodeProgress(payload: Uint8Array): GroupProgress {
   return decodeContent<GroupProgress>('the progress of a group', payload);
+}
+
+export interface WorkersChange {
+  readonly removed: readonly string[];
+  readonly added?: RecordedWorker;
+  /** By id, the new `RecordedWorker.leftMs`. */
+  readonly absent?: readonly (readonly [id: string, leftMs: number])[];
 }

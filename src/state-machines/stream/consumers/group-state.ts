@@ -56,6 +56,8 @@ export interface RecordedWorker {
   readonly incarnation: string;
   /** The embedded store in whose process the worker runs. `run` differs each time that the store is opened. */
   readonly host?: { readonly actor: number; readonly run: string };
+  /** Set while the worker is absent: how much longer it may still run jobs. A duration, because clocks may differ. */
+  readonly leftMs?: number;
 }
 
 /** The replicated state of a consumer group. */

@@ -21,6 +21,8 @@ export interface WorkerJoin {
   readonly id: string;
   /** The claims of the jobs that it is running. */
   readonly claims: readonly string[];
+  /** Whether the worker is recorded only while it has long jobs. */
+  readonly isLate?: boolean;
   /** Whether the worker is a client of the embedded store that this node is. */
   readonly isInProcess?: boolean;
   /** Throws unless the caller may join. Called before anything is stored. */
@@ -57,6 +59,8 @@ export interface ConsumerPort {
   readonly kind?: 'tracking' | 'pool' | undefined;
   /** Returns a promise for backpressure: the consumer gets nothing more until it resolves. Never rejects. */
   deliver(deliveries: readonly Delivery[]): Promise<void> | undefined;
+  /** Called with the claims of a worker that is recorded late. They replace the earlier ones. */
+  claims?(claims: readonly (readonly [deliveryId: number, claim: string])[]): void;
   /** Called when leases have timed out. */
   expired?(ids: readonly number[]): void;
   /** Called when the events of held deliveries were erased. Leases remain valid. */
@@ -109,6 +113,8 @@ export interface Settlement {
   readonly held?: readonly number[] | undefined;
   /** Whether nobody waits for `acknowledged` to be committed, so that it can share a later log entry. */
   readonly isDeferrable?: boolean | undefined;
+  /** Asks for the claims of a worker that is recorded late. */
+  readonly wantsClaims?: boolean | undefined;
   /** Cancels the consumer's unused credit. */
   readonly cancelsCredit?: boolean | undefined;
   /** Appended atomically with the acknowledgements. */
@@ -160,7 +166,12 @@ export class ConsumerState {
   readonly port: ConsumerPort;
   /** Unique among the consumers of one `Runner`. */
   readonly id: number;
-  readonly worker: SessionWorker | undefined;
+  /** Set while the consumer is a recorded worker. */
+  worker: SessionWorker | undefined = undefined;
+  /** Whether it is recorded only while it has long jobs. Its deliveries then carry no claims. */
+  isLate = false;
+  /** The lease on which the renewals of such a worker rely, even if `ackTimeoutMs` is lowered. */
+  minLeaseMs = 0;
   /** The number of events that the consumer holds. */
   inFlight = 0;
   /** The part of `inFlight` whose acknowledgements are deferred. */
@@ -185,8 +196,7 @@ export class ConsumerState {
   /** The number of the newest delivery that the consumer has settled. */
   lastAnswered = 0;
 
-  constructor(port: ConsumerPort, id: number, worker?: SessionWorker) {
-    this.worker = worker;
+  constructor(port: ConsumerPort, id: number) {
     this.port = port;
     this.id = id;
   }

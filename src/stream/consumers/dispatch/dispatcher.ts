@@ -152,7 +152,10 @@ export class DeliveryDispatcher {
 
   newLease(member: ConsumerState, isStarted: boolean): Lease {
     const graceMs = member.port.kind === 'tracking' ? LIMITS.leaseGraceMs : 0;
-    const leaseMs = member.worker?.leaseMs ?? this.settings.ackTimeoutMs;
+    const { ackTimeoutMs } = this.settings;
+    const leaseMs = member.isLate
+      ? Math.max(ackTimeoutMs, member.minLeaseMs)
+      : (member.worker?.leaseMs ?? ackTimeoutMs);
     return { member, untilMs: this.options.clock.nowMs() + leaseMs + graceMs, isStarted };
   }
 
@@ -298,9 +301,10 @@ export class DeliveryDispatcher {
     const { leases } = this.options;
     if (member.port.kind === 'pool') member.limit = Number.POSITIVE_INFINITY;
     const lease = this.newLease(member, false);
+    const signer = member.isLate ? undefined : member.worker;
     const deliveries = events.sort(byCounter).map((open): Delivery => {
       const delivery = { id: leases.grant(open, lease), attempt: open.attempt, event: open.event };
-      return member.worker ? { claim: member.worker.claimFor(delivery.id), ...delivery } : delivery;
+      return signer ? { claim: signer.claimFor(delivery.id), ...delivery } : delivery;
     });
     this.limiter?.sent(events, member);
     const taken = member.port.deliver(deliveries);

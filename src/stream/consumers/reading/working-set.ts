@@ -14,6 +14,7 @@ import { DeliveryHistory } from '../base/delivery-history.js';
 import { JobIndex } from '../base/job-index.js';
 import type { OpenEvent } from '../base/open-event.js';
 import type { ProgressCommitter } from '../base/progress-committer.js';
+import type { WorkerRecords } from '../base/worker-records.js';
 import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
 import { Lanes } from '../dispatch/lanes.js';
 import { ParkedHolds } from '../dispatch/parked-holds.js';
@@ -27,6 +28,7 @@ export type SourceOptions = Pick<
 > & {
   /** Schedules a call of {@link WorkingSet.commitPosition} for all of the stream's consumer groups. */
   readonly onAhead: () => void;
+  readonly workers: Pick<WorkerRecords, 'fencedMs'>;
 };
 
 export interface WorkingSetOptions {
@@ -226,7 +228,8 @@ export class WorkingSet {
   }
 
   /** Queues an event after a delay, or closes it if this object must not be delivered again. */
-  redeliverAfter(delayMs: number, open: OpenEvent): void {
+  redeliverAfter(wantedMs: number, open: OpenEvent): void {
+    const delayMs = Math.max(wantedMs, this.source.workers.fencedMs(open));
     if (this.options.signal.aborted) {
       open.moveTo('closed');
       return;
@@ -252,7 +255,8 @@ export class WorkingSet {
   }
 
   /** Ends the backoff of the matching events, and returns their number. */
-  retryNow(matches: (open: OpenEvent) => boolean, among?: readonly OpenEvent[]): number {
+  retryNow(isSelected: (open: OpenEvent) => boolean, among?: readonly OpenEvent[]): number {
+    const matches = (open: OpenEvent): boolean => isSelected(open) && this.source.workers.fencedMs(open) === 0;
     const { backoffs } = this;
     const loaded = backoffs.take((open) => !open.isUnloaded && matches(open), among);
     for (const open of loaded) this.redeliverAfter(0, open);
@@ -350,6 +354,7 @@ export class WorkingSet {
     this.cancelled = stored;
     for (const open of events) {
       if (histories.size > 0) open.history = histories.get(open.key);
+      if (this.source.workers.fencedMs(open) > 0) open.requireHistory();
       if (cancelled.length + stored.length > 0) open.isCancelled = isIn(cancelled, open.key) || isIn(stored, open.key);
       if (carried.isSettled(open)) this.dropDuplicate(open);
       else if (lanes.add(open)) this.redeliverWhenDue(open);
@@ -393,8 +398,9 @@ export class WorkingSet {
 
   private readonly isDelayed = (open: OpenEvent): boolean => open.isCancelled || this.delayOf(open) > 0;
 
-  private delayOf({ history }: OpenEvent): number {
-    return history === undefined ? 0 : history.retryAtMs - this.source.clock.nowMs();
+  private delayOf(open: OpenEvent): number {
+    const { clock, workers } = this.source;
+    return open.history === undefined ? 0 : Math.max(open.history.retryAtMs - clock.nowMs(), workers.fencedMs(open));
   }
 
   private redeliverWhenDue(open: OpenEvent): void {

@@ -88,7 +88,9 @@ export function statusOf(
 ): Status {
   const { attempt, history, lease } = open;
   const common = { attempt, lastError: history?.lastError ?? '', nextTryMs: 0, consumer: '' };
-  if (lease !== undefined)
+  // A worker holds a job back while its handler for an earlier attempt hangs.
+  const isUnstarted = lease?.isStarted === false && lease.member.port.kind === 'tracking';
+  if (lease !== undefined && !(isUnstarted && history?.lastMember === lease.member))
     return { state: 'running', ...common, consumer: lease.member.port.name || lease.member.port.address };
   if (history?.declinedBy !== undefined && dispatcher.areAll(history.declinedBy))
     return { state: 'declined', reason: 'consumer', ...common };

@@ -22,7 +22,9 @@ import { PullConsumer, type PullConsumerOptions } from './pull-consumer.js';
 import { changedGroup, Runner, type RunnerOptions, type RunnerStats } from './runner.js';
 import type { Cancelling } from './settlements.js';
 
-export interface LocalGroupOptions extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun'> {
+export interface LocalGroupOptions
+  extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun' | 'activeVersion'> {
+  readonly handover: RunnerOptions['handover'];
   readonly deferred: DeferredProgress;
   readonly log: CountedLog;
   readonly matcher: RunnerOptions['matcher'];
@@ -74,7 +76,8 @@ export class LocalGroup {
     this.options = options;
     this.workers = new WorkerRecords(name, {
       ...options,
-      holders: () => this.runner?.workerLeases.holders ?? new Set(),
+      holders: () => new Set(this.runner?.workerLeases.recorded.map(({ workerId }) => workerId)),
+      onUnfenced: (jobCounters) => this.runner?.unfence(jobCounters),
       onComplete: () => this.runner?.wake(),
     });
   }
@@ -229,7 +232,7 @@ export class LocalGroup {
 
   /** `run` numbers the runners of the stream. */
   startRunner(state: ConsumerGroup, run: number): Runner {
-    const { group, clock, budget, log, deferred, matcher, onAhead } = this.options;
+    const { group, clock, budget, log, deferred, matcher, onAhead, handover } = this.options;
     // Wait for the previous runner's progress writes. Otherwise an event whose acknowledgement is in flight would be
     // redelivered and acknowledged twice.
     if (this.isWriting)
@@ -242,7 +245,7 @@ export class LocalGroup {
     workers.elected();
     const skips = this.skipsOf(state);
     const runner: Runner = new Runner({
-      ...{ group: state, term: group.term, clock, log, skips, deferred, matcher, onAhead, workers },
+      ...{ group: state, term: group.term, clock, log, skips, deferred, matcher, onAhead, workers, handover },
       // Delivery ids have 53 bits: 13 for the term, 8 for the runner and 32 for a sequence number.
       firstDelivery: (group.term % 2 ** 13) * 2 ** 40 + (run % 2 ** 8) * 2 ** 32,
       append: (...entry) => this.appendFor(runner, ...entry),
@@ -253,7 +256,7 @@ export class LocalGroup {
         this.running = undefined;
         this.stoppedWriters.add(runner);
         skips.restart();
-        workers.leasesLost();
+        workers.leasesLost(runner.workerLeases.recorded, this.state?.generation !== state.generation);
         this.options.onStopped();
       },
     });

@@ -18,13 +18,19 @@ import {
   rateLimitOf,
 } from '../../../state-machines/stream/index.js';
 import type { DeferredProgress } from '../../base/deferred-progress.js';
-import { type ConsumerHandle, type ConsumerPort, ConsumerState } from '../base/consumer.js';
+import {
+  type ConsumerHandle,
+  type ConsumerPort,
+  ConsumerState,
+  type SessionWorker,
+  type WorkerJoin,
+} from '../base/consumer.js';
 import { type Job, selecting } from '../base/jobs.js';
 import type { OpenEvent } from '../base/open-event.js';
 import { type AppendProgress, ProgressCommitter } from '../base/progress-committer.js';
 import { SpacePause } from '../base/space-pause.js';
 import { type WorkerRecords, workerLeaseMsOf } from '../base/worker-records.js';
-import { type ClaimedJob, claimFor } from '../dispatch/claims.js';
+import { claimFor } from '../dispatch/claims.js';
 import { DeliveryDispatcher } from '../dispatch/dispatcher.js';
 import { Lanes } from '../dispatch/lanes.js';
 import { DeliveryLeases } from '../dispatch/leases.js';
@@ -35,7 +41,7 @@ import { loadEvents, nextToLoad } from '../reading/unloaded-events.js';
 import { type SourceOptions, WorkingSet } from '../reading/working-set.js';
 import { type JobQuery, listJobs, type Status, statusOf } from './job-list.js';
 import { Settlements, type SettlementsOptions } from './settlements.js';
-import { WorkerLeases } from './worker-leases.js';
+import { type Claimed, WorkerLeases } from './worker-leases.js';
 
 export interface RunnerOptions extends SourceOptions {
   readonly term: Term;
@@ -44,6 +50,8 @@ export interface RunnerOptions extends SourceOptions {
   readonly append: AppendProgress;
   readonly deferred: DeferredProgress;
   readonly workers: WorkerRecords;
+  /** While it is active, nothing is delivered. */
+  readonly handover: { readonly isActive: boolean };
   readonly cancelling: SettlementsOptions['cancelling'];
   /** The window outlives the runner, so that a reset or a time without consumers allows no extra deliveries. */
   readonly rateWindow: (group: ConsumerGroup) => RateWindow;
@@ -65,7 +73,7 @@ export interface RunnerStats {
   readonly heldKeys?: number;
   /** Set if waiting jobs leave no room for new events. */
   readonly isFull?: true;
-  /** Why deliveries have paused until there is disk space. */
+  /** Why deliveries have paused until there is disk space, or until an absent worker's lease has ended. */
   readonly blockedReason?: string;
 }
 
@@ -138,11 +146,23 @@ export class Runner {
       workingSet: this.workingSet,
       ...shared,
     });
-    const { workingSet, settlements } = this;
-    const stateAt = (counter: number): ConsumerGroup | undefined =>
-      options.log.group.state.machine.groups.byCounter(group.name)?.(counter);
-    const records = options.workers;
-    this.workerLeases = new WorkerLeases({ records, leases, dispatcher, settlements, workingSet, stateAt });
+    this.workerLeases = this.newWorkerLeases();
+  }
+
+  private newWorkerLeases(): WorkerLeases {
+    const { leases, dispatcher, settlements, workingSet } = this;
+    const { clock, log, group, term, workers: records } = this.options;
+    const sign = ({ id, leaseMs, secret }: RecordedWorker): SessionWorker => {
+      const signer = { secret, generation: group.generation };
+      const open = (delivery: number): OpenEvent => present(leases.get(delivery), 'no such lease');
+      return { id, leaseMs, claimFor: (delivery) => claimFor(signer, open(delivery), term, delivery) };
+    };
+    return new WorkerLeases({
+      ...{ clock, records, leases, dispatcher, settlements, workingSet, sign },
+      stateAt: (counter) => log.group.state.machine.groups.byCounter(group.name)?.(counter),
+      confirmLeadership: () => log.group.confirmReadIndex(),
+      isJoined: (member) => dispatcher.members.has(member),
+    });
   }
 
   start(): void {
@@ -317,28 +337,11 @@ export class Runner {
     return this.admit(new ConsumerState(port, ++this.joins));
   }
 
-  /** Joins a recorded worker. The ids are those of {@link WorkerLeases.claim}. */
-  rejoin(
-    port: ConsumerPort,
-    { id, leaseMs, secret }: RecordedWorker,
-    jobs: readonly (ClaimedJob | undefined)[],
-  ): { readonly handle: ConsumerHandle; readonly deliveryIds: number[] } {
-    const { group, term } = this.options;
-    const signer = { secret, generation: group.generation };
-    for (const earlier of this.dispatcher.members) if (earlier.worker?.id === id) this.dismiss(earlier);
-    const member = new ConsumerState(port, ++this.joins, {
-      id,
-      leaseMs,
-      claimFor: (delivery) => claimFor(signer, present(this.leases.get(delivery), 'no such lease'), term, delivery),
-    });
-    const handle = this.admit(member);
-    let isConfirmed = false;
-    const settle: ConsumerHandle['settle'] = (settlement) => {
-      if (!isConfirmed && this.dispatcher.members.has(member)) this.workerLeases.confirm(member, id);
-      isConfirmed = true;
-      return handle.settle(settlement);
-    };
-    return { handle: { ...handle, settle }, deliveryIds: this.workerLeases.claim(member, id, jobs) };
+  /** The returned handle takes over the entry in `WorkerRecords` that comes with `claimed`. */
+  joinWorker(port: ConsumerPort, worker: WorkerJoin, claimed?: Claimed): ReturnType<WorkerLeases['join']> {
+    for (const earlier of this.dispatcher.members) if (earlier.worker?.id === worker.id) this.dismiss(earlier);
+    const member = new ConsumerState(port, ++this.joins);
+    return this.workerLeases.join(member, this.admit(member), worker, claimed);
   }
 
   /** Resolves when the outcomes that are being committed have succeeded or failed. */
@@ -349,6 +352,11 @@ export class Runner {
   /** Call when the last awaited worker has returned. */
   wake(): void {
     this.workingSet.wake();
+  }
+
+  /** Call when no worker can be running these jobs from before a reset any longer. */
+  unfence(jobCounters: ReadonlySet<number>): void {
+    this.workingSet.retryNow(({ jobCounter }) => jobCounters.has(jobCounter));
   }
 
   private admit(member: ConsumerState): ConsumerHandle {
@@ -386,7 +394,8 @@ export class Runner {
     this.space.update();
     if (settings === dispatcher.settings && isPaused === this.isPaused) return;
     const isRenewedDifferently = workerLeaseMsOf(settings) !== workerLeaseMsOf(dispatcher.settings);
-    for (const member of dispatcher.members) if (member.worker && isRenewedDifferently) this.dismiss(member);
+    for (const member of dispatcher.members)
+      if (member.worker && !member.isLate && isRenewedDifferently) this.dismiss(member);
     dispatcher.settings = settings;
     this.isPaused = isPaused;
     this.limitRate(group);
@@ -441,13 +450,14 @@ export class Runner {
       });
   }
 
-  private plan(): void {
+  /** Schedules a dispatch. */
+  plan(): void {
     if (this.dispatcher.isEmpty) this.workingSet.wake();
     else this.dispatchTask.schedule();
   }
 
   private dispatch(): void {
-    const isPaused = this.isPaused || this.space.reason !== undefined;
+    const isPaused = this.isPaused || this.space.reason !== undefined || this.options.handover.isActive;
     if (isPaused) this.dispatcher.limiter?.reservations?.want(0);
     if (this.isSuspended || isPaused) return;
     this.dispatcher.dispatch();

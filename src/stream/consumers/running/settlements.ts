@@ -94,7 +94,8 @@ export class Settlements {
     const acknowledging = isEmpty ? undefined : this.commitAcknowledged(member, settled, settlement, refusing);
     if (refusing !== undefined) await Promise.all([acknowledging, refusing]);
     const place = await acknowledging;
-    if (member.worker !== undefined && extended.length > 0) await this.confirmRenewal();
+    if (extended.length > 0 && (member.worker !== undefined || settlement.wantsClaims === true))
+      await this.confirmRenewal();
     if (expired.length > 0) throw new ExpiredDeliveries(expired);
     return place;
   }
@@ -277,7 +278,7 @@ export class Settlements {
 
   /** Handles a negative acknowledgement. Resolves when the outcome is committed. */
   private async nack(open: OpenEvent, refusal: Nack, report?: AttemptReport): Promise<void> {
-    const { backoffMs, backoffMaxMs, maxDeliveries, ackTimeoutMs } = this.dispatcher.settings;
+    const { backoffMs, maxDeliveries, ackTimeoutMs } = this.dispatcher.settings;
     const { member } = leaseOf(open);
     this.leases.end(open);
     this.dispatcher.limiter?.started([open]);
@@ -301,12 +302,12 @@ export class Settlements {
     if (refusal.error !== undefined) history.lastError = shortReason(refusal.error);
     if (refusal.parkedFor !== undefined || (history.failures >= maxDeliveries && report?.pausedFor === undefined))
       await this.park(open, refusal.parkedFor ?? history.parkingReason, report);
-    else
-      await this.retry(
-        open,
-        refusal.retryMs ?? Math.min(backoffMaxMs, backoffMs * 2 ** (history.failures - 1)),
-        report,
-      );
+    else await this.retry(open, refusal.retryMs ?? this.backoffAfter(history.failures), report);
+  }
+
+  private backoffAfter(failures: number): number {
+    const { backoffMs, backoffMaxMs } = this.dispatcher.settings;
+    return Math.min(backoffMaxMs, backoffMs * 2 ** (failures - 1));
   }
 
   private isExcused(open: OpenEvent): boolean {
@@ -332,8 +333,9 @@ export class Settlements {
     for (const open of lost) {
       const { failures, parkingReason } = open.requireHistory();
       const isLast = charged.has(open) && failures >= this.dispatcher.settings.maxDeliveries;
+      const afterMs = charged.has(open) && cause === 'timeout' ? this.backoffAfter(failures) : 0;
       // If the write fails, the event is still redelivered, and the next leader counts one attempt less.
-      (isLast ? this.park(open, parkingReason) : this.retry(open, 0)).catch(ignoreFailure);
+      (isLast ? this.park(open, parkingReason) : this.retry(open, afterMs)).catch(ignoreFailure);
     }
     this.options.plan();
   }

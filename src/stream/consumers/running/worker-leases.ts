@@ -1,16 +1,16 @@
-import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
-import type { ConsumerState, Lease } from '../base/consumer.js';
+import { GROUP_SETTINGS } from '../../../base/index.js';
+import type { ConsumerGroup, RecordedWorker } from '../../../state-machines/stream/index.js';
+import type { ConsumerHandle, ConsumerState, Lease, WorkerJoin } from '../base/consumer.js';
 import type { OpenEvent } from '../base/open-event.js';
-import type { WorkerRecords } from '../base/worker-records.js';
+import type { LostLease } from '../base/worker-records.js';
 import { type Claim, type ClaimedJob, isLater, isUnfinished } from '../dispatch/claims.js';
 import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
-import { type DeliveryLeases, leaseOf } from '../dispatch/leases.js';
+import { leaseOf } from '../dispatch/leases.js';
 import type { WorkingSet } from '../reading/working-set.js';
+import { LateRecord, type LateRecordOptions } from './late-record.js';
 import type { Settlements } from './settlements.js';
 
-interface WorkerLeasesOptions {
-  readonly records: WorkerRecords;
-  readonly leases: DeliveryLeases;
+interface WorkerLeasesOptions extends LateRecordOptions {
   readonly dispatcher: DeliveryDispatcher;
   readonly settlements: Settlements;
   readonly workingSet: WorkingSet;
@@ -18,22 +18,88 @@ interface WorkerLeasesOptions {
   readonly stateAt: (counter: number) => ConsumerGroup | undefined;
 }
 
-/** Moves the leases of a recorded worker to its new session, from an earlier session or an earlier runner. */
+/** The record of a joining worker, and the jobs that it claims. */
+export interface Claimed {
+  readonly record: RecordedWorker;
+  readonly jobs: readonly (ClaimedJob | undefined)[];
+}
+
+/** Keeps the leases of recorded workers, and moves them to their new sessions from earlier sessions or runners. */
 export class WorkerLeases {
   private readonly options: WorkerLeasesOptions;
   /** The claims with which the jobs of an earlier runner were adopted. */
   private readonly adopted = new WeakMap<OpenEvent, Claim>();
+  private readonly lateRecords = new WeakMap<ConsumerState, LateRecord>();
 
   constructor(options: WorkerLeasesOptions) {
     this.options = options;
   }
 
-  get holders(): Set<string> {
-    return new Set(this.options.leases.all().flatMap((open) => leaseOf(open).member.worker?.id ?? []));
+  get recorded(): LostLease[] {
+    return this.options.leases.all().flatMap((open) => {
+      const { member, untilMs } = leaseOf(open);
+      return member.worker === undefined ? [] : { workerId: member.worker.id, jobCounter: open.jobCounter, untilMs };
+    });
   }
 
-  /** Returns the delivery id for each claim, or 0 if it is refused. */
-  claim(member: ConsumerState, id: string, jobs: readonly (ClaimedJob | undefined)[]): number[] {
+  /** Whether a change of leader would now repeat a job that may have started. */
+  get wouldRepeatJobs(): boolean {
+    return this.options.settlements.held().some((open) => {
+      const { member } = open.lease ?? {};
+      if (member === undefined) return true;
+      if (!member.isLate) return member.worker === undefined;
+      if (!this.options.isJoined(member)) return open.state === 'settling';
+      const late = this.lateRecords.get(member);
+      return late?.hasClaim(open) !== true || late.mayLackClaims;
+    });
+  }
+
+  /** Records the workers that are running jobs. Under another `ackTimeoutMs`, they would not use their claims. */
+  secureAll(): void {
+    const { members, settings } = this.options.dispatcher;
+    if (settings.ackTimeoutMs !== GROUP_SETTINGS.ackTimeoutMs.default) return;
+    for (const member of members) {
+      const late = this.lateRecords.get(member);
+      // A renewal that is in flight may not cover the newest jobs.
+      void late?.secure().then(() => late.secure());
+    }
+  }
+
+  /** Extends the handle of a worker's new session. For each claim, returns the delivery id, or 0 if it is refused. */
+  join(
+    member: ConsumerState,
+    handle: ConsumerHandle,
+    worker: WorkerJoin,
+    claimed?: Claimed,
+  ): { readonly handle: ConsumerHandle; readonly deliveryIds: number[] } {
+    const { options } = this;
+    const late = worker.isLate === true ? new LateRecord(member, worker, options) : undefined;
+    if (late !== undefined) this.lateRecords.set(member, late);
+    member.isLate = late !== undefined;
+    member.worker = claimed && options.sign(claimed.record);
+    const deliveryIds = claimed === undefined ? [] : this.claim(member, worker.id, claimed.jobs);
+    if (claimed !== undefined) late?.adopt();
+    let isConfirmed = false;
+    const settle: ConsumerHandle['settle'] = (settlement) => {
+      if (!isConfirmed && options.isJoined(member)) this.confirm(member, worker.id);
+      isConfirmed = true;
+      late?.heard();
+      if (late === undefined || settlement.wantsClaims !== true) return handle.settle(settlement);
+      if (settlement.extended.length > 0) late.renewing();
+      const settled = handle.settle(settlement);
+      const securing = late.secure();
+      return settled.finally(() => securing);
+    };
+    let left: Promise<void> | undefined;
+    const leave: ConsumerHandle['leave'] = (isDismissed) => {
+      void handle.leave(isDismissed);
+      left ??= late?.leave() ?? options.records.leave(worker.id);
+      return left;
+    };
+    return { handle: { ...handle, settle, leave }, deliveryIds };
+  }
+
+  private claim(member: ConsumerState, id: string, jobs: Claimed['jobs']): number[] {
     const { leases, dispatcher, settlements, records } = this.options;
     const held = new Map(settlements.held().map((open) => [open.key, open]));
     const lease = dispatcher.newLease(member, true);
@@ -58,7 +124,7 @@ export class WorkerLeases {
    * Call when a worker has seen the result of its join, which may have been a stale one until then. The jobs that it
    * did not claim are no longer running.
    */
-  confirm(member: ConsumerState, id: string): void {
+  private confirm(member: ConsumerState, id: string): void {
     const { leases, settlements, records } = this.options;
     const sessions = new Set(leases.all().map((open) => leaseOf(open).member));
     for (const earlier of sessions)

@@ -347,6 +347,7 @@ export interface JoinGroup {
   followsChanges: boolean;
   consumerName: string;
   worker: JoinWorker | undefined;
+  lateWorker: JoinWorker | undefined;
 }
 
 export interface JoinWorker {
@@ -365,6 +366,7 @@ export interface Settlement {
   answers: Answer[];
   append: AppendRequest | undefined;
   cancelCredit: boolean;
+  wantsClaims: boolean;
 }
 
 export interface Answer {
@@ -398,6 +400,7 @@ export interface ConsumeResponse {
     | { $case: "expired"; value: ExpiredDeliveries }
     | { $case: "ackTimeoutMs"; value: number }
     | { $case: "settings"; value: GroupSettings }
+    | { $case: "claims"; value: ClaimList }
     | undefined;
   incarnation: string;
   tracksLeases: boolean;
@@ -407,6 +410,15 @@ export interface ConsumeResponse {
   skipped: number;
   blockedReason: string;
   worker: WorkerJoined | undefined;
+}
+
+export interface ClaimList {
+  claims: DeliveryClaim[];
+}
+
+export interface DeliveryClaim {
+  deliveryId: number;
+  claim: string;
 }
 
 export interface ExpiredDeliveries {
@@ -3811,6 +3823,7 @@ function createBaseJoinGroup(): JoinGroup {
     followsChanges: false,
     consumerName: "",
     worker: undefined,
+    lateWorker: undefined,
   };
 }
 
@@ -3842,6 +3855,9 @@ export const JoinGroup: MessageFns<JoinGroup> = {
     }
     if (message.worker !== undefined) {
       JoinWorker.encode(message.worker, writer.uint32(74).fork()).join();
+    }
+    if (message.lateWorker !== undefined) {
+      JoinWorker.encode(message.lateWorker, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -3929,6 +3945,14 @@ export const JoinGroup: MessageFns<JoinGroup> = {
             }
 
             message.worker = JoinWorker.decode(reader, reader.uint32());
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.lateWorker = JoinWorker.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -4098,7 +4122,7 @@ export const WorkerJoined: MessageFns<WorkerJoined> = {
 };
 
 function createBaseSettlement(): Settlement {
-  return { requestId: "0", answers: [], append: undefined, cancelCredit: false };
+  return { requestId: "0", answers: [], append: undefined, cancelCredit: false, wantsClaims: false };
 }
 
 export const Settlement: MessageFns<Settlement> = {
@@ -4114,6 +4138,9 @@ export const Settlement: MessageFns<Settlement> = {
     }
     if (message.cancelCredit !== false) {
       writer.uint32(32).bool(message.cancelCredit);
+    }
+    if (message.wantsClaims !== false) {
+      writer.uint32(40).bool(message.wantsClaims);
     }
     return writer;
   },
@@ -4161,6 +4188,14 @@ export const Settlement: MessageFns<Settlement> = {
             }
 
             message.cancelCredit = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.wantsClaims = reader.bool();
             continue;
           }
         }
@@ -4440,6 +4475,9 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
       case "settings":
         GroupSettings.encode(message.response.value, writer.uint32(74).fork()).join();
         break;
+      case "claims":
+        ClaimList.encode(message.response.value, writer.uint32(130).fork()).join();
+        break;
     }
     if (message.incarnation !== "") {
       writer.uint32(42).string(message.incarnation);
@@ -4537,6 +4575,14 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
             message.response = { $case: "settings", value: GroupSettings.decode(reader, reader.uint32()) };
             continue;
           }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.response = { $case: "claims", value: ClaimList.decode(reader, reader.uint32()) };
+            continue;
+          }
           case 5: {
             if (tag !== 42) {
               break;
@@ -4599,6 +4645,109 @@ export const ConsumeResponse: MessageFns<ConsumeResponse> = {
             }
 
             message.worker = WorkerJoined.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseClaimList(): ClaimList {
+  return { claims: [] };
+}
+
+export const ClaimList: MessageFns<ClaimList> = {
+  encode(message: ClaimList, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.claims) {
+      DeliveryClaim.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ClaimList {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseClaimList();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.claims.push(DeliveryClaim.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDeliveryClaim(): DeliveryClaim {
+  return { deliveryId: 0, claim: "" };
+}
+
+export const DeliveryClaim: MessageFns<DeliveryClaim> = {
+  encode(message: DeliveryClaim, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.deliveryId !== 0) {
+      writer.uint32(8).uint64(message.deliveryId);
+    }
+    if (message.claim !== "") {
+      writer.uint32(18).string(message.claim);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DeliveryClaim {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDeliveryClaim();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.deliveryId = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.claim = reader.string();
             continue;
           }
         }

@@ -1,0 +1,128 @@
+import { ignoreFailure, LIMITS } from '../../../base/index.js';
+import type { Clock, Timer } from '../../../raft-group/index.js';
+import type { RecordedWorker } from '../../../state-machines/stream/index.js';
+import type { ConsumerState, SessionWorker, WorkerJoin } from '../base/consumer.js';
+import type { OpenEvent } from '../base/open-event.js';
+import type { WorkerRecords } from '../base/worker-records.js';
+import type { DeliveryLeases } from '../dispatch/leases.js';
+
+export interface LateRecordOptions {
+  readonly clock: Clock;
+  readonly records: WorkerRecords;
+  readonly leases: DeliveryLeases;
+  readonly sign: (record: RecordedWorker) => SessionWorker;
+  /** Resolves if this node still leads. */
+  readonly confirmLeadership: () => Promise<unknown>;
+  readonly isJoined: (member: ConsumerState) => boolean;
+}
+
+/** Records the worker of one session only while it has long jobs, so that short ones cost no write and no signature. */
+export class LateRecord {
+  /** True until the worker responds to its claims. A relay that ends before then could drop them. */
+  mayLackClaims = false;
+  private readonly member: ConsumerState;
+  private readonly join: WorkerJoin;
+  private readonly options: LateRecordOptions;
+  /** The worker has a claim for each of its deliveries up to this number. */
+  private claimedThrough = 0;
+  /** Whether this object must call `WorkerRecords.leave`. */
+  private isEntered = false;
+  private renewedMs = Number.NEGATIVE_INFINITY;
+  private securing: Promise<void> | undefined;
+  private timer: Timer | undefined;
+
+  constructor(member: ConsumerState, join: WorkerJoin, options: LateRecordOptions) {
+    this.member = member;
+    this.join = { ...join, claims: [] };
+    this.options = options;
+  }
+
+  /** Takes over the record of a worker that has joined with claims. Call it once those are leased. */
+  adopt(): void {
+    this.isEntered = true;
+    this.claimedThrough = this.held.at(-1)?.delivery ?? 0;
+    this.member.minLeaseMs = LIMITS.workerLeaseMs;
+    this.scheduleRemoval();
+  }
+
+  hasClaim({ delivery }: OpenEvent): boolean {
+    return delivery <= this.claimedThrough;
+  }
+
+  heard(): void {
+    this.mayLackClaims = false;
+  }
+
+  /** Call before a renewal extends the leases. */
+  renewing(): void {
+    this.renewedMs = this.options.clock.nowMs();
+    this.member.minLeaseMs = LIMITS.workerLeaseMs;
+    this.scheduleRemoval();
+  }
+
+  /** Records the worker and sends it the claims of its jobs. If that fails, the leases still last for this session. */
+  secure(): Promise<void> {
+    this.securing ??= this.sendClaims()
+      .catch(ignoreFailure)
+      .finally(() => {
+        this.securing = undefined;
+      });
+    return this.securing;
+  }
+
+  /** Call when the session has ended. Resolves when the record has been removed, unless it is still needed. */
+  async leave(): Promise<void> {
+    this.timer?.cancel();
+    if (!this.isEntered) return;
+    this.isEntered = false;
+    await this.options.records.leave(this.join.id);
+  }
+
+  private get held(): OpenEvent[] {
+    return this.options.leases.all().filter(({ lease }) => lease?.member === this.member);
+  }
+
+  private async sendClaims(): Promise<void> {
+    const { member, options } = this;
+    const through = this.held.at(-1)?.delivery ?? 0;
+    if (through <= this.claimedThrough || !options.records.recordsLate) return;
+    const worker = member.worker ?? (await this.record());
+    // A worker counts these leases from the start of their jobs, which must not follow the next election.
+    await options.confirmLeadership();
+    if (!options.isJoined(member)) return;
+    this.claimedThrough = through;
+    this.mayLackClaims = true;
+    const ids = this.held.filter((open) => this.hasClaim(open)).map((open) => options.leases.idOf(open));
+    member.port.claims?.(ids.map((id) => [id, worker.claimFor(id)]));
+  }
+
+  private async record(): Promise<SessionWorker> {
+    const { member, options, join } = this;
+    try {
+      const worker = options.sign(await options.records.enter(join, LIMITS.workerLeaseMs));
+      if (!options.isJoined(member)) return worker;
+      this.isEntered = true;
+      member.worker = worker;
+      this.scheduleRemoval();
+      return worker;
+    } finally {
+      if (!this.isEntered) void options.records.leave(join.id);
+    }
+  }
+
+  private scheduleRemoval(): void {
+    const { clock, isJoined } = this.options;
+    this.timer?.cancel();
+    if (!isJoined(this.member)) return;
+    const leftMs = this.renewedMs + LIMITS.workerLeaseMs - clock.nowMs();
+    this.timer = clock.after(Math.ceil(Math.max(leftMs, LIMITS.leaseGraceMs)), () => {
+      if (this.securing !== undefined || this.held.some((open) => this.hasClaim(open))) {
+        this.scheduleRemoval();
+        return;
+      }
+      this.member.worker = undefined;
+      this.member.minLeaseMs = 0;
+      void this.leave();
+    });
+  }
+}
