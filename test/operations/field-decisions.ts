@@ -112,6 +112,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   ParkJobsRequest: { target: 'stream name', checked: 'ids' },
   GetJobRequest: { target: 'stream name', checked: 'id' },
   CancelJobRequest: { target: 'stream name', checked: 'id', stored: 'metadata' },
+  'CancelJobRequest.MetadataEntry': { stored: 'key value' },
   ReplayMissedRequest: { target: 'stream name' },
   DropMissedRequest: { target: 'stream name' },
   WorkerDefinitions: { stored: 'selected others' },
