@@ -199,16 +199,16 @@ export class JobQueue {
     }
     job.start(nowMs);
     this.lastStartMs = nowMs;
-    // The leader cannot tell a redelivery that runs from one that waits for a hung handler.
-    if (job.delivered.attempt > 1) job.reportStart();
     if (!this.options.start(job)) {
       job.finish();
       return;
     }
     this.running.add(job);
-    job.continues();
     this.countBusy(job, 1);
     this.checkAt(nowMs + START_REPORT_MS);
+    // The leader cannot tell a redelivery that runs from one that waits for a hung handler.
+    if (job.delivered.attempt > 1) job.reportStart();
+    job.continues();
   }
 
   /** Renews the leases of waiting jobs, so that a handler has its whole timeout even if it blocks the process. */

@@ -11,6 +11,7 @@ export interface LongJobOwner {
   readonly clock: JobClock;
   readonly maxRunMs: number;
   add(job: LongJob): void;
+  checkIfLate(): void;
   /** Call when a job is neither running nor being settled any longer. */
   remove(job: LongJob): void;
   /** Like `remove`, if the handler returned before its answer was confirmed. */
@@ -68,6 +69,7 @@ export class LongJob extends Job {
 
   override continues(): void {
     this.owner.add(this);
+    this.owner.checkIfLate();
   }
 
   override stopEndMs(limitMs: number): number {

@@ -75,6 +75,11 @@ export class LongJobs implements LongJobOwner {
     this.checkAt(Math.min(job.startedMs + intervalOf(job.session), job.runEndsMs, job.leaseEndsMs));
   }
 
+  /** Call after a handler has run. If it blocked, its next step could do so again before any timer runs. */
+  checkIfLate(): void {
+    if (this.timer !== undefined && this.timer.dueMs <= this.clock.nowMs()) this.checkNow();
+  }
+
   remove(job: LongJob): void {
     this.jobs.delete(job);
   }
@@ -144,6 +149,12 @@ export class LongJobs implements LongJobOwner {
     return [...this.jobs].filter(({ isHeld }) => isHeld);
   }
 
+  private checkNow(): void {
+    this.timer?.cancel();
+    this.timer = undefined;
+    this.check();
+  }
+
   private check(): void {
     const nowMs = this.clock.nowMs();
     for (const job of this.held()) {
@@ -190,10 +201,7 @@ export class LongJobs implements LongJobOwner {
   private checkAt(dueMs: number): void {
     if (this.isStopped || (this.timer !== undefined && this.timer.dueMs <= dueMs)) return;
     this.timer?.cancel();
-    const timer = this.clock.after(Math.max(1, Math.ceil(dueMs - this.clock.nowMs())), () => {
-      this.timer = undefined;
-      this.check();
-    });
+    const timer = this.clock.after(Math.max(1, Math.ceil(dueMs - this.clock.nowMs())), () => this.checkNow());
     this.timer = { dueMs, cancel: () => timer.cancel() };
   }
 }
