@@ -12,6 +12,9 @@ import { aborted, appendJobs, blockEventLoop, gate, parkedReasons, reaches, star
 
 const FIXTURE = programArguments(fileURLToPath(new URL('worker-fixture.ts', import.meta.url)));
 
+/** Under another timeout than the default, a lease ends with its session. */
+const SESSION_LEASES = { ackTimeoutMs: 60_000 };
+
 function spawnWorker(context: TestContext, cluster: Cluster, stream: string): ChildProcess {
   const child = spawn(process.execPath, [...FIXTURE, cluster.node(1).address, stream], { stdio: 'ignore' });
   context.after(() => child.kill('SIGKILL'));
@@ -76,7 +79,7 @@ test(
     await context.test('a restart of the node does not count as a failure', async () => {
       const client = await newStream(cluster, 'restarted');
       await appendJobs(client, 1);
-      const group = client.group('g', { maxDeliveries: 1 });
+      const group = client.group('g', { maxDeliveries: 1, ...SESSION_LEASES });
       let runs = 0;
       const stop = startWorker(group, ({ signal }) => ++runs === 1 && aborted(signal));
       await until('the job has started', () => runs === 1);
@@ -95,7 +98,7 @@ test(
 
     await context.test('concurrency and namespace order hold across a reconnect', async () => {
       await client.append(['/r/a', '/r/b', '/r/a', '/r/b'].map((namespace) => ({ namespace })));
-      const group = client.group('reconnect', { glob: '/r/*' });
+      const group = client.group('reconnect', { glob: '/r/*', ...SESSION_LEASES });
       const { opened, open } = gate();
       const runs: Delivery[] = [];
       const stop = startWorker(group, (delivery) => runs.push(delivery) && opened, { concurrency: 3 });
