@@ -14,7 +14,7 @@ export const STARTS = ['start-after', 'since', 'from-now'];
 
 /** The options of `flotilla consume --group`. */
 export interface GroupConsumeJob
-  extends Pick<GroupOptions, 'glob' | 'exclude' | 'types' | 'tags' | 'anyOf' | 'where' | 'ignoreCase'>,
+  extends Pick<GroupOptions, 'glob' | 'exclude' | 'types' | 'tags' | 'anyOf' | 'where' | 'ignoreCase' | 'skipDotted'>,
     Pick<ReadOptions, 'startAfter' | 'since' | 'fromNow'>,
     EventStyle {
   readonly tail: boolean;
@@ -56,10 +56,10 @@ export async function runGroupConsumer(
     exitCode = interruptedCode;
     stop.abort();
   }, interruptedCode);
-  const { glob, exclude, types, tags, anyOf, where, ignoreCase } = job;
+  const { glob, exclude, types, tags, anyOf, where, ignoreCase, skipDotted } = job;
   const group = client.group(
     name,
-    givenTerms({ glob, exclude, types, tags, anyOf, where, ignoreCase, start: startOf(job) }),
+    givenTerms({ glob, exclude, types, tags, anyOf, where, ignoreCase, skipDotted, start: startOf(job) }),
   );
   if (job.hasStart === true) await warnIfExisting(group);
   const print = printerFor(job, output);

@@ -18,12 +18,13 @@ export function addFilterOptions(command: Command): Command {
     .option('--tag <tag>', 'require this tag; repeatable', collect)
     .option('--any-of <json>', 'require a match of one item, such as \'[{"tags":["a"]},{"glob":"/b/*"}]\'')
     .option('--where <term>', 'require a condition, such as "data.total >= 100"; repeatable', collect)
-    .option('--ignore-case', 'match namespaces case-insensitively');
+    .option('--ignore-case', 'match namespaces case-insensitively')
+    .option('--skip-dotted', 'let a stored filter skip namespace components that start with a dot');
   return addLiteralOption(command);
 }
 
 /** The filter options that were given. */
-export interface FilterFlags extends Pick<FilterOptions, 'types' | 'tags' | 'anyOf' | 'ignoreCase'> {
+export interface FilterFlags extends Pick<FilterOptions, 'types' | 'tags' | 'anyOf' | 'ignoreCase' | 'skipDotted'> {
   readonly glob?: readonly string[];
   readonly exclude?: readonly string[];
   readonly where?: readonly string[];
@@ -49,7 +50,17 @@ export async function filterOf(settings: Settings, { isStored = false } = {}): P
   requireLiteral(settings, 'type', 'types');
   if (settings.isFlagGiven('ignore-case') && ignoreCase && (globs ?? exclude ?? items) === undefined)
     settings.reject('ignore-case', 'applies only to the -n and --exclude given with it; in --where, use ilike');
-  return givenTerms({ glob: globs, exclude, types, where, ignoreCase, tags, anyOf: items?.map(itemOptionsOf) });
+  const skipDotted = settings.flag('skip-dotted') || undefined;
+  return givenTerms({
+    glob: globs,
+    exclude,
+    types,
+    where,
+    ignoreCase,
+    skipDotted,
+    tags,
+    anyOf: items?.map(itemOptionsOf),
+  });
 }
 
 /** Omits the keys of the flags that were not given, because the client refuses a selection without a value. */
@@ -76,7 +87,16 @@ export function itemOptionsOf({ globs, subtrees, ...item }: QueryItem): ItemOpti
   return givenTerms({ glob: globs, subtree: subtrees, ...item });
 }
 
-export const FILTER_OPTIONS = ['namespace', 'exclude', 'type', 'tag', 'any-of', 'where', 'ignore-case'] as const;
+export const FILTER_OPTIONS = [
+  'namespace',
+  'exclude',
+  'type',
+  'tag',
+  'any-of',
+  'where',
+  'ignore-case',
+  'skip-dotted',
+] as const;
 
 /** Rejects filter options next to --channel, which has its own filter. */
 export function rejectFilterOptions(settings: Settings): void {
@@ -103,6 +123,7 @@ export function termsOf(filter: FilterTexts): string[] {
     ...given('--any-of', anyOf === undefined ? [] : [JSON.stringify(anyOf)]),
     ...given('--where', where),
     ...(ignoreCase ? ['--ignore-case'] : []),
+    ...(filter.skipDotted ? ['--skip-dotted'] : []),
   ];
   return terms.length === 0 ? ["-n '/**/*'"] : terms;
 }

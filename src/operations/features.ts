@@ -43,6 +43,7 @@ export const FEATURES = {
   },
 
   // Selections and settings
+  guardedDots: { version: VERSION_9, name: 'refusing events that a stored glob would overlook' },
 
   // Rules and history
 

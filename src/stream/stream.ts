@@ -33,6 +33,7 @@ import { Tagger } from './added-tags/tagger.js';
 import { type UntaggedPage, type UntaggedRequest, untaggedEvents } from './added-tags/untagged-events.js';
 import { Appender } from './append/appender.js';
 import { ConditionLookup } from './append/condition-lookup.js';
+import { DotGuard } from './append/dot-guard.js';
 import { ErasedKeys } from './append/erased-keys.js';
 import { deadLettersIn, EventChecks } from './append/event-checks.js';
 import { KeyLookup } from './append/key-lookup.js';
@@ -105,6 +106,7 @@ export class Stream {
   private readonly parts: readonly { onTurn(): void; stop?(): void }[];
   readonly keys: KeyLookup;
   readonly checks: EventChecks;
+  readonly dots: DotGuard;
   readonly consumers: Consumers;
   readonly webhooks: Pick<Webhooks, 'try'>;
   readonly schedule: Pick<Scheduler, 'list' | 'cancel' | 'stateOf' | 'retentionHold'>;
@@ -138,8 +140,10 @@ export class Stream {
     const erasedKeys = new ErasedKeys();
     const conditions = new ConditionLookup({ group, index, events: this.events, slices, erasedKeys });
     this.keys = new KeyLookup({ group, index, slices });
+    this.dots = new DotGuard(options, this);
     this.checks = new EventChecks({ group, slices });
-    this.appender = new Appender(options, { index, conditions, keys: this.keys, checks: this.checks, deferred });
+    const { keys, checks, dots } = this;
+    this.appender = new Appender(options, { index, conditions, keys, checks, dots, deferred });
     const { events } = this;
     const node = { clock, budget, storeRun: options.storeRun, activeVersion: options.activeVersion };
     const withoutReleases = <Result>(run: () => Promise<Result>): Promise<Result> => scheduler.cancelling([], run);
@@ -155,7 +159,7 @@ export class Stream {
     this.commitWaiters = new CommitWaiters(options, () => matcher.wakeAll());
     const appendUpdate: AppendUpdate = (schedule, body) =>
       this.appender.append(group.self, { body, schedule, isOwn: true }, (command) => group.propose(command));
-    this.recurring = new RecurringSchedules(options, this.checks, appendUpdate);
+    this.recurring = new RecurringSchedules(options, this, appendUpdate);
     const scheduler = new Scheduler(options, this, appendUpdate);
     this.schedule = scheduler;
     const retention = new Retention(options, {
@@ -307,18 +311,22 @@ export class Stream {
    * Changes the settings. Must be called on the leader. Resolves when the change has been applied locally. May also
    * reject with INVALID_ARGUMENT or LIMIT_REACHED.
    */
-  async changeSettings(changes: SettingsChanges, validation?: ValidationChanges): Promise<void> {
+  async changeSettings(changes: SettingsChanges, given?: ValidationChanges): Promise<void> {
     checkSettingsChanges(changes);
-    if (validation !== undefined) await this.checkValidation(validation);
+    const validation = given && (await this.checkValidation(given));
     // The initial settings would be ignored once the stream has others.
     await this.retention.initialize();
     const command = { changes: this.retention.marked(changes), validation, onlyFirst: false };
     await this.group.execute(settingsCommand(this.group.self, command));
   }
 
-  async checkValidation(validation: ValidationChanges): Promise<void> {
+  /** Returns the changes as they must be stored. */
+  async checkValidation(validation: ValidationChanges): Promise<ValidationChanges> {
     checkValidationChanges(validation, 'schemas');
     await this.checks.checkSchemas(validation, 'schemas');
+    return validation.schemas
+      ? { ...validation, schemas: await this.dots.markedSchemas(validation.schemas) }
+      : validation;
   }
 
   /**

@@ -55,7 +55,11 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   OccurrenceRange: { narrows: 'since until' },
   ProjectionFence: { narrows: 'epoch' },
   SpreadRead: { position: 'min_counter' },
-  Filter: { checked: 'globs ignore_case any_of subtrees templates', narrows: 'exclude types where tags' },
+  Filter: {
+    checked: 'globs ignore_case any_of subtrees templates',
+    narrows: 'exclude types where tags',
+    shared: 'skip_dotted',
+  },
   QueryItem: { checked: 'globs subtrees templates', narrows: 'types tags' },
   GetRequest: { target: 'stream', checked: 'id', position: 'incarnation' },
   TraceRequest: { target: 'stream', checked: 'id up', narrows: 'depth limit', position: 'incarnation' },

@@ -124,6 +124,18 @@ async function assertFilters(client: FlotillaClient, filters: Filters, webhookPo
   } finally {
     await receiver.stop();
   }
+  await assertUnguarded(client);
+}
+
+/** Globs of an earlier release do not make the stream refuse a name with a leading dot, so doctor lists them. */
+async function assertUnguarded(client: FlotillaClient): Promise<void> {
+  const { name: stream } = await client.stream();
+  const findings = (await client.diagnose()).filter((each) => each.check === 'dotted-names' && each.stream === stream);
+  for (const { name, glob, exclude } of await client.groups())
+    for (const pattern of [...glob, ...exclude].filter((each) => each.includes('*') && each !== '/**/*')) {
+      assert.ok(findings[0]?.evidence.includes(`"${name}"`), name);
+      await client.produce({ namespace: pattern.replace(/\*+/g, '.hidden') });
+    }
 }
 
 async function sentBy(client: FlotillaClient, name: string, receiver: Receiver): Promise<Ids> {

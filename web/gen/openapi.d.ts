@@ -2064,6 +2064,7 @@ export interface operations {
                                 }[];
                                 subtrees?: string[];
                                 templates?: string[];
+                                skipDotted?: boolean;
                             };
                             madeAt: number;
                         }[];
@@ -2103,6 +2104,7 @@ export interface operations {
                         templates?: string[];
                         where?: string[];
                         ignoreCase?: boolean;
+                        skipDotted?: boolean;
                     };
                 };
             };
@@ -2138,6 +2140,7 @@ export interface operations {
                             }[];
                             subtrees?: string[];
                             templates?: string[];
+                            skipDotted?: boolean;
                         };
                         madeAt: number;
                     };
@@ -2186,6 +2189,7 @@ export interface operations {
                             }[];
                             subtrees?: string[];
                             templates?: string[];
+                            skipDotted?: boolean;
                         };
                         madeAt: number;
                     };
@@ -2267,6 +2271,7 @@ export interface operations {
                                     }[];
                                     subtrees?: string[];
                                     templates?: string[];
+                                    skipDotted?: boolean;
                                 };
                                 order: "namespace" | "all" | "none";
                                 maxDeliveries: number;
@@ -2351,6 +2356,7 @@ export interface operations {
                             templates?: string[];
                             where?: string[];
                             ignoreCase?: boolean;
+                            skipDotted?: boolean;
                         };
                         order?: "namespace" | "all" | "none";
                         orderBy?: {
@@ -2407,6 +2413,7 @@ export interface operations {
                                 }[];
                                 subtrees?: string[];
                                 templates?: string[];
+                                skipDotted?: boolean;
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -2500,6 +2507,7 @@ export interface operations {
                                 }[];
                                 subtrees?: string[];
                                 templates?: string[];
+                                skipDotted?: boolean;
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -2610,6 +2618,7 @@ export interface operations {
                         templates?: string[];
                         where?: string[];
                         ignoreCase?: boolean;
+                        skipDotted?: boolean;
                     };
                     order?: "namespace" | "all" | "none";
                     orderBy?: {
@@ -2662,6 +2671,7 @@ export interface operations {
                                 }[];
                                 subtrees?: string[];
                                 templates?: string[];
+                                skipDotted?: boolean;
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -2765,6 +2775,7 @@ export interface operations {
                                 }[];
                                 subtrees?: string[];
                                 templates?: string[];
+                                skipDotted?: boolean;
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -2859,6 +2870,7 @@ export interface operations {
                                 }[];
                                 subtrees?: string[];
                                 templates?: string[];
+                                skipDotted?: boolean;
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -2953,6 +2965,7 @@ export interface operations {
                                 }[];
                                 subtrees?: string[];
                                 templates?: string[];
+                                skipDotted?: boolean;
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -3653,6 +3666,7 @@ export interface operations {
                                 }[];
                                 subtrees?: string[];
                                 templates?: string[];
+                                skipDotted?: boolean;
                             };
                             order: "namespace" | "all" | "none";
                             maxDeliveries: number;
@@ -3715,6 +3729,7 @@ export interface operations {
                             templates?: string[];
                             where?: string[];
                             ignoreCase?: boolean;
+                            skipDotted?: boolean;
                         };
                         order?: "namespace" | "all" | "none";
                         orderBy?: {
@@ -3781,6 +3796,7 @@ export interface operations {
                             }[];
                             subtrees?: string[];
                             templates?: string[];
+                            skipDotted?: boolean;
                         };
                         order: "namespace" | "all" | "none";
                         maxDeliveries: number;
@@ -3860,6 +3876,7 @@ export interface operations {
                             }[];
                             subtrees?: string[];
                             templates?: string[];
+                            skipDotted?: boolean;
                         };
                         order: "namespace" | "all" | "none";
                         maxDeliveries: number;
@@ -3948,6 +3965,7 @@ export interface operations {
                         templates?: string[];
                         where?: string[];
                         ignoreCase?: boolean;
+                        skipDotted?: boolean;
                     };
                     order?: "namespace" | "all" | "none";
                     orderBy?: {
@@ -4009,6 +4027,7 @@ export interface operations {
                             }[];
                             subtrees?: string[];
                             templates?: string[];
+                            skipDotted?: boolean;
                         };
                         order: "namespace" | "all" | "none";
                         maxDeliveries: number;
@@ -4128,6 +4147,7 @@ export interface operations {
                             }[];
                             subtrees?: string[];
                             templates?: string[];
+                            skipDotted?: boolean;
                         };
                         order: "namespace" | "all" | "none";
                         maxDeliveries: number;
@@ -4207,6 +4227,7 @@ export interface operations {
                             }[];
                             subtrees?: string[];
                             templates?: string[];
+                            skipDotted?: boolean;
                         };
                         order: "namespace" | "all" | "none";
                         maxDeliveries: number;
@@ -4331,6 +4352,7 @@ export interface operations {
                             }[];
                             subtrees?: string[];
                             templates?: string[];
+                            skipDotted?: boolean;
                         };
                         order: "namespace" | "all" | "none";
                         maxDeliveries: number;
@@ -4408,6 +4430,7 @@ export interface operations {
                                 }[];
                                 subtrees?: string[];
                                 templates?: string[];
+                                skipDotted?: boolean;
                             };
                             checkpoint?: string;
                             instance?: string;
@@ -4481,6 +4504,7 @@ export interface operations {
                             }[];
                             subtrees?: string[];
                             templates?: string[];
+                            skipDotted?: boolean;
                         };
                         checkpoint?: string;
                         instance?: string;
@@ -4567,6 +4591,7 @@ export interface operations {
                         templates?: string[];
                         where?: string[];
                         ignoreCase?: boolean;
+                        skipDotted?: boolean;
                     };
                 };
             };
@@ -4620,6 +4645,7 @@ export interface operations {
                         templates?: string[];
                         where?: string[];
                         ignoreCase?: boolean;
+                        skipDotted?: boolean;
                     };
                 };
             };
@@ -5254,6 +5280,7 @@ export interface operations {
                         templates?: string[];
                         where?: string[];
                         ignoreCase?: boolean;
+                        skipDotted?: boolean;
                     };
                     reason?: string;
                     dryRun?: boolean;

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { Filter } from '../api/types.js';
-import { TextArea } from '../ui/fields.js';
+import { Checkbox, TextArea } from '../ui/fields.js';
 import type { Values } from '../ui/form.js';
 
 const LISTED_TEMPLATES = 8;
@@ -44,11 +44,13 @@ export function FilterFields(): VNode {
         placeholder="data.total >= 100"
         hint="Enter one glob, type, tag or condition per line. An empty filter selects all events."
       />
+      <Checkbox label="Let the globs skip names that start with a dot" name="skipDotted" />
     </>
   );
 }
 
 export function filterOf(values: Values): Partial<Filter> {
   const given = ['globs', 'types', 'tags', 'where'].filter((name) => values.lines(name).length > 0);
-  return Object.fromEntries(given.map((name) => [name, values.lines(name)]));
+  const terms = Object.fromEntries(given.map((name) => [name, values.lines(name)]));
+  return values.checked('skipDotted') ? { ...terms, skipDotted: true } : terms;
 }

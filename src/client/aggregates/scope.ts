@@ -100,6 +100,7 @@ function subtreeFilter(root: string): proto.Filter {
     where: [],
     anyOf: [],
     ignoreCase: false,
+    skipDotted: false,
   };
 }
 

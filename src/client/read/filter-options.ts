@@ -46,6 +46,11 @@ export interface FilterOptions extends QueryItem {
   readonly where?: string | readonly string[] | undefined;
   /** Compare namespaces and patterns without regard to case. */
   readonly ignoreCase?: boolean | undefined;
+  /**
+   * States that the globs of a stored filter are meant to skip components that start with a dot, as in `/mails/.ann`.
+   * Otherwise the stream refuses such an event, or the filter if the event is already stored.
+   */
+  readonly skipDotted?: boolean | undefined;
 }
 
 export const FILTER_KINDS: KindsOf<FilterOptions> = {
@@ -58,10 +63,11 @@ export const FILTER_KINDS: KindsOf<FilterOptions> = {
   exclude: 'any',
   where: 'any',
   ignoreCase: 'boolean',
+  skipDotted: 'boolean',
 };
 
 /** The filter of a channel or consumer group. The optional keys are present only if they are not empty. */
-export interface FilterInfo extends Pick<FilterOptions, 'types' | 'tags' | 'anyOf'> {
+export interface FilterInfo extends Pick<FilterOptions, 'types' | 'tags' | 'anyOf' | 'skipDotted'> {
   /** If empty, matches all namespaces except system namespaces. */
   readonly glob: readonly string[];
   readonly subtree?: readonly string[];
@@ -82,6 +88,7 @@ export function filterInfoFrom(filter: proto.Filter): FilterInfo {
     type: orUnrestricted(types),
     where,
     ignoreCase,
+    ...(filter.skipDotted && { skipDotted: true }),
     ...withoutEmptyLists({ subtree: subtrees, templates, types, tags, anyOf: anyOf.map(itemInfoFrom) }),
   };
 }
@@ -110,7 +117,8 @@ export function storedFilterOf(options: FilterOptions): proto.Filter {
 /** Whether options that may leave a stored filter as it is state one. A key that lacks its value is refused. */
 export function hasFilter(options: FilterOptions): boolean {
   checkSelectingKeys(options);
-  return Object.keys(FILTER_KINDS).some((key) => Reflect.get(options, key) !== undefined);
+  const isGiven = (key: string): boolean => Reflect.get(options, key) !== undefined;
+  return Object.keys(FILTER_KINDS).some((key) => (key === 'skipDotted' ? options.skipDotted : isGiven(key)));
 }
 
 /** Converts a returned filter without the checks for new input, which an earlier release may not have applied. */
@@ -132,6 +140,7 @@ function termsOf(options: FilterOptions): proto.Filter {
     anyOf: anyOf === undefined ? undefined : queryItemsFrom(anyOf, 'anyOf'),
     where: textsOf(where, 'where'),
     ignoreCase,
+    skipDotted: options.skipDotted,
   });
 }
 

@@ -329,6 +329,14 @@ export function hasEmptyNamespace(body: Uint8Array): boolean {
   return false;
 }
 
+/** Whether a namespace of the batch has a component that starts with a dot. */
+export function hasDottedNamespace(body: Uint8Array): boolean {
+  const cursor = cursorAtNamespaces(body);
+  for (let left = cursor.array('namespaces', LIMITS.eventsPerBatch); left > 0; left--)
+    if (cursor.skipsDottedName('namespaces')) return true;
+  return false;
+}
+
 function cursorAtNamespaces(body: Uint8Array): BodyCursor {
   const cursor = new BodyCursor(body);
   cursor.array('it', BODY_COLUMNS_MAX);

@@ -61,6 +61,16 @@ export class BodyCursor {
     return length;
   }
 
+  /** Skips a namespace, and returns whether one of its components starts with a dot. */
+  skipsDottedName(what: string): boolean {
+    const length = this.skipText(what);
+    const { bytes, at: end } = this;
+    const start = end - length;
+    for (let at = start; at < end; at++)
+      if (bytes[at] === 0x2e && (at === start || bytes[at - 1] === 0x2f)) return true;
+    return false;
+  }
+
   /** Reads a string. If it equals `likely`, that is returned to save an allocation. */
   text(what: string, likely?: string): string {
     const length = this.skipText(what);

@@ -36,6 +36,9 @@ const FILTER_CHECKS: TermChecks<FilterTerms> = {
   where: checkRestriction,
   exclude: checkExclusions,
   ignoreCase: optionOfType('boolean'),
+  skipDotted: (value, field) => {
+    if (value) throw invalidArgument(`${field}: applies only to stored filters; name the events to keep in exclude`);
+  },
 };
 
 /** Refuses a template, which would exclude nothing, so that the events it was meant to keep would be erased. */

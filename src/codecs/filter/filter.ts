@@ -15,6 +15,8 @@ import { parseStoredTerm, parseTerm } from './where-term.js';
 export interface FilterTerms extends QueryTerms {
   /** Conditions of the form `FIELD OP VALUE`, all of which must hold. */
   readonly where?: readonly string[] | undefined;
+  /** In a stored filter, the globs are meant to skip components that start with a dot. It changes no match. */
+  readonly skipDotted?: boolean | undefined;
 }
 
 export interface Filter extends Query {

@@ -3,7 +3,7 @@ import type { FilterTerms } from '../filter/filter.js';
 import type * as proto from './proto.js';
 
 export function filterToProto(terms: FilterTerms): proto.Filter {
-  const { exclude = [], where = [], anyOf = [], ignoreCase = false } = terms;
+  const { exclude = [], where = [], anyOf = [], ignoreCase = false, skipDotted = false } = terms;
   const { globs, subtrees, templates, types, tags } = itemToProto(terms);
   return {
     globs,
@@ -15,6 +15,7 @@ export function filterToProto(terms: FilterTerms): proto.Filter {
     where: [...where],
     anyOf: anyOf.map(itemToProto),
     ignoreCase,
+    skipDotted,
   };
 }
 

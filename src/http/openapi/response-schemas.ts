@@ -57,7 +57,7 @@ const NEXT = text('path of the next page; absent on the last page');
 const ORDER = { type: 'string', enum: GROUP_ORDERS } as const;
 const FILTER = object(
   { globs: TEXTS, exclude: TEXTS, types: TEXTS, where: TEXTS, ignoreCase: FLAG },
-  { tags: TAGS, anyOf: ANY_OF, subtrees: SUBTREES, templates: TEMPLATES },
+  { tags: TAGS, anyOf: ANY_OF, subtrees: SUBTREES, templates: TEMPLATES, skipDotted: FLAG },
 );
 
 export function page<Name extends string, Item extends Schema>(

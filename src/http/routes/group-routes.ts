@@ -5,7 +5,7 @@ import { formatEventId, parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { JobResponse } from '../../service/index.js';
 import { backlogOf, type GroupInfo, type GroupStart, parkedLossOf, type Service } from '../../service/index.js';
-import type { Channel } from '../../state-machines/stream/index.js';
+import type { Channel, StoredFilter } from '../../state-machines/stream/index.js';
 import { receiptToJson } from '../events/append.js';
 import { asHeaderText, warningsIn } from '../events/definition-warnings.js';
 import { JSON_TYPE } from '../events/json-texts.js';
@@ -36,6 +36,7 @@ export const FILTER = {
     templates: TEMPLATES,
     where: TEXTS,
     ignoreCase: { type: 'boolean' },
+    skipDotted: { type: 'boolean', description: 'the globs are meant to skip components that start with a dot' },
   },
   checkTogether: checkSelecting,
 } as const satisfies Schema;
@@ -383,12 +384,16 @@ export function startOf({ startAfter, since, fromNow = false }: ValueOf<typeof R
   return fromNow ? 'end' : 'beginning';
 }
 
+export function filterToJson({ guardsDots: _, ...filter }: StoredFilter): Omit<StoredFilter, 'guardsDots'> {
+  return filter;
+}
+
 function groupToJson(info: GroupInfo): Json<typeof responses.GROUP> {
   const { filter, order, orderBy, derivedOrder, rateLimit, holdOnPark } = info.settings;
   const numbers = mapSettings(GROUP_SETTING_NAMES, (setting) => info.settings[setting]);
   return jsonOf(responses.GROUP, {
     name: info.name,
-    settings: { filter, order, ...numbers, orderBy, derivedOrder, rateLimit, holdOnPark },
+    settings: { filter: filterToJson(filter), order, ...numbers, orderBy, derivedOrder, rateLimit, holdOnPark },
     generation: info.generation,
     acknowledged: info.acknowledged,
     redelivered: info.redelivered,
@@ -422,5 +427,5 @@ function parkedToJson({ event, copyId, parkedMs, attempts, reason }: ParkedEvent
 }
 
 function channelToJson({ name, filter, madeAt }: Channel): Json<typeof responses.CHANNEL> {
-  return jsonOf(responses.CHANNEL, { name, filter, madeAt });
+  return jsonOf(responses.CHANNEL, { name, filter: filterToJson(filter), madeAt });
 }

@@ -8,7 +8,7 @@ import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
 import { apiRoute } from './api-route.js';
-import { FILTER } from './group-routes.js';
+import { FILTER, filterToJson } from './group-routes.js';
 import type { Request, Route } from './route.js';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
 
@@ -173,6 +173,6 @@ function projectionToJson(status: ProjectionStatus): Json<typeof responses.PROJE
     },
     skipped,
     missedEvent: missedEvent || undefined,
-    filter,
+    filter: filterToJson(filter),
   });
 }

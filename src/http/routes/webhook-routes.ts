@@ -7,7 +7,7 @@ import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema } from '../openapi/schema.js';
 import { apiRoute } from './api-route.js';
-import { FILTER, ORDER_BY, START, startOf } from './group-routes.js';
+import { FILTER, filterToJson, ORDER_BY, START, startOf } from './group-routes.js';
 import type { Route } from './route.js';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
 import { created } from './typed-response.js';
@@ -195,7 +195,7 @@ function webhookToJson({ settings, ...info }: WebhookInfo): Json<typeof response
   const { filter, order, orderBy } = settings;
   const { lag, acknowledged, redelivered, parked, skipped } = info;
   return jsonOf(responses.WEBHOOK, {
-    ...{ name, url, pausedFor, filter, order, format, timeoutMs },
+    ...{ name, url, pausedFor, filter: filterToJson(filter), order, format, timeoutMs },
     ...mapSettings(SHARED_SETTING_NAMES, (setting) => settings[setting]),
     ...{ onUndeliverable, maxRedirects, maxPerMinute, lag, acknowledged, redelivered, parked, skipped },
     ...backlogOf(info),

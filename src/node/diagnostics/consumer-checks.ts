@@ -14,13 +14,29 @@ export async function checkConsumers(
     .all()
     .map((group) => checkGroup(name, stream, group, stalledAfterMs, sendsWebhooks));
   const ofGroups = (await Promise.all(checks)).flat();
-  return [...ofGroups, ...checkHold(name, stream), ...checkSchedule(name, stream), ...checkRecurring(name, stream)];
+  return [
+    ...ofGroups,
+    ...checkHold(name, stream),
+    ...checkDots(name, stream),
+    ...checkSchedule(name, stream),
+    ...checkRecurring(name, stream),
+  ];
 }
 
 function checkHold(stream: string, { retention: { hold } }: Stream): Finding[] {
   if (hold === undefined) return [];
   const command = holdCommand(stream, hold);
   return [{ check: 'retention', severity: 'warning', stream, evidence: retentionHoldText(hold), command }];
+}
+
+function checkDots(stream: string, { dots }: Stream): Finding[] {
+  const names = dots.unguarded().map(({ what }) => what);
+  if (names.length === 0) return [];
+  const evidence =
+    `an earlier release stored the globs of ${names.join(', ')}, which silently skip namespace components that ` +
+    'start with a dot; set each filter or schema again, with a subtree or skipDotted if the stream has such events';
+  const command = shellCommand`flotilla consume -n '/**/.*' -n '/**/.*/**' --limit 10 --stream ${stream}`;
+  return [{ check: 'dotted-names', severity: 'warning', stream, evidence, command }];
 }
 
 function holdCommand(stream: string, { group, eventId, state }: RetentionHold): string {

@@ -1,17 +1,21 @@
-import { LIMITS } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
 import { compileStoredFilter, type FilterTerms, portableTerm } from '../../codecs/index.js';
-import { canonicalTags, patternsOf, patternsWithout, type QueryItem } from '../../event/index.js';
+import { canonicalTags, patternsOf, patternsWithout, type QueryItem, selectsNamespaces } from '../../event/index.js';
 import type { StoredFilter } from '../../state-machines/stream/index.js';
+import { isUnguarded, type Stream } from '../../stream/index.js';
 
 /**
  * Validates a filter and fills in its defaults, so that equivalent filters compare equal. Terms of the `existing`
- * filter are left unchanged, because an earlier release may have stored them.
+ * filter are left unchanged, because an earlier release may have stored them. So are its marks about leading dots.
  */
 export function storedFilter(terms: FilterTerms, existing?: StoredFilter): StoredFilter {
   compileStoredFilter(terms);
   const { globs = [], exclude = [], types = [], where: given = [], ignoreCase = false } = terms;
   const where = given.map((term, at) => (existing?.where.includes(term) ? term : portableTerm(term, `where[${at}]`)));
   const { subtrees, templates, tags, anyOf = [] } = terms;
+  if (terms.skipDotted && !selectsNamespaces(terms) && exclude.length + anyOf.length === 0)
+    throw invalidArgument('skipDotted: is part of the filter; pass it together with the globs and all other terms');
+  const marks: Pick<StoredFilter, 'guardsDots'> & FilterTerms = existing ?? { skipDotted: terms.skipDotted };
   const extras: Omit<QueryItem, 'globs' | 'types'> = storedItem({ subtrees, templates, tags });
   const stored = {
     globs,
@@ -21,10 +25,39 @@ export function storedFilter(terms: FilterTerms, existing?: StoredFilter): Store
     ignoreCase,
     ...extras,
     ...(anyOf.length > 0 && { anyOf: anyOf.map(storedItem) }),
+    ...(marks.skipDotted && { skipDotted: true as const }),
+    ...(marks.guardsDots && { guardsDots: true as const }),
   };
   // Normalized terms can be longer, and must still fit the size limit.
   compileStoredFilter(stored);
   return stored;
+}
+
+/** Returns the filter that is to replace `existing`. Throws INVALID_ARGUMENT if it would overlook a retained event. */
+export function filterToStore({ dots }: Stream, terms: FilterTerms, existing?: StoredFilter): Promise<StoredFilter> {
+  const { skipDotted: _, ...filter } = storedFilter(terms, existing);
+  const unchanged = existing && isSameFilter(filter, existing) ? existing : undefined;
+  return dots.marked(terms.skipDotted ? { ...filter, skipDotted: true } : filter, unchanged);
+}
+
+/** Like {@link filterToStore}, for a filter that a worker grows. One of an earlier release stays unguarded. */
+export async function grownToStore(
+  { dots }: Stream,
+  grown: StoredFilter,
+  stored: StoredFilter,
+  { skipDotted }: FilterTerms = {},
+): Promise<StoredFilter> {
+  const added = addedNamespaces(stored, grown);
+  if (skipDotted && added) return await dots.marked({ ...grown, skipDotted });
+  if (added === undefined || isUnguarded(stored)) return grown;
+  const { guardsDots } = await dots.marked(added);
+  return guardsDots ? { ...grown, guardsDots } : grown;
+}
+
+/** Refuses to join with `skipDotted` while the stream refuses such events for the stored filter. */
+export function requireSameDots(what: string, wanted: FilterTerms | undefined, stored: StoredFilter): void {
+  if (wanted?.skipDotted && stored.guardsDots)
+    throw new FlotillaError('ALREADY_EXISTS', `${what} already exists without skipDotted; change its filter first`);
 }
 
 /** Omits empty lists. */

@@ -6,7 +6,7 @@ import type { ConsumerGroup, GroupSettings } from '../../state-machines/stream/i
 import type { Stream } from '../../stream/index.js';
 import { grownGroupFilter } from '../auth/filter-growth.js';
 import { originOf, requireAdoptable } from '../auth/filter-origin.js';
-import { addedNamespaces, grownFilter } from '../auth/stored-filter.js';
+import { addedNamespaces, filterToStore, grownFilter, grownToStore, requireSameDots } from '../auth/stored-filter.js';
 import type { StreamContext } from '../context/dispatcher.js';
 import { checkDefinitions, findNewKinds, type WorkerDefinitions, withKnown } from '../read/worker-definitions.js';
 import { derivedRules, textsToRemember } from './derived-order.js';
@@ -61,11 +61,12 @@ export async function create(context: StreamContext, request: NewGroup): Promise
   // An existing group ignores `start`, which retention may have removed by now.
   if (groups.get(name) === undefined) {
     checkOrder(wanted);
+    const marked = { ...wanted, filter: await filterToStore(stream, wanted.filter) };
     const derived = { orderBy: request.derivedOrderBy, derivedOrder: true } as const;
     await stream.consumers.change({
       action: 'create',
       name,
-      settings: wantsDefaultOrder(request) ? changedSettings(wanted, derived) : wanted,
+      settings: wantsDefaultOrder(request) ? changedSettings(marked, derived) : marked,
       ...(await startOf(stream, start)),
       ...(request.definitions && { known: withKnown(stream, undefined, textsToRemember(request)) }),
       ...originOf(scope),
@@ -82,6 +83,7 @@ export async function create(context: StreamContext, request: NewGroup): Promise
       requireAdoptable(`consumer group "${found.name}"`, stored, scope, 'change the filter of the group');
     given = withPermittedGrowth(context, found, given);
     missedEvent = await grow(context, given);
+    requireSameDots(`consumer group "${found.name}"`, settings.filter, groupOf(stream, name).settings.filter);
   }
   const created = infoOf(stream, name);
   const requested = expectedSettings(created.settings, given);
@@ -114,13 +116,18 @@ async function grow(context: StreamContext, request: NewGroup): Promise<string |
   const { filter } = found.settings;
   const grown = changesFor(stream, found, request)?.settings.filter;
   if (grown === undefined) return undefined;
+  const { skipDotted, guardsDots } = await grownToStore(stream, grown, filter, request.settings.filter);
   // This search can take a while, so deliveries and other changes continue meanwhile.
   const newKinds = await findNewKinds(stream, { known, filter }, grown, request.definitions);
   await consumers.update(name, (group) => {
     // The consumer group may have been recreated in the meantime.
     if (group.webhook !== undefined || !isVisible(group, scope)) return undefined;
     const changes = changesFor(stream, group, withPermittedGrowth(context, group, request));
-    return changes && { newKinds, ...changes, ...(group.limitedTo && { limitedTo: group.limitedTo }) };
+    if (changes === undefined) return undefined;
+    const { skipDotted: _, guardsDots: __, ...terms } = changes.settings.filter;
+    const marked = { ...terms, ...(skipDotted && { skipDotted }), ...(guardsDots && { guardsDots }) };
+    const settings = grown === filter ? changes.settings : { ...changes.settings, filter: marked };
+    return { newKinds, ...changes, settings, ...(group.limitedTo && { limitedTo: group.limitedTo }) };
   });
   const added = addedNamespaces(filter, grown);
   return added && (await consumers.findPassed(name, added, filter, consumers.keepsLedger(found)));

@@ -1,9 +1,9 @@
-import { isDeepStrictEqual } from 'node:util';
 import type { Caller } from '../../base/index.js';
 import type { ParkedEvent } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { type Delivery, ExpiredDeliveries, type PullLimits, type Settlement } from '../../stream/index.js';
 import { originOf } from '../auth/filter-origin.js';
+import { filterToStore, isSameFilter } from '../auth/stored-filter.js';
 import { ANY_GROUP, authorize } from '../context/authorize.js';
 import {
   type Call,
@@ -176,14 +176,15 @@ async function change(context: StreamContext, { name, settings }: GroupChanges):
   const { stream } = context;
   const scope = requireAccess(stream, name, context);
   const filter = settings.filter && filterWithin(settings.filter, scope);
+  const marked = filter && (await filterToStore(stream, filter, requireOpenGroup(stream, name).settings.filter));
   await stream.consumers.update(name, () => {
     requireAccess(stream, name, context);
     const before = requireOpenGroup(stream, name);
-    const wanted = changedSettings(before.settings, { ...settings, filter });
+    const wanted = { ...changedSettings(before.settings, { ...settings, filter }), ...(marked && { filter: marked }) };
     checkOrder(wanted, before.settings);
     // A restricted caller that resubmits the stored filter does not count as choosing it, so `limitedTo` is unchanged.
     const choosesFilter =
-      filter !== undefined && (scope === undefined || !isDeepStrictEqual(wanted.filter, before.settings.filter));
+      filter !== undefined && (scope === undefined || !isSameFilter(wanted.filter, before.settings.filter));
     const origin = choosesFilter ? originOf(scope) : before.limitedTo && { limitedTo: before.limitedTo };
     return { settings: wanted, ...origin };
   });

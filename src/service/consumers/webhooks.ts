@@ -24,6 +24,7 @@ import {
 import type { Stream } from '../../stream/index.js';
 import { checkHeaders, checkSecret, newSecret } from '../../webhook/index.js';
 import { type AccountRef, accountOf, accountRefOf, currentRef, isSameAccount } from '../auth/account-ref.js';
+import { filterToStore } from '../auth/stored-filter.js';
 import { isPermitted } from '../context/authorize.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { requireCluster } from '../context/members.js';
@@ -202,7 +203,8 @@ async function create(
   const position = await positionOf(stream, start);
   if (refuseBacklog && (await stream.consumers.hasMatch(groupSettings.filter, position)))
     throw invalidArgument(NO_START);
-  await stream.consumers.change({ action: 'create', name, settings: groupSettings, position, webhook });
+  const filter = await filterToStore(stream, groupSettings.filter);
+  await stream.consumers.change({ action: 'create', name, settings: { ...groupSettings, filter }, position, webhook });
   return withSecret(context, name, own);
 }
 
@@ -212,11 +214,13 @@ async function change(
   isSecured: boolean,
 ): Promise<WebhookInfo> {
   const { stream } = context;
+  const filter =
+    settings.filter && (await filterToStore(stream, settings.filter, webhookOf(stream, name).settings.filter));
   await stream.consumers.update(webhookOf(stream, name).name, () => {
     const before = webhookOf(stream, name);
     const target = targetOf(before.webhook, settings);
     const account = target.url === before.webhook.url ? undefined : recordedAccount(context, isSecured);
-    const wanted = changedSettings(before.settings, choicesOf(settings));
+    const wanted = { ...changedSettings(before.settings, choicesOf(settings)), ...(filter && { filter }) };
     checkOrder(wanted, before.settings);
     return {
       settings: wanted,

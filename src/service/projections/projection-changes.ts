@@ -12,7 +12,7 @@ import {
 } from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import { originOf } from '../auth/filter-origin.js';
-import { addedNamespaces, grownFilter, isSameFilter } from '../auth/stored-filter.js';
+import { addedNamespaces, filterToStore, grownFilter, isSameFilter } from '../auth/stored-filter.js';
 import type { StreamContext } from '../context/dispatcher.js';
 import { eventAt, noSuchEvent, startPosition } from '../read/read-position.js';
 import { findProjection, permittedFilter } from './projection-access.js';
@@ -40,7 +40,8 @@ export async function reset(context: StreamContext, request: ResetProjectionRequ
         'allow a partial history to rebuild it from the retained events',
     );
   const found = find();
-  const wanted = (request.growFilter && found && given && grownFilter(found.filter, given)) || given;
+  const terms = (request.growFilter && found && given && grownFilter(found.filter, given)) || given;
+  const wanted = terms && (await filterToStore(stream, { ...terms, skipDotted: given?.skipDotted }, found?.filter));
   const generation = await begin(context, found, {
     name,
     filter: wanted ?? findProjection(stream, name, scope).filter,
@@ -153,8 +154,9 @@ export async function setFilter(context: StreamContext, request: proto.SetProjec
   const { stream, scope } = context;
   const found = findProjection(stream, request.name, scope);
   if (request.filter === undefined) throw invalidArgument('filter: is required');
-  const wanted = permittedFilter(request.filter, scope);
-  if (!isSameFilter(wanted, found.filter))
+  const wanted = await filterToStore(stream, permittedFilter(request.filter, scope), found.filter);
+  const hasSameMarks = wanted.skipDotted === found.filter.skipDotted && wanted.guardsDots === found.filter.guardsDots;
+  if (!hasSameMarks || !isSameFilter(wanted, found.filter))
     await changeFilter(context, found, wanted, { origin: originAfter(context, found, wanted) });
 }
 

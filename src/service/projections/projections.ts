@@ -13,7 +13,7 @@ import {
 import type { Stream } from '../../stream/index.js';
 import { grownProjectionFilter } from '../auth/filter-growth.js';
 import { narrower, originOf, requireAdoptable } from '../auth/filter-origin.js';
-import { isSameFilter } from '../auth/stored-filter.js';
+import { filterToStore, grownToStore, isSameFilter, requireSameDots } from '../auth/stored-filter.js';
 import { namespacesFor, uncounted } from '../context/authorize.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { refuseLost } from '../read/read-position.js';
@@ -102,9 +102,10 @@ async function acquire(context: LeaseContext, request: AcquireProjectionRequest)
   if (request.create && (existing === undefined || !isVisible(existing, readable))) {
     const filter = wanted ?? permittedFilter({}, scope);
     requireWhole(filter, readable);
-    const start = { name, filter, pending: 'create', checkpoint: '', isComplete: false } as const;
+    const start = { name, pending: 'create', checkpoint: '', isComplete: false } as const;
     const origin = { ...originOf(reach), grows: request.growFilter ?? false };
-    if (existing === undefined) await begin(context, undefined, { ...start, ...origin });
+    if (existing === undefined)
+      await begin(context, undefined, { ...start, ...origin, filter: await filterToStore(stream, filter) });
   }
   const find = (): Projection => joined(findProjection(stream, name, scope, readable), request.joinedGeneration);
   await leases.checkOwners([find()]);
@@ -114,13 +115,15 @@ async function acquire(context: LeaseContext, request: AcquireProjectionRequest)
     requireWhole(grown, readable);
     const before = find();
     const replay = await automaticReplayOf(stream, before, grown, request.replays);
+    const marked = await grownToStore(stream, grown, before.filter, wanted);
     await stream.projectionMonitor.catchUp(before);
     if (find().filter !== before.filter) throw new ConcurrentChange(name);
-    await changeFilter(context, find(), grown, { wanted: replay });
+    await changeFilter(context, find(), marked, { wanted: replay });
   }
   if (definitions !== undefined) await recordDefinitions(stream, find(), definitions);
   const found = find();
   requireResumable(stream, found, grown ?? wanted);
+  requireSameDots(`projection "${name}"`, wanted, found.filter);
   // Keep an instance without replay support on standby, or it would repeat the events after the checkpoint.
   if (isReplaying(found) && request.replays === undefined)
     return { ...(await statusFor(context, found)), instance: '' };

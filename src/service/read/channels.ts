@@ -10,7 +10,7 @@ import {
   type StoredFilter,
 } from '../../state-machines/stream/index.js';
 import { type Stream, unknownChannel } from '../../stream/index.js';
-import { storedFilter } from '../auth/stored-filter.js';
+import { filterToStore, requireSameDots, storedFilter } from '../auth/stored-filter.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { findStream, type Streams, withLeaderHint } from '../context/streams.js';
 import { committedEnd } from './read-position.js';
@@ -61,11 +61,15 @@ async function list(streams: Streams, { stream: name }: Pick<ChannelName, 'strea
 async function create({ stream }: StreamContext, { name, filter = {} }: NewChannel): Promise<Channel> {
   checkChannelName(name, 'name');
   await stream.group.confirmReadIndex();
-  const wanted = storedFilter(filter, stream.state.channels.find((each) => each.name === name)?.filter);
+  const wanted = storedFilter(filter, channelNamed(stream.state.channels, name)?.filter);
   const known = knownChannel(stream, name, wanted);
-  if (known !== undefined) return known;
-  await change(stream, { action: 'create', name, filter: wanted });
-  const made = knownChannel(stream, name, wanted);
+  if (known !== undefined) {
+    requireSameDots(`channel "${name}"`, filter, known.filter);
+    return known;
+  }
+  const marked = await filterToStore(stream, wanted);
+  await change(stream, { action: 'create', name, filter: marked });
+  const made = knownChannel(stream, name, marked);
   // Another client deleted it concurrently.
   if (made === undefined) throw unknownChannel(name);
   return made;

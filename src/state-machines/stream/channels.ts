@@ -12,6 +12,9 @@ export interface StoredFilter extends QueryTerms {
   readonly types: readonly string[];
   readonly where: readonly string[];
   readonly ignoreCase: boolean;
+  readonly skipDotted?: true;
+  /** The leader refuses the events that the globs would overlook. Filters of earlier releases have neither mark. */
+  readonly guardsDots?: true;
 }
 
 /** Describes the caller that set the filter of a consumer group or projection. */

@@ -8,6 +8,8 @@ export interface EventSchema {
   readonly glob: string;
   /** A JSON Schema as text. In a settings change, an empty string removes the glob's schema. */
   readonly schema: string;
+  /** As in a stored filter. The leader sets it. */
+  readonly guardsDots?: true;
 }
 
 /** A stream's restrictions on events and producers. Each change replaces the object. */
@@ -45,16 +47,15 @@ export function changedValidation(
   changes: ValidationChanges | undefined,
 ): Validation | undefined {
   if (changes === undefined) return before;
-  const schemas = new Map(before?.schemas.map(({ glob, schema }) => [glob, schema]));
-  for (const { glob, schema } of changes.schemas ?? []) {
+  const schemas = new Map(before?.schemas.map((entry) => [entry.glob, entry]));
+  for (const { glob, schema, guardsDots } of changes.schemas ?? []) {
     if (schema === '') schemas.delete(glob);
-    else schemas.set(glob, schema);
+    else schemas.set(glob, { glob, schema, ...(guardsDots && { guardsDots }) });
   }
   const deadLetters = changes.deadLetters ?? before?.deadLetters ?? false;
   const writer = changes.writer ?? before?.writer ?? '';
   if (schemas.size === 0 && !deadLetters && writer === '') return undefined;
-  const sorted = [...schemas].sort(([left], [right]) => (left < right ? -1 : 1));
-  const kept = sorted.map(([glob, schema]) => ({ glob, schema }));
+  const kept = [...schemas.values()].sort((left, right) => (left.glob < right.glob ? -1 : 1));
   return { schemas: kept, deadLetters, ...(writer === '' ? {} : { writer }) };
 }
 

@@ -17,6 +17,7 @@ import type { StreamOptions } from '../context/stream-options.js';
 import { type EventIndex, FORWARDABLE, IndexNotReady, RETRIED } from '../event-index/index.js';
 import { CommandTurns } from './command-turns.js';
 import type { ConditionLookup } from './condition-lookup.js';
+import type { DotGuard } from './dot-guard.js';
 import type { CheckedBatch, EventChecks } from './event-checks.js';
 import type { KeyLookup } from './key-lookup.js';
 import { OvertakenLookups } from './overtaken-lookups.js';
@@ -35,6 +36,7 @@ interface AppenderParts {
   readonly conditions: ConditionLookup;
   readonly keys: KeyLookup;
   readonly checks: EventChecks;
+  readonly dots: DotGuard;
   readonly deferred: DeferredProgress;
 }
 
@@ -46,6 +48,7 @@ export class Appender {
   private readonly conditions: ConditionLookup;
   private readonly keys: KeyLookup;
   private readonly checks: EventChecks;
+  private readonly dots: DotGuard;
   private readonly deferred: DeferredProgress;
   private readonly turns: CommandTurns;
   private readonly overtaken: OvertakenLookups;
@@ -59,6 +62,7 @@ export class Appender {
     this.conditions = parts.conditions;
     this.keys = parts.keys;
     this.checks = parts.checks;
+    this.dots = parts.dots;
     this.deferred = parts.deferred;
     this.turns = new CommandTurns({ clock, whenReadable: () => group.waitCommitted(group.tail.index) });
     this.overtaken = new OvertakenLookups(clock);
@@ -112,7 +116,7 @@ export class Appender {
     let overtaken: Partial<ValidatedBatch> | undefined;
     for (let tries = 1; ; tries++) {
       const validated: Partial<ValidatedBatch> =
-        overtaken ?? (this.mustQueue(sent) ? await this.validateQueued(sent) : {});
+        overtaken ?? (this.mustQueue(sent) ? await this.validateQueued(sent, isOwn) : {});
       const { check, unplaced } = validated;
       const hasPriority = overtaken !== undefined;
       if (hasPriority) this.overtaken.count++;
@@ -152,14 +156,16 @@ export class Appender {
     return this.index.isOverloaded && this.group.role === 'leader';
   }
 
-  private validateQueued(sent: PackedBody): Promise<ValidatedBatch> {
+  private validateQueued(sent: PackedBody, isOwn: boolean): Promise<ValidatedBatch> {
     const { checks, conditions } = this;
     const arrivedMs = this.options.clock.nowMs();
     return this.validationQueue.run(plainLengthOf(sent.body), async () => {
       if (this.isThrottled) await this.index.throttle(arrivedMs);
       if (this.overtaken.delays(sent.count)) await this.overtaken.giveWay(arrivedMs);
       const checked = await checks.check(sent);
-      const refusal = hasSchedules(sent.body) ? maxAgeRejection(this.options, sent) : undefined;
+      // Copies and the occurrences of stored schedules are exempt, because nobody could correct them.
+      const overlooked = isOwn || this.group.role !== 'leader' ? undefined : await this.dots.refusalOf(checked.body);
+      const refusal = overlooked ?? (hasSchedules(sent.body) ? maxAgeRejection(this.options, sent) : undefined);
       const check = refusal === undefined ? checked : { ...checked, refusal };
       const { body } = check;
       return { check, unplaced: conditions.needsSlicing(body) ? await conditions.lastEventsSliced(body) : undefined };

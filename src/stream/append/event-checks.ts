@@ -3,6 +3,7 @@ import { actorId, counter, FlotillaError, invalidArgument, LIMITS, messageOf, ty
 import {
   type BodyReader,
   decodePayload,
+  hasDottedNamespace,
   hasEmptyNamespace,
   isJsonType,
   openingBody,
@@ -50,7 +51,11 @@ export class EventChecks {
   /** Whether a batch needs validation. */
   areNeededFor({ body }: PackedBody): boolean {
     const { role, state } = this.group;
-    return (role === 'leader' && state.machine.validation !== undefined) || hasEmptyNamespace(body);
+    return (
+      (role === 'leader' && state.machine.validation !== undefined) ||
+      hasEmptyNamespace(body) ||
+      hasDottedNamespace(body)
+    );
   }
 
   /** Throws INVALID_ARGUMENT if a changed schema is invalid or its cost is unbounded. */

@@ -13,6 +13,7 @@ import {
   type RecurringSchedule,
   recurringCommand,
 } from '../../state-machines/stream/index.js';
+import type { DotGuard } from '../append/dot-guard.js';
 import type { EventChecks } from '../append/event-checks.js';
 import type { StreamOptions } from '../context/stream-options.js';
 import { SCHEDULE_MARGIN_MS, ScheduleCorrector } from './clock-corrections.js';
@@ -58,6 +59,7 @@ const NONE: readonly RecurringSchedule[] = [];
 export class RecurringSchedules {
   private readonly options: StreamOptions;
   private readonly checks: EventChecks;
+  private readonly dots: DotGuard;
   private readonly append: AppendUpdate;
   private readonly timer: DueTimer;
   private readonly corrector: ScheduleCorrector;
@@ -65,9 +67,10 @@ export class RecurringSchedules {
   private waiting = 0;
   private earliest = { among: NONE, dueMs: NEVER_MS };
 
-  constructor(options: StreamOptions, checks: EventChecks, append: AppendUpdate) {
+  constructor(options: StreamOptions, { checks, dots }: { checks: EventChecks; dots: DotGuard }, append: AppendUpdate) {
     this.options = options;
     this.checks = checks;
+    this.dots = dots;
     this.append = append;
     this.corrector = new ScheduleCorrector(options, (schedule, nextMs) => this.move(schedule, nextMs));
     this.timer = new DueTimer(options, {
@@ -137,6 +140,8 @@ export class RecurringSchedules {
       requireUnambiguous(definition, timing, before?.timing);
       const nextMs = keepsTiming ? before.nextMs : firstOccurrence(timing, this.nowMs());
       requireRate({ owner, timing }, before);
+      const overlooked = keepsEvent ? undefined : await this.dots.refusalOf(packBody([definition.event]));
+      if (overlooked !== undefined) throw overlooked;
       const refusal = await this.refusalOf(definition.event);
       if (refusal !== undefined) throw refusal;
       if (await this.isRevoked(owner)) throw new FlotillaError('UNAUTHENTICATED', "the caller's account was revoked");

@@ -115,7 +115,7 @@ test('every call and filter option that takes a pattern is tested', () => {
   assert.deepEqual(Object.keys(CALLS).sort(), [...OPTIONS.keys()].sort());
   const tested = OPTIONS.get('FlotillaClient.read').map(([key]) => key);
   const others = Object.keys(FILTER_KINDS).filter((key) => !tested.includes(key));
-  assert.deepEqual(others.sort(), ['ignoreCase', 'tags', 'types', 'where']);
+  assert.deepEqual(others.sort(), ['ignoreCase', 'skipDotted', 'tags', 'types', 'where']);
 });
 
 for (const [name, paths] of OPTIONS) {

@@ -165,6 +165,7 @@ export interface Filter {
   anyOf: QueryItem[];
   subtrees: string[];
   templates: string[];
+  skipDotted: boolean;
 }
 
 export interface GetRequest {
@@ -1764,6 +1765,7 @@ function createBaseFilter(): Filter {
     anyOf: [],
     subtrees: [],
     templates: [],
+    skipDotted: false,
   };
 }
 
@@ -1795,6 +1797,9 @@ export const Filter: MessageFns<Filter> = {
     }
     for (const v of message.templates) {
       writer.uint32(74).string(v!);
+    }
+    if (message.skipDotted !== false) {
+      writer.uint32(80).bool(message.skipDotted);
     }
     return writer;
   },
@@ -1882,6 +1887,14 @@ export const Filter: MessageFns<Filter> = {
             }
 
             message.templates.push(reader.string());
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.skipDotted = reader.bool();
             continue;
           }
         }
