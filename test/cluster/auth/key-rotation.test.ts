@@ -83,7 +83,7 @@ test(
     await assert.rejects(tail.next(), { code: 'UNAUTHENTICATED' });
     for (const credential of [first, token, second]) await everywhere(401, credential);
     await everywhere(200, third);
-    assert.deepEqual((await access.key('SHOP')).permissions, WRITER);
+    assert.deepEqual((await access.key('SHOP')).permissions, [{ ...WRITER[0], streams: [], namespaces: [] }]);
     await assert.rejects(access.rotateKey('none'), { code: 'NOT_FOUND' });
     await assert.rejects(access.user('shop'), { code: 'NOT_FOUND' });
   }),

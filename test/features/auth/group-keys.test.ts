@@ -87,7 +87,8 @@ describe('a permission that names consumer groups', () => {
       { actions: ['read'], namespaces: ['/parcels/**'], groups: ['other'] },
     ];
     const created = JSON.parse((await http(1, root.secret, 'keys', { name: 'web', permissions })).text);
-    assert.deepEqual([created.permissions, (await admin.access.key('web')).permissions], [permissions, permissions]);
+    const stored = permissions.map((permission) => ({ streams: [], namespaces: [], ...permission }));
+    assert.deepEqual([created.permissions, (await admin.access.key('web')).permissions], [stored, stored]);
     await clientWith(created.secret);
     for (const actor of [1, 2]) {
       const ask = (path: string, body?: object) => http(actor, created.secret, `streams/jobs/groups${path}`, body);

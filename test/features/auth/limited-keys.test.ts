@@ -36,7 +36,7 @@ test('a restricted API key stays within its permissions', async (context) => {
     const run = (line: string) => cluster.command(node, [...line.split(' '), '--cluster-key', cluster.key.path]);
     const created = await run('key create by-stream --allow producer --stream jobs');
     await run('--stream jobs user create ann --password long-enough --allow producer');
-    assert.deepEqual((await admin.access.user('ann')).permissions, [on('jobs', 'append')]);
+    assert.deepEqual((await admin.access.user('ann')).permissions, [{ ...on('jobs', 'append'), namespaces: [] }]);
     const wide = await keyWith('wide', on('jobs', 'append'), on('default', 'append'));
     const token = await run(`token create --api-key ${wide} --allow append --stream jobs`);
     for (const credential of [{ apiKey: created.stdout.trim() }, { token: token.stdout.trim() }]) {

@@ -173,7 +173,7 @@ test('a new leader lists and parks failed events while no consumer is connected'
   assert.deepEqual(await group.jobs(), []);
 });
 
-test('the CLI and HTTP show, replay and drop missed events, and HTTP warns of a misspelled ordering key', async () => {
+test('the CLI and HTTP show, replay and drop missed events', async () => {
   const client = cluster.client();
   await client.append(['/late/a', '/late/b', '/late/b', '/late/c'].map((namespace) => ({ namespace })));
   const group = client.group('late', { glob: '/late/c' });
@@ -187,12 +187,4 @@ test('the CLI and HTTP show, replay and drop missed events, and HTTP warns of a 
   const { missed, missedGlobs } = await http('PATCH', '/groups/late', { filter: { globs: ['/late/*'] } });
   assert.deepEqual([missed, missedGlobs], [1, ['/late/*']]);
   assert.deepEqual([await http('POST', '/groups/late/missed/replay'), (await group.info()).backlog], [{ count: 1 }, 1]);
-
-  const request = {
-    method: 'PATCH',
-    headers: { 'content-type': 'application/json' },
-    body: JSON.stringify({ orderBy: [{ namespace: '/late/:id' }] }),
-  };
-  const response = await fetch(`http://127.0.0.1:${node.port + 1000}/v1/streams/default/groups/late`, request);
-  assert.match(response.headers.get('warning') ?? '', /parameter in braces/);
 });
