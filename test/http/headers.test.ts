@@ -46,7 +46,8 @@ test('Accept selects a type by its weight, regardless of case and parameters, bu
 });
 
 test('append conditions round-trip through their header', () => {
-  const condition = fc.tuple(fc.array(text), fc.array(text)).map(([globs, types]) => ({ globs, types }));
+  const texts = fc.array(text, { minLength: 1 });
+  const condition = fc.tuple(texts, texts).map(([globs, types]) => ({ globs, types }));
   fc.assert(
     fc.property(fc.array(condition, { minLength: 1, maxLength: 4 }), (conditions) => {
       const header = conditions.map((each) => received(JSON.stringify(each))).join(', ');

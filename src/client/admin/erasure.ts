@@ -30,7 +30,7 @@ const ERASURE = proto.ErasureServiceDefinition;
  * Selects the events that satisfy all given options. A selector must specify `ids`, a namespace, a type or a tag. A key
  * whose value is undefined or empty is refused, because ignoring it would erase more.
  */
-export interface ErasureSelector extends FilterOptions {
+export interface ErasureSelector extends Omit<FilterOptions, 'skipDotted'> {
   /** Up to 10,000 event ids, as 25 digits or `counter.actor`. */
   readonly ids?: readonly string[] | undefined;
 }

@@ -112,7 +112,7 @@ async function checkHttp(node: ClusterNode, stream: string): Promise<void> {
   assert.deepEqual(await read('channel=query'), [FIRST, THIRD]);
   const { filter } = (await send('/channels/query')).json();
   assert.equal(
-    (await send('/groups', { name: 'query', settings: { filter: { ...filter, tags: ['b'] } } })).status,
+    (await send('/groups', { name: 'query', settings: { filter: { anyOf: filter.anyOf, tags: ['b'] } } })).status,
     201,
   );
   const { deliveries } = (await send('/groups/query/pull', { waitMs: 10_000 })).json();
