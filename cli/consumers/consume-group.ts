@@ -34,6 +34,7 @@ export function rejectRangeOptions(settings: Settings): void {
   for (const name of ['occurred-since', 'occurred-until'])
     if (settings.isFlagGiven(name)) settings.reject(name, 'a consumer group cannot filter by occurrence time');
   if (settings.isFlagGiven('non-durable')) settings.reject('non-durable', 'consumer groups receive only stored events');
+  if (settings.isFlagGiven('consistency')) settings.reject('consistency', 'a consumer group always needs a majority');
   const [, second] = STARTS.filter((name) => settings.isFlagGiven(name));
   if (second !== undefined) settings.reject(second, 'a consumer group has one start position; specify only one');
 }

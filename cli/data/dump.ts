@@ -4,6 +4,7 @@ import type { FlotillaClient } from '../../src/client/index.js';
 import { DEFAULT_GLOB, parseEventId } from '../../src/event/index.js';
 import type { DumpEnd } from '../../src/offline/index.js';
 import { SYSTEM_GLOBS } from '../events/system-globs.js';
+import { addConsistencyOption, consistencyOf } from '../io/consistency.js';
 import {
   addDirectoryOptions,
   clientCommand,
@@ -36,7 +37,7 @@ export function dumpCommand(): Command {
   )
     .option('--through <event>', 'last event to include, as a counter or an id')
     .option('--raft-group <number>', 'read this Raft group from groups/ without using the catalogue');
-  return command.action(async () => {
+  return addConsistencyOption(command).action(async () => {
     const settings = new Settings(command);
     const through = settings.parsed('through', endOf);
     const local = ['data-dir', 'actor-id', 'raft-group'].some((name) => settings.isFlagGiven(name));
@@ -82,10 +83,11 @@ async function dumpDirectory(settings: Settings, through: DumpEnd | undefined): 
 async function dumpOverNetwork(settings: Settings, through: DumpEnd | undefined): Promise<void> {
   if ((urlOf(settings)?.hosts.join() ?? settings.text('host'))?.includes(',') === true)
     settings.reject('host', 'a dump reads a single node; specify one host');
-  await withReader(settings, (client) => dumpNode(client, streamOf(settings), through));
+  await withReader(settings, (client) => dumpNode(client, settings, through));
 }
 
-async function dumpNode(client: FlotillaClient, stream: string, through: DumpEnd | undefined): Promise<void> {
+async function dumpNode(client: FlotillaClient, settings: Settings, through: DumpEnd | undefined): Promise<void> {
+  const stream = streamOf(settings);
   const { requireReached, requireSameActor } = await import('../../src/offline/inspect/index.js');
   const output = new Output();
   const stop = new AbortController();
@@ -97,10 +99,10 @@ async function dumpNode(client: FlotillaClient, stream: string, through: DumpEnd
   const events = client.readBatches({
     glob: [DEFAULT_GLOB, ...SYSTEM_GLOBS],
     signal: stop.signal,
-    onStarted: ({ incarnation, confirmed }) => {
+    consistency: consistencyOf(settings),
+    onStarted: ({ incarnation }) => {
       hasStarted = true;
       output.collect(headerLine(stream, incarnation));
-      if (!confirmed) warn('the end of the stream could not be confirmed with a majority: newer events may be missing');
     },
     // The client would fail over to another node that it has discovered, but a dump must come from one node.
     onReconnect: (cause) => {

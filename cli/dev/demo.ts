@@ -24,7 +24,9 @@ export async function startDemo(
   const report = (part: string) => (error: unknown) => {
     if (!signal.aborted) print(`The demo's ${part} stopped: ${messageOf(error)}`);
   };
-  await client.append(DECLINED.map(newOrder), { expectNone: ORDERS, signal }).catch(unless('CONDITION_FAILED'));
+  await client
+    .append(DECLINED.map(newOrder), { expectNone: ORDERS, history: 'partial', signal })
+    .catch(unless('CONDITION_FAILED'));
   // The group may exist with settings that the user has changed since the last run, so ignore ALREADY_EXISTS.
   await client.group(GROUP, { glob: ORDERS }).create({ signal }).catch(unless('ALREADY_EXISTS'));
   // Deliveries fail whenever the user kills the leader, and are then redelivered.

@@ -4,6 +4,7 @@ import type { Event, FlotillaClient, ReadOptions } from '../../src/client/index.
 import { parsePointInTime } from '../../src/codecs/index.js';
 import { checkChannelName, checkGroupName, parseEventId } from '../../src/event/index.js';
 import { rejectRangeOptions, runGroupConsumer, STARTS } from '../consumers/consume-group.js';
+import { addConsistencyOption, consistencyOf } from '../io/consistency.js';
 import { addFilterOptions, filterOf, rejectFilterOptions } from '../io/filter-options.js';
 import { clientCommand, Settings, withReader } from '../io/options.js';
 import { EXIT, Output, warn } from '../io/output.js';
@@ -34,6 +35,7 @@ event. An existing one keeps its position and filter, and a different filter is 
 
 /** The filter and range options that consume and export share. */
 export function addReadOptions(command: Command): Command {
+  addConsistencyOption(command);
   return addFilterOptions(command)
     .option('--channel <name>', 'use a saved filter instead of the filter options')
     .option('-s, --start-after <id>', 'start after this id (25 digits, or COUNTER.ACTOR)')
@@ -83,7 +85,7 @@ export function consumeCommand(): Command {
 
 /** The parsed options of `flotilla consume`. */
 export interface ConsumeJob
-  extends Omit<ReadOptions, 'consistency' | 'onStarted' | 'onCaughtUp' | 'onDropped' | 'onReconnect' | 'signal'>,
+  extends Omit<ReadOptions, 'onStarted' | 'onCaughtUp' | 'onDropped' | 'onReconnect' | 'signal'>,
     EventStyle {
   readonly tail: boolean;
 }
@@ -107,6 +109,7 @@ export async function jobOf(settings: Settings, mode: ConsumeJob, { isStored = f
     limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER),
     last: settings.integer('last', 0, Number.MAX_SAFE_INTEGER),
     latest: settings.flag('latest'),
+    consistency: consistencyOf(settings),
     ...mode,
   };
   rejectConflictingOptions(settings, job);
@@ -170,14 +173,10 @@ export async function runConsume(
   return interrupted ? interruptedCode : EXIT.success;
 }
 
-function notices(job: ConsumeJob): Pick<ReadOptions, 'onStarted' | 'onDropped' | 'onReconnect'> {
+function notices(job: ConsumeJob): Pick<ReadOptions, 'onDropped' | 'onReconnect'> {
   let hasWarned = false;
   return {
     onDropped: (count) => warn(`dropped ${count} non-durable events because the output is too slow`),
-    onStarted: ({ confirmed }) => {
-      if (!confirmed && !job.tail)
-        warn('the end of the stream could not be confirmed with a majority: newer events may be missing');
-    },
     onReconnect: (cause) => {
       // Warn only once, not for every attempt during a long outage.
       if (!hasWarned && job.tail) warn(`the read was interrupted and will resume automatically: ${cause.message}`);

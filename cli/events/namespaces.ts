@@ -1,5 +1,6 @@
 import { type Command, Option } from 'commander';
 import { compileGlob } from '../../src/event/index.js';
+import { addConsistencyOption, consistencyOf } from '../io/consistency.js';
 import { clientCommand, Settings, withReader } from '../io/options.js';
 import { Output } from '../io/output.js';
 
@@ -18,7 +19,7 @@ export function namespacesCommand(): Command {
     .option('--after <namespace>', 'start after this namespace')
     .option('-l, --limit <number>', 'maximum number of namespaces (0 for no limit)')
     .option('--json', 'print one JSON object per namespace');
-  return command.action(async (argument: string | undefined) => {
+  return addConsistencyOption(command).action(async (argument: string | undefined) => {
     const settings = new Settings(command);
     if (argument !== undefined) {
       if (settings.isFlagGiven('namespace'))
@@ -26,7 +27,11 @@ export function namespacesCommand(): Command {
       settings.checkedArgument('glob', () => compileGlob(argument, 'glob'));
     }
     const glob = argument ?? settings.checkedText('namespace', compileGlob);
-    const options = { after: settings.text('after'), limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER) };
+    const options = {
+      after: settings.text('after'),
+      limit: settings.integer('limit', 0, Number.MAX_SAFE_INTEGER),
+      consistency: consistencyOf(settings),
+    };
     const json = settings.flag('json');
     const output = new Output();
     await withReader(settings, async (client) => {

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { LIMITS } from '../../src/base/index.js';
+import { HISTORIES, LIMITS } from '../../src/base/index.js';
 import type { AppendOptions, EventInput, FlotillaClient, Receipt } from '../../src/client/index.js';
 import { newEventFromJson, queryItemsFromJson } from '../../src/codecs/index.js';
 import {
@@ -47,6 +47,7 @@ export function produceCommand(): Command {
     .option('--if-none-tag <tag>', 'append only if no existing event has this tag; repeatable', collect)
     .option('--if-none-of <json>', 'append only if no existing event matches this query (see consume --any-of)')
     .option('--after <id>', 'apply the --if-none options only to events after this id')
+    .option('--history <history>', 'partial lets the --if-none options check only the events that retention has kept')
     .option('--non-durable', 'send to current subscribers without storing (see consume --non-durable)')
     .option('-P, --parent <id>', 'id of the event that caused these (25 digits, or COUNTER.ACTOR)')
     .option('--stdin', 'append one event per line of stdin')
@@ -129,7 +130,11 @@ function conditionsOf(settings: Settings, source: ProduceJob['source']): AppendO
   const tagged = (selectedTagsOf(settings, 'if-none-tag') ?? []).map((tag) => ({ tags: [tag] }));
   const items = settings.parsed('if-none-of', (text) => queryItemsFromJson(text, 'anyOf')) ?? [];
   settings.checked('if-none-of', () => compileQuery({ anyOf: items }));
-  return { expectNone: [...globs, ...tagged, ...items.map(itemOptionsOf)], after };
+  return {
+    expectNone: [...globs, ...tagged, ...items.map(itemOptionsOf)],
+    after,
+    history: settings.word('history', HISTORIES),
+  };
 }
 
 class ProduceRun {

@@ -131,7 +131,7 @@ Examples:
 function rebuildCommand(): Command {
   const command = addFilterOptions(namedCommand('rebuild', "rebuild a projection's read model", REBUILD_HELP)).option(
     '--history <history>',
-    'complete (default), or partial to rebuild although retention has removed events',
+    "complete, or partial to rebuild although retention has removed events (default: the stream's)",
   );
   return command.action(async (name: string) => {
     const settings = settingsOf(command, name);

@@ -15,7 +15,10 @@ export function previewText(stream: string, preview: RetentionPreview): string {
       ? `1 event (${firstDeletedId})`
       : `${deletedEvents} events (${firstDeletedId} to ${lastDeletedId})`;
   const deferred = deferredEvents === 0 ? '' : `. A pending scheduled event delays the deletion of ${deferredEvents}`;
-  return `Would permanently delete ${deleted} from stream ${stream}, and keep ${retainedEvents}${deferred}`;
+  return (
+    `Would permanently delete ${deleted} from stream ${stream}, and keep ${retainedEvents}${deferred}\n` +
+    'Aggregates, conditions and new projections then fail, unless they or the stream have --history partial'
+  );
 }
 
 /** Asks on the terminal if a change would delete events. Rejects with CANCELLED if the user declines. */

@@ -3,6 +3,7 @@ import {
   COUNT_UNITS,
   DURATION_UNITS,
   FlotillaError,
+  HISTORIES,
   isUnlimited,
   LIMITS,
   parseQuantity,
@@ -193,6 +194,7 @@ const CHANGES = [
   ...RETENTION_OPTIONS,
   'keep-unfinished',
   'reset-keep-unfinished',
+  'history',
   'writer',
   'schema',
   'dead-letter',
@@ -253,6 +255,7 @@ function addSettings(command: Command): Command {
     .option('--max-age <duration>', 'how long to retain events, or none for no limit')
     .option('--keep-unfinished', 'make --max-age and --max-events also wait for the first consumer group')
     .option('--no-keep-unfinished', 'let the limits delete unfinished jobs')
+    .option('--history <history>', 'complete (default), or partial if state and rules need only the retained events')
     .option('--writer <name>', 'allow only this named producer to append, or none to allow all')
     .option(
       '--schema <glob=file>',
@@ -269,6 +272,7 @@ function settingsOf(settings: Settings): StreamChanges {
     maxBytes: limitOf(settings, 'max-bytes', SIZE_UNITS, 'a size, such as 512MiB or 20GiB'),
     maxAgeMs: limitOf(settings, 'max-age', DURATION_UNITS, 'a duration with its unit, such as 90s, 12h or 7d'),
     keepUnfinished: settings.isGiven('keep-unfinished') ? settings.flag('keep-unfinished') : undefined,
+    history: settings.word('history', HISTORIES),
     writer: writerOf(settings),
     deadLetters: settings.isGiven('dead-letter') ? settings.flag('dead-letter') : undefined,
   };
@@ -373,6 +377,7 @@ function textOf(info: StreamInfo): string {
     ['max bytes', maxBytes === null ? 'none' : String(maxBytes)],
     ['max age', maxAgeMs === null ? 'none' : `${maxAgeMs} ms`],
     ['unfinished', unfinishedText(keepUnfinished)],
+    ...(settings.history ? ([['history', settings.history]] as [string, string][]) : []),
     ...(info.retentionHold ? ([['held', retentionHoldText(info.retentionHold)]] as [string, string][]) : []),
     ...Object.entries(schemas).map(([glob, schema]): [string, string] => [
       'schema',

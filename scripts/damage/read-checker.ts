@@ -145,7 +145,7 @@ export class ReadChecker {
     const lines: string[] = [];
     const what = `namespaces matching ${glob || 'everything'}`;
     try {
-      const asked = { stream: this.stream, glob, after: '', limit: 0 };
+      const asked = { stream: this.stream, glob, after: '', limit: 0, local: false };
       for await (const { namespaces } of client.serverStream('listNamespaces', asked, { timeoutMs: CALL_TIMEOUT_MS }))
         lines.push(
           ...namespaces.map(({ namespace, count, firstId, lastId }) => `${namespace} ${count} ${firstId} ${lastId}`),

@@ -24,6 +24,7 @@ export * from './limits.js';
 export * from './nested-json.js';
 export * from './package-version.js';
 export * from './page.js';
+export * from './partial-history.js';
 export * from './process-warning.js';
 export { PROJECTION_STATES, type ProjectionState } from './projection-limits.js';
 export * from './quantities.js';

@@ -85,14 +85,6 @@ export const WARNINGS = {
       'in earlier releases.',
     remedy: 'Correct the term as the message describes.',
   },
-  FLOTILLA_PARTIAL_AGGREGATE: {
-    cause: 'Retention has removed events from the stream of an aggregate, so its state may be incomplete.',
-    remedy: "Pass `history: 'complete'` to fail instead, or `history: 'partial'` to accept it.",
-  },
-  FLOTILLA_PARTIAL_HISTORY: {
-    cause: 'A new projection starts after retention has removed events.',
-    remedy: "If it needs none of them, create it with `rebuild({ history: 'partial' })`.",
-  },
   FLOTILLA_PROJECTION_BLOCKED: {
     cause:
       'A projection without `onError` has reached an event that it has no definition for, and no other instance took ' +
@@ -120,10 +112,6 @@ export const WARNINGS = {
   FLOTILLA_SNAPSHOT_FAILED: {
     cause: 'A snapshot of an aggregate could not be saved or used. The state is correct, but loads read more events.',
     remedy: 'Fix the cause in the message.',
-  },
-  FLOTILLA_UNCONFIRMED_READ: {
-    cause: 'An aggregate was read without a majority, so its newest events may be missing.',
-    remedy: "Restore the majority. If a stale state is acceptable, pass `consistency: 'local'`.",
   },
   FLOTILLA_UNERASED_BACKUP: {
     cause:

@@ -60,7 +60,7 @@ export {
   type WebhookInfo,
   type WebhookOptions,
 } from './admin/webhook.js';
-export { Aggregate, type StateOptions } from './aggregates/aggregate.js';
+export { Aggregate, type LoadOptions, type StateOptions } from './aggregates/aggregate.js';
 export type { ChangeReceipt } from './aggregates/change-receipt.js';
 export type { ChangeOptions, CommandOptions, Decide } from './aggregates/command.js';
 export type { Aggregates, JointReceipt, StatesOf } from './aggregates/joint-change.js';

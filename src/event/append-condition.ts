@@ -1,4 +1,4 @@
-import { invalidArgument, LIMITS } from '../base/index.js';
+import { type HistoryMode, invalidArgument, LIMITS } from '../base/index.js';
 import type { EventId } from './event.js';
 import { compileNamespaces, narrowed } from './namespace-filter.js';
 import { checkSize, compileQuery, isEmptyItem, type Query, type QueryTerms } from './query.js';
@@ -16,8 +16,18 @@ export interface ConditionTerms extends Omit<QueryTerms, 'templates' | 'ignoreCa
   readonly erasureGeneration?: number | undefined;
   /** Fails with POSITION_REMOVED if retention has removed the event with this counter. */
   readonly retainedFrom?: number | undefined;
+  /** Like a `retainedFrom` of 1, unless the stream accepts a partial history. */
+  readonly usesStreamHistory?: boolean | undefined;
   /** See CommandTurn in proto/flotilla/v1/event.proto. */
   readonly turn?: { readonly commandId: number; readonly durationMs: number; readonly patienceMs: number } | undefined;
+}
+
+/** Returns the terms with which a condition requires or waives the events that retention has removed. */
+export function historyTerms(
+  history: HistoryMode | undefined,
+): Pick<ConditionTerms, 'retainedFrom' | 'usesStreamHistory'> {
+  if (history === undefined) return { usesStreamHistory: true };
+  return history === 'complete' ? { retainedFrom: 1 } : {};
 }
 
 export interface AppendCondition extends Query {

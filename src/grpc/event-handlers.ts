@@ -45,12 +45,12 @@ class EncodedReadResponse extends EncodedMessage implements proto.ReadResponse {
 }
 
 /** Indexed by the protocol's enum values. */
-const CONSISTENCIES: readonly Consistency[] = ['default', 'confirmed', 'local'];
+const CONSISTENCIES: readonly (Consistency | undefined)[] = [undefined, 'confirmed', 'local'];
 
 /** Throws INVALID_ARGUMENT for an unknown consistency or a timestamp in seconds. */
 export function readFromProto(request: proto.ReadRequest): ReadRequest {
   const consistency = CONSISTENCIES[request.consistency];
-  if (consistency === undefined)
+  if (!(request.consistency in CONSISTENCIES))
     throw invalidArgument(`consistency: ${request.consistency} is unknown; use 0, 1 (confirmed) or 2 (local)`);
   const { glob, filter, untilMs } = request;
   rejectSeconds(request.sinceMs, 'since_ms');
@@ -66,7 +66,7 @@ export function readFromProto(request: proto.ReadRequest): ReadRequest {
 export function partToProto(part: ReadPart): proto.ReadResponse['content'] {
   switch (part.kind) {
     case 'started': {
-      const { incarnation, endId, confirmed, firstCounter, erasureGeneration } = part;
+      const { incarnation, endId, confirmed, firstCounter, erasureGeneration, partialHistory = false } = part;
       const id = endId === undefined ? '' : formatEventId(endId);
       const { found, maySave: maySaveSnapshot = false, generation: snapshotGeneration = 0 } = part.snapshot ?? {};
       const snapshot = found && {
@@ -82,6 +82,7 @@ export function partToProto(part: ReadPart): proto.ReadResponse['content'] {
           endId: id,
           confirmed,
           firstCounter,
+          partialHistory,
           snapshot,
           targets,
           maySaveSnapshot,

@@ -1,4 +1,4 @@
-import { invalidArgument, LIMITS, pageOf } from '../base/index.js';
+import { HISTORIES, invalidArgument, LIMITS, pageOf } from '../base/index.js';
 import { keepUnfinishedFrom, keepUnfinishedToProto, proto } from '../codecs/index.js';
 import { type EventId, formatEventId } from '../event/index.js';
 import type { Handlers } from '../grpc-transport/index.js';
@@ -110,7 +110,10 @@ function streamChangeOf({ stream, settings }: proto.SetStreamRequest): Parameter
 }
 
 /** A value of 0 leaves the setting unchanged. */
-function changesFromProto({ maxEvents, maxBytes, maxAgeMs, keepUnfinished }: proto.StreamSettings): SettingsChanges {
+function changesFromProto(settings: proto.StreamSettings): SettingsChanges {
+  const { maxEvents, maxBytes, maxAgeMs, keepUnfinished } = settings;
+  const history = HISTORIES.find((each) => each === settings.history);
+  if (settings.history && !history) throw invalidArgument('settings.history: must be "complete" or "partial"');
   const { UNSPECIFIED, ON, OFF, DEFAULT } = KeepUnfinished;
   if (![UNSPECIFIED, ON, OFF, DEFAULT].includes(keepUnfinished))
     throw invalidArgument(`settings.keep_unfinished: unknown value ${keepUnfinished}`);
@@ -119,6 +122,7 @@ function changesFromProto({ maxEvents, maxBytes, maxAgeMs, keepUnfinished }: pro
     ...(maxBytes === 0 ? {} : { maxBytes }),
     ...(maxAgeMs === 0 ? {} : { maxAgeMs }),
     ...(keepUnfinished === UNSPECIFIED ? {} : { keepUnfinished: keepUnfinishedFrom(keepUnfinished) }),
+    ...(history && { history }),
   };
 }
 
@@ -146,7 +150,7 @@ function infoToProto({
   retentionHold: hold,
   ...info
 }: StreamInfo): proto.StreamInfo {
-  const { maxEvents = NO_BOUND, maxBytes = NO_BOUND, maxAgeMs = NO_BOUND } = settings;
+  const { maxEvents = NO_BOUND, maxBytes = NO_BOUND, maxAgeMs = NO_BOUND, history = '' } = settings;
   const { schemas = [], deadLetters = false, writer: producer } = validation ?? {};
   const writer = producer === undefined ? undefined : { producer };
   const violationPolicy = deadLetters ? ViolationPolicy.DEAD_LETTER : ViolationPolicy.REFUSE;
@@ -154,7 +158,16 @@ function infoToProto({
   return {
     ...info,
     retentionHold: hold && { ...hold, group: hold.group ?? '', eventId: hold.eventId ?? '', state: hold.state ?? '' },
-    settings: { maxEvents, maxBytes, maxAgeMs, keepUnfinished, schemas: [...schemas], violationPolicy, writer },
+    settings: {
+      maxEvents,
+      maxBytes,
+      maxAgeMs,
+      keepUnfinished,
+      history,
+      schemas: [...schemas],
+      violationPolicy,
+      writer,
+    },
     firstId: idToProto(firstId),
     lastId: idToProto(lastId),
   };

@@ -46,6 +46,12 @@ export const FEATURES = {
   guardedDots: { version: VERSION_9, name: 'refusing events that a stored glob would overlook' },
 
   // Rules and history
+  streamHistory: {
+    version: VERSION_9,
+    name: 'the stream setting "history"',
+    usedBy: (request: Partial<Record<'settings' | 'changes', { readonly history?: string }>>): boolean =>
+      Boolean((request.settings ?? request.changes)?.history),
+  },
 
   // Webhooks and copies
 } as const satisfies Record<string, Feature>;

@@ -851,7 +851,7 @@ export const OPERATIONS = {
   createStream: {
     rpc: 'StreamService/CreateStream',
     relayName: 'streams.create',
-    requires: [FEATURES.keptJobs],
+    requires: [FEATURES.keptJobs, FEATURES.streamHistory],
     permission: 'manage',
     runsOn: 'cluster-leader',
     effect: 'write',
@@ -876,7 +876,7 @@ export const OPERATIONS = {
   setStream: {
     rpc: 'StreamService/SetStream',
     relayName: 'streams.change',
-    requires: [FEATURES.keptJobs],
+    requires: [FEATURES.keptJobs, FEATURES.streamHistory],
     permission: 'manage',
     runsOn: 'stream-leader',
     effect: 'write',
@@ -885,7 +885,7 @@ export const OPERATIONS = {
   previewRetention: {
     rpc: 'StreamService/PreviewRetention',
     relayName: 'streams.previewRetention',
-    requires: [FEATURES.keptJobs],
+    requires: [FEATURES.keptJobs, FEATURES.streamHistory],
     permission: 'manage',
     runsOn: 'stream-leader',
     confirmsLeadership: true,

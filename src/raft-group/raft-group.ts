@@ -255,8 +255,8 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   // Reading
 
   /** Returns a read index that covers every write acknowledged before this call, once it is applied locally. */
-  async confirmReadIndex(): Promise<LogIndex> {
-    const index = await this.parts.readIndexes.confirm();
+  async confirmReadIndex(electionWaitMs?: number): Promise<LogIndex> {
+    const index = await this.parts.readIndexes.confirm(electionWaitMs);
     if (index > this.state.appliedIndex) await this.state.reached(index);
     if (!this.members.isAdmitted) throw noLeader();
     return index;

@@ -238,7 +238,7 @@ export class EventUseCases {
     metrics.readStreams.inc();
     try {
       if (channel === '') return await send(plan, signal);
-      const found = await findChannel(stream, channel, plan.consistency === 'local');
+      const found = await findChannel(stream, channel, plan);
       const filter = filterFor(found.filter, scope, plan.occurred, compileStoredFilter);
       await stream.subscribers.run(found, signal, (ended) => send({ ...plan, ...filter }, ended));
     } catch (error) {

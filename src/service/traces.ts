@@ -9,7 +9,7 @@ import { CallerSlots } from './context/caller-slots.js';
 import { type Dispatcher, type IteratedCall, iterated, type StreamingContext } from './context/dispatcher.js';
 import { findStream, type Streams, withLeaderHint } from './context/streams.js';
 import { getEvent, readEvent } from './events.js';
-import { committedEnd, removed } from './read/read-position.js';
+import { removed } from './read/read-position.js';
 import { Reader, type ReadResources } from './read/read-resources.js';
 
 /** Mirrors the request in proto/flotilla/v1/trace_service.proto. */
@@ -53,7 +53,7 @@ export class TraceUseCases {
     const maxDepth = countOf(request.depth, 'depth') || Number.POSITIVE_INFINITY;
     const limit = Math.min(countOf(request.limit, 'limit') || LIMITS.tracedEvents, LIMITS.tracedEvents);
     const reader = new Reader(readResources, signal);
-    const { index: through } = await committedEnd(stream);
+    const through = await stream.group.confirmReadIndex();
     const event = await withLeaderHint(streams, stream, async () =>
       tracedOf(await getEvent(request, stream, reader, scope), 0),
     );

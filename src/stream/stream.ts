@@ -10,7 +10,7 @@ import {
   type Query,
   timestampOfBatch,
 } from '../event/index.js';
-import { BASELINE } from '../operations/index.js';
+import { BASELINE, FEATURES } from '../operations/index.js';
 import { CommitWaiters } from '../raft-group/index.js';
 import type { Proposed } from '../state-machines/index.js';
 import {
@@ -138,7 +138,7 @@ export class Stream {
     this.checkpoints = new CheckpointCommitter({ group, clock, projections, deferred, matcher, append });
     this.projectionMonitor = new ProjectionMonitor(options, index, projections, this.checkpoints);
     const erasedKeys = new ErasedKeys();
-    const conditions = new ConditionLookup({ group, index, events: this.events, slices, erasedKeys });
+    const conditions = new ConditionLookup({ group, index, events: this.events, slices, erasedKeys, stream: this });
     this.keys = new KeyLookup({ group, index, slices });
     this.dots = new DotGuard(options, this);
     this.checks = new EventChecks({ group, slices });
@@ -179,6 +179,11 @@ export class Stream {
     this.purge = purger;
     this.parts = [purger, index, matcher, scheduler, this.recurring, retention, consumers, webhooks, subscribers];
     this.listen();
+  }
+
+  /** Whether calls that state no history need every event. They do not before an operator can change the setting. */
+  get requiresHistory(): boolean {
+    return this.state.settings?.history !== 'partial' && this.options.activeVersion.has(FEATURES.streamHistory);
   }
 
   /** Runs the stream's background work. Before the baseline version is active, the stream is only replicated. */

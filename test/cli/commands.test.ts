@@ -261,13 +261,6 @@ test('produce prints the acknowledged ids and exits 4 if its producer expires du
   );
 });
 
-test('consume warns but succeeds if a majority did not confirm the end of the stream', async () => {
-  node.confirmed = false;
-  const result = await callCli(at('consume'));
-  assert.deepEqual([result.code, result.stdout], [0, '']);
-  assert.match(result.stderr, /^warning: .*could not be confirmed/);
-});
-
 test('on Ctrl-C, a tail exits 0, and produce exits 130 with a progress report', needsPosix('signals'), async () => {
   log.append(packBody([{ namespace: '/t', data: Buffer.from('first') }]), 1);
   const tail = startCli(at('consume', '-t'));

@@ -24,6 +24,9 @@ const ENUMERATIONS = /\.(kind|code|order|format|onUndeliverable|onViolation|cons
 /** Properties that are present only if a webhook happens to be running. `groups.show` covers the same type. */
 const TRANSIENT = /^webhooks\..*\.members\[\]/;
 
+/** Nodes of the last release treat the absence of these as their default. */
+const OMITTED = /^(events\.read request\.consistency: default|recurring\.change response\.answer\.previousTimeZone)/;
+
 function read(path: string): RecordedCall[] {
   return readFileSync(path, 'utf8')
     .trim()
@@ -65,7 +68,9 @@ function assertPreserved(calls: readonly RecordedCall[]): void {
 
 function missingFrom(calls: readonly RecordedCall[], expected: readonly RecordedCall[]): string[] {
   const found = propertiesOf(calls);
-  return [...propertiesOf(expected)].filter((property) => !found.has(property) && !TRANSIENT.test(property));
+  return [...propertiesOf(expected)].filter(
+    (property) => !found.has(property) && !TRANSIENT.test(property) && !OMITTED.test(property),
+  );
 }
 
 for (const release of releases()) {

@@ -59,7 +59,7 @@ test('maps the consistency level of a read and rejects unknown values', () => {
   const asked = [UNSPECIFIED, CONFIRMED, LOCAL].map(
     (consistency) => readFromProto(readRequest({ consistency })).consistency,
   );
-  assert.deepEqual(asked, ['default', 'confirmed', 'local']);
+  assert.deepEqual(asked, [undefined, 'confirmed', 'local']);
   const unknown = { ...readRequest(), consistency: 3 as proto.Consistency };
   assert.throws(() => readFromProto(unknown), { code: 'INVALID_ARGUMENT', message: /^consistency: 3/ });
 });
@@ -77,6 +77,7 @@ test('a read of an empty stream starts with an empty end id', () => {
       snapshot: undefined,
       targets: undefined,
       maySaveSnapshot: false,
+      partialHistory: false,
       snapshotGeneration: 0,
       erasureGeneration: 0,
     },

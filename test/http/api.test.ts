@@ -173,7 +173,7 @@ describe('HTTP API', () => {
     assert.deepEqual(namespaces, [['/a', '/b'], ['/a'], ['/a', '/b']]);
     assert.deepEqual(first?.conditions, [
       { globs: ['/a', '/b,c'], after: id },
-      { globs: ['/d'], after: undefined },
+      { globs: ['/d'], usesStreamHistory: true },
     ]);
     assert.deepEqual(
       batches.map(({ idempotencyKey }) => idempotencyKey),

@@ -51,7 +51,7 @@ test('append conditions round-trip through their header', () => {
   fc.assert(
     fc.property(fc.array(condition, { minLength: 1, maxLength: 4 }), (conditions) => {
       const header = conditions.map((each) => received(JSON.stringify(each))).join(', ');
-      const expected = conditions.map((each) => ({ after: undefined, ...each }));
+      const expected = conditions.map((each) => ({ usesStreamHistory: true, ...each }));
       assert.deepEqual(conditionsIn({ 'append-condition': header }), expected);
     }),
   );

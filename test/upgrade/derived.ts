@@ -81,7 +81,9 @@ async function assertAggregate(client: FlotillaClient, expected: ExpectedAggrega
     };
   };
   // Snapshots are a cache, so only the state must match, and not the number of replayed events.
-  const loaded = await client.aggregate(namespace, initial, evolve, { snapshot: { name, version } }).read();
+  const loaded = await client
+    .aggregate(namespace, initial, evolve, { snapshot: { name, version, trustVersion: true } })
+    .read();
   const actual = {
     sum: String(loaded.sum),
     byType: Object.fromEntries(loaded.byType),

@@ -1220,6 +1220,7 @@ export interface operations {
                 until?: string;
                 occurredSince?: string;
                 occurredUntil?: string;
+                consistency?: "confirmed" | "local";
                 backwards?: boolean;
                 last?: number;
                 latest?: boolean;
@@ -1579,6 +1580,7 @@ export interface operations {
                     maxBytes?: number | null;
                     maxAgeMs?: number | null;
                     keepUnfinished?: boolean | null;
+                    history?: "complete" | "partial";
                     deadLetters?: boolean;
                     writer?: string | null;
                 };
@@ -1640,6 +1642,7 @@ export interface operations {
                             };
                             deadLetters: boolean;
                             writer: string | null;
+                            history?: "partial";
                         };
                         firstId: string | null;
                         lastId: string | null;
@@ -1719,6 +1722,7 @@ export interface operations {
                     maxBytes?: number | null;
                     maxAgeMs?: number | null;
                     keepUnfinished?: boolean | null;
+                    history?: "complete" | "partial";
                     deadLetters?: boolean;
                     writer?: string | null;
                     schemas?: {
@@ -1753,6 +1757,7 @@ export interface operations {
                             };
                             deadLetters: boolean;
                             writer: string | null;
+                            history?: "partial";
                         };
                         firstId: string | null;
                         lastId: string | null;
@@ -1804,6 +1809,7 @@ export interface operations {
                     maxBytes?: number | null;
                     maxAgeMs?: number | null;
                     keepUnfinished?: boolean | null;
+                    history?: "complete" | "partial";
                     deadLetters?: boolean;
                     writer?: string | null;
                     schemas?: {
@@ -1843,6 +1849,7 @@ export interface operations {
                 limit?: number;
                 after?: string;
                 glob?: string;
+                consistency?: "confirmed" | "local";
             };
             header?: never;
             path: {
@@ -3122,6 +3129,7 @@ export interface operations {
                         }[];
                         subtrees?: string[];
                         after?: string;
+                        history?: "complete" | "partial";
                     }[];
                     idempotencyKey?: string;
                 };

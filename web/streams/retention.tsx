@@ -142,7 +142,8 @@ async function deletionWarning(stream: string, body: Retention): Promise<string 
     deferredEvents === 0 ? '' : ` A pending scheduled event delays the deletion of ${formatCount(deferredEvents)}.`;
   return (
     `This permanently deletes ${plural(deletedEvents, 'event')} from stream ${stream}, ` +
-    `up to id ${shortId(lastDeletedId)}, and keeps ${plural(retainedEvents, 'event')}.${deferred}`
+    `up to id ${shortId(lastDeletedId)}, and keeps ${plural(retainedEvents, 'event')}.${deferred} ` +
+    'Aggregates, conditions and new projections then fail, unless their history or that of the stream is "partial".'
   );
 }
 

@@ -1,5 +1,6 @@
 import {
   FlotillaError,
+  HISTORIES,
   invalidArgument,
   isError,
   isStackOverflow,
@@ -21,7 +22,7 @@ import { checkPatterns, checkStreamName } from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
-import { checkOptions, checkText } from '../options/arguments.js';
+import { checkOptions, checkText, wordOf } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import { listPage, type PageOptions } from './list-page.js';
 
@@ -37,6 +38,8 @@ export interface StreamSettings {
   readonly maxAgeMs: number | null;
   /** See {@link StreamChanges.keepUnfinished}. */
   readonly keepUnfinished: boolean | null;
+  /** Absent if it is `complete`. See {@link StreamChanges.history}. */
+  readonly history?: 'partial';
   /** The schemas that event data must satisfy, keyed by namespace glob. */
   readonly schemas: Readonly<Record<string, EventSchema>>;
   /** If true, invalid events are stored under `/$dead` and listed in the receipt instead of being rejected. */
@@ -59,6 +62,11 @@ export interface StreamChanges {
    * group. With `false`, the limits delete unfinished jobs, so `maxAgeMs` limits how long personal data stays.
    */
   readonly keepUnfinished?: boolean | null | undefined;
+  /**
+   * The `history` of aggregates, conditions and new projections that state none. With `complete` (the default), they
+   * reject with POSITION_REMOVED once retention has removed an event. With `partial`, they use the retained events.
+   */
+  readonly history?: 'complete' | 'partial' | null | undefined;
   /** Schemas by glob. Null removes a glob's schema; unlisted globs are unchanged. */
   readonly schemas?: Readonly<Record<string, EventSchema | null>> | undefined;
   readonly deadLetters?: boolean | undefined;
@@ -143,6 +151,7 @@ const SETTINGS = {
   maxBytes: 'any',
   maxAgeMs: 'any',
   keepUnfinished: 'any',
+  history: 'any',
   schemas: 'any',
   deadLetters: 'boolean',
   writer: 'any',
@@ -225,6 +234,7 @@ export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo 
       maxBytes: limitFrom(settings?.maxBytes),
       maxAgeMs: limitFrom(settings?.maxAgeMs),
       keepUnfinished: keepUnfinishedFrom(settings?.keepUnfinished),
+      ...(settings?.history === 'partial' && { history: 'partial' }),
       schemas: Object.fromEntries(
         (settings?.schemas ?? []).map(({ glob, schema }) => [glob, JSON.parse(schema) as EventSchema]),
       ),
@@ -275,6 +285,7 @@ function settingsToProto(changes: StreamChanges): proto.StreamSettings {
     maxBytes: of('maxBytes', maxBytes),
     maxAgeMs: of('maxAgeMs', maxAgeMs),
     keepUnfinished: keepUnfinishedToProto(keepUnfinished),
+    history: changes.history === null ? 'complete' : (wordOf(changes.history, HISTORIES, 'history') ?? ''),
     schemas: Object.entries(schemas).map(([glob, schema]) => ({ glob, schema: schemaText(glob, schema) })),
     violationPolicy: policyOf(deadLetters),
     writer: writer === undefined ? undefined : { producer: writer ?? '' },

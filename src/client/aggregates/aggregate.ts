@@ -4,6 +4,7 @@ import { hasEventIdForm } from '../../event/index.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { optionsCheck } from '../options/option-check.js';
 import { idOf } from '../read/bounds.js';
+import { consistencyOf, type ReadOptions } from '../read/read-options.js';
 import { type ChangeReceipt, changeReceipt } from './change-receipt.js';
 import { type ChangeOptions, Command, type CommandTarget } from './command.js';
 import { positionOf } from './history.js';
@@ -11,7 +12,9 @@ import { HistoryReader, type Reading } from './history-reader.js';
 import { AggregateLoad, type Loaded } from './load.js';
 import { Fold, type Model } from './model.js';
 
-export interface StateOptions extends CallOptions {
+export interface LoadOptions extends CallOptions, Pick<ReadOptions, 'consistency'> {}
+
+export interface StateOptions extends LoadOptions {
   /**
    * An event id, to fold the events up to and including it, or a time, to fold those whose `occurredAt` is before it.
    * Either way, the events are folded in log order.
@@ -19,7 +22,9 @@ export interface StateOptions extends CallOptions {
   readonly asOf?: string | Date | number | undefined;
 }
 
-const checkStateOptions = optionsCheck<StateOptions>({ asOf: 'any', signal: 'signal' });
+const checkLoadOptions = optionsCheck<LoadOptions>({ consistency: 'any', signal: 'signal' });
+
+const checkStateOptions = optionsCheck<StateOptions>({ asOf: 'any', consistency: 'any', signal: 'signal' });
 
 const checkChangeOptions = optionsCheck<ChangeOptions>({
   idempotencyKey: 'string',
@@ -51,13 +56,17 @@ export class Aggregate<State, Out, In> {
    */
   async read(options?: StateOptions): Promise<State> {
     const signal = options === undefined ? undefined : signalOf(options, checkStateOptions);
+    const consistency = consistencyOf(options?.consistency);
     if (options?.asOf !== undefined) {
       // The cache and the snapshots hold the current history, so an earlier state neither uses nor changes them.
-      const { state } = await this.checked(this.reader.readAll({ signal, ...limitOf(options.asOf) }, 0), signal);
+      const { state } = await this.checked(
+        this.reader.readAll({ signal, consistency, ...limitOf(options.asOf) }, 0),
+        signal,
+      );
       return state as State;
     }
     const load = this.newLoad(signal);
-    await this.checked(load.read(), signal);
+    await this.checked(load.read(consistency), signal);
     return load.takeState();
   }
 
@@ -68,10 +77,10 @@ export class Aggregate<State, Out, In> {
    * const { state, position } = await cart.load();
    * await cart.change(checkOut, { expectPosition: position });
    */
-  async load(options?: CallOptions): Promise<Loaded<State>> {
-    const signal = options === undefined ? undefined : signalOf(options);
+  async load(options?: LoadOptions): Promise<Loaded<State>> {
+    const signal = options === undefined ? undefined : signalOf(options, checkLoadOptions);
     const load = this.newLoad(signal);
-    await this.checked(load.read(), signal);
+    await this.checked(load.read(consistencyOf(options?.consistency)), signal);
     return { state: load.takeState(), position: positionOf(load.history) };
   }
 

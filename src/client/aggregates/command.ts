@@ -13,7 +13,7 @@ import { tracedEventsOf } from '../produce/send-span.js';
 import { Contender } from './contention.js';
 import { positionOf } from './history.js';
 import type { HistoryReader } from './history-reader.js';
-import { AggregateLoad, type CommandConsistency } from './load.js';
+import { AggregateLoad, type Consistency } from './load.js';
 import { checkNewEvents } from './model.js';
 import { checkSameCommand } from './reused-key.js';
 import type { AggregateContext, Handover } from './shared-state.js';
@@ -383,6 +383,6 @@ function isOneMoment(loads: readonly AggregateLoad<unknown>[]): boolean {
 }
 
 /** Returns whether any of the aggregates has changed. */
-async function refresh(loads: readonly AggregateLoad<unknown>[], consistency: CommandConsistency): Promise<boolean> {
+async function refresh(loads: readonly AggregateLoad<unknown>[], consistency: Consistency): Promise<boolean> {
   return (await Promise.all(loads.map((load) => load.refresh(consistency)))).includes(true);
 }

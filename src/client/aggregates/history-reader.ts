@@ -1,14 +1,12 @@
-import { FlotillaError } from '../../base/index.js';
+import { FlotillaError, partialHistoryError } from '../../base/index.js';
 import { readEach } from '../connection/resumable-read.js';
 import { abortable } from '../connection/signals.js';
-import { warnOnce } from '../options/warnings.js';
 import type { Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
 import { type ReadOptions, requestForAll } from '../read/read-options.js';
 import { afterIdOf, detached, extended, type History, oldestOf, ReplayedEvent } from './history.js';
 import type { Fold } from './model.js';
 import { Replay } from './replay.js';
-import { reportRetention } from './retention.js';
 import { Scope, type Selector } from './scope.js';
 import type { AggregateContext } from './shared-state.js';
 import { SnapshotRead } from './snapshot-read.js';
@@ -33,8 +31,6 @@ const RESTARTS_MAX = 5;
  * snapshots probably cannot be saved or used, and loads must not queue without end.
  */
 const WAITS_MAX = 2;
-
-const UNCONFIRMED = 'an aggregate was read without a majority, so its newest events may be missing';
 
 /** Reads the history of one aggregate, and derives states from it. */
 export class HistoryReader<State> {
@@ -88,12 +84,12 @@ export class HistoryReader<State> {
           if (reading.consistency === 'local') reading = { ...reading, consistency: 'confirmed' };
           continue;
         }
-        this.checkCompleteness(read, reading);
         await snapshotRead?.saveIfDue();
         return replayedBy(replay, read, selector, reading.endAt ?? read.endId);
       } catch (error) {
-        // The state covers the retained events, so a read that retention has overtaken starts again.
-        if (!(error instanceof FlotillaError && error.code === 'POSITION_REMOVED' && restartsLeft-- > 0)) throw error;
+        // A partial state covers the retained events, so a read that retention has overtaken starts again.
+        const isRemoved = error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
+        if (!isRemoved || this.lacksEvents(read) || restartsLeft-- === 0) throw error;
       } finally {
         snapshotRead?.release();
       }
@@ -121,7 +117,6 @@ export class HistoryReader<State> {
     const isSame = read.incarnation === earlier.incarnation && read.erasureGeneration === earlier.erasureGeneration;
     const isRetained = read.firstCounter <= (oldestOf(earlier) ?? Number.POSITIVE_INFINITY);
     if (!isSame || !isRetained) return undefined;
-    this.checkCompleteness(read, reading);
     return extended(earlier, added, read.endId);
   }
 
@@ -134,16 +129,17 @@ export class HistoryReader<State> {
     return new EventRead(context, reading, request);
   }
 
-  private follow(read: EventRead, target: Target): Promise<void> {
+  /** Rejects before `evolve` sees a history that lacks its start. */
+  private async follow(read: EventRead, target: Target): Promise<void> {
     read.isOfAggregate = true;
-    return readEach(this.context, read, (events) => target.apply(events));
+    await readEach(this.context, read, (events) => !this.lacksEvents(read) && target.apply(events));
+    if (this.lacksEvents(read))
+      throw partialHistoryError(`an aggregate in stream "${this.context.stream}" may be incomplete`);
   }
 
-  /** Warns or rejects if the newest or the oldest events may be missing. */
-  private checkCompleteness({ isConfirmed, firstCounter }: EventRead, reading: Reading): void {
-    if (!isConfirmed && reading.consistency !== 'local') warnOnce('FLOTILLA_UNCONFIRMED_READ', UNCONFIRMED);
-    const { history } = this.fold;
-    if (firstCounter > 1 && history !== 'partial') reportRetention(this.context, history === 'complete');
+  private lacksEvents({ firstCounter, partialHistory }: EventRead): boolean {
+    const { history = partialHistory ? 'partial' : 'complete' } = this.fold;
+    return firstCounter > 1 && history === 'complete';
   }
 }
 

@@ -1,4 +1,4 @@
-import { type ConditionTerms, type NewEvent, parseEventId } from '../../event/index.js';
+import { type ConditionTerms, historyTerms, type NewEvent, parseEventId } from '../../event/index.js';
 import type { Receipt } from '../produce/receipt.js';
 import {
   type Appended,
@@ -22,8 +22,7 @@ export interface Loaded<State> {
   readonly position: string;
 }
 
-/** A command never makes a default read, which falls back to the node's own events if it reaches no majority. */
-export type CommandConsistency = NonNullable<Reading['consistency']>;
+export type Consistency = NonNullable<Reading['consistency']>;
 
 /** Whether a condition detects every change. Until erasure is active, it misses those of retention. */
 function isVerifiable({ erasureGeneration }: History): boolean {
@@ -71,7 +70,7 @@ export class AggregateLoad<State> {
   condition(turn: ConditionTerms['turn']): ConditionTerms {
     const { history } = this;
     const after = afterIdOf(history);
-    const oldest = this.reader.fold.history === 'complete' ? 1 : oldestOf(history);
+    const isCached = this.origin === 'cache';
     const { globs, subtrees, types, tags, anyOf } = history.selector.condition;
     return {
       globs,
@@ -82,8 +81,9 @@ export class AggregateLoad<State> {
       turn,
       after: after === undefined ? undefined : parseEventId(after, 'after'),
       erasureGeneration: history.erasureGeneration,
-      // Only a cached history needs the retention check, because a read detects removed events itself.
-      retainedFrom: this.origin === 'cache' ? oldest : undefined,
+      // A read detects removed events itself, and `after` those that were removed since.
+      retainedFrom: isCached ? oldestOf(history) : undefined,
+      ...((isCached || after === undefined) && historyTerms(this.reader.fold.history)),
     };
   }
 
@@ -107,11 +107,11 @@ export class AggregateLoad<State> {
     this.unseen ??= { state: this.reader.replay(this.history) };
   }
 
-  /** Loads the aggregate with a default read, and keeps no more events than the cache can hold. */
-  read(): Promise<void> {
+  /** Loads the aggregate outside a command, and keeps no more events than the cache can hold. */
+  read(consistency: Consistency = 'confirmed'): Promise<void> {
     const { cache } = this;
-    if (cache === undefined) return this.update(undefined, 0);
-    return this.restore().then(() => this.update(undefined, cache.limitBytes));
+    if (cache === undefined) return this.update(consistency, 0);
+    return this.restore().then(() => this.update(consistency, cache.limitBytes));
   }
 
   /** Loads the aggregate for a command, as cheaply as possible. If it is read, it includes the events up to `minId`. */
@@ -133,7 +133,7 @@ export class AggregateLoad<State> {
   }
 
   /** Reads any new events, and returns whether a decision based on the earlier history is outdated. */
-  async refresh(consistency: CommandConsistency): Promise<boolean> {
+  async refresh(consistency: Consistency): Promise<boolean> {
     const earlier = this.history;
     await this.update(consistency);
     return !isSame(this.history, earlier);
@@ -209,7 +209,7 @@ export class AggregateLoad<State> {
     return needsRead(cached);
   }
 
-  private async update(consistency: Reading['consistency'], keepBytes = Number.POSITIVE_INFINITY): Promise<void> {
+  private async update(consistency: Consistency, keepBytes = Number.POSITIVE_INFINITY): Promise<void> {
     const reading = { consistency, signal: this.signal };
     const earlier = this.current;
     let history = earlier && (await this.reader.readNew(earlier, reading));

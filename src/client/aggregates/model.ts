@@ -13,7 +13,7 @@ import { copyOfState } from './state-copy.js';
 export interface AggregateOptions<State = unknown> {
   /**
    * What to do if retention has removed events from the stream. `complete` rejects with POSITION_REMOVED, and `partial`
-   * uses the retained events. By default, the retained events are used and the process emits one warning.
+   * uses the retained events. Default: the stream's `history`, which is `complete` unless it was changed.
    */
   readonly history?: 'complete' | 'partial' | undefined;
   /** Copies the initial state for each replay. Required for class instances; plain data is copied deeply. */

@@ -84,10 +84,6 @@ class SpreadRead implements Responses<proto.ReadResponse> {
     return eventResponses(this.attempt, this.asks ? { ...this.request, listTargets: true } : this.request, 'reads');
   }
 
-  /**
-   * Opens the read on the chosen replica. The default consistency becomes `confirmed`, because the home node might be
-   * able to confirm a read that the replica cannot.
-   */
   private openAtReplica(isLocal: boolean): Responses<proto.ReadResponse> {
     const { attempt, request } = this;
     const { incarnation } = attempt.context;
@@ -96,7 +92,6 @@ class SpreadRead implements Responses<proto.ReadResponse> {
       { ...attempt, address: this.target.address, connectTimeoutMs: timeoutMs, beginTimeoutMs: timeoutMs },
       {
         ...request,
-        consistency: isLocal ? proto.Consistency.LOCAL : proto.Consistency.CONFIRMED,
         incarnation: request.incarnation || incarnation.first,
         spread: { minCounter: isLocal ? incarnation.knownCounter : 0 },
       },

@@ -1,17 +1,18 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
+import { HISTORIES, invalidArgument, LIMITS } from '../../base/index.js';
 import {
   type ConditionTerms,
   checkIdempotencyKey,
   checkNamespace,
   checkPatterns,
   compileConditions,
+  historyTerms,
   literalGlob,
   parseEventId,
   queryItemFrom,
   textsFrom,
 } from '../../event/index.js';
 import type { CallOptions } from '../connection/signals.js';
-import { checkText } from '../options/arguments.js';
+import { checkText, wordOf } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import type { QueryItem } from '../read/filter-options.js';
 import { ConditionNames } from './condition-names.js';
@@ -40,6 +41,11 @@ export interface AppendConditions {
   readonly after?: string | undefined;
   /** Requires that these events are still the last in their namespaces. */
   readonly expectLast?: ExpectedLast | readonly ExpectedLast[] | undefined;
+  /**
+   * For a condition on the whole stream, once retention has removed events: `complete` rejects with POSITION_REMOVED,
+   * and `partial` checks the retained events. Default: the stream's `history`.
+   */
+  readonly history?: 'complete' | 'partial' | undefined;
 }
 
 export interface AppendOptions extends AppendConditions, CallOptions {
@@ -74,6 +80,7 @@ export const checkAppendOptions = optionsCheck<AppendOptions>({
   expectNone: 'any',
   after: 'string',
   expectLast: 'any',
+  history: 'any',
   idempotencyKey: 'string',
   signal: 'signal',
 });
@@ -101,9 +108,10 @@ export function conditionsOf(options: AppendConditions, stream?: string): Condit
   const conditions: ConditionTerms[] = [...(Reflect.get(options, CONDITION_TERMS) ?? [])];
   if (expectNone === undefined && after !== undefined) throw invalidArgument('after: requires expectNone');
   const queries = expectNone === undefined ? [] : queriesOf(expectNone);
+  const whole = historyTerms(wordOf(options.history, HISTORIES, 'history'));
   for (const query of queries)
-    conditions.push({ ...query, after: after === undefined ? undefined : parseEventId(after, 'after') });
-  for (const last of isList(expectLast) ? expectLast : [expectLast]) conditions.push(conditionOf(last));
+    conditions.push({ ...query, ...(after === undefined ? whole : { after: parseEventId(after, 'after') }) });
+  for (const last of isList(expectLast) ? expectLast : [expectLast]) conditions.push(conditionOf(last, whole));
   // The conditions of an aggregate command correspond to no option.
   if (conditions.length > 0)
     compileConditions(conditions, CONDITION_TERMS in options ? undefined : new ConditionNames(expectNone, queries));
@@ -136,13 +144,12 @@ function isList(value: ExpectedLast | readonly ExpectedLast[]): value is readonl
   return Array.isArray(value);
 }
 
-function conditionOf(last: ExpectedLast): ConditionTerms {
+function conditionOf(last: ExpectedLast, whole: ReturnType<typeof historyTerms>): ConditionTerms {
   checkExpectedLast(last, 'expectLast');
   const { namespace, id } = last;
   checkText(namespace, 'expectLast.namespace');
   checkNamespace(namespace, 'expectLast.namespace');
   if (id !== null && typeof id !== 'string')
     throw invalidArgument('expectLast.id: must be an event id, or null if no event is expected');
-  const after = id === null ? undefined : parseEventId(id, 'expectLast.id');
-  return { globs: [literalGlob(namespace)], after };
+  return { globs: [literalGlob(namespace)], ...(id === null ? whole : { after: parseEventId(id, 'expectLast.id') }) };
 }

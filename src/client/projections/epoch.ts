@@ -16,7 +16,7 @@ import { type Batch, ProjectionFeed } from './feed.js';
 import type { Lease } from './lease.js';
 import { acceptsGap, counterOf, findEvent, positionBefore } from './projection-info.js';
 import type { ProjectionHandler, ProjectionRunOptions } from './projection-options.js';
-import { eventsToHandle, isReplaying, warnOfMissedEvents, warnOfPartialHistory } from './replay.js';
+import { eventsToHandle, isReplaying, warnOfMissedEvents } from './replay.js';
 import type { Retries } from './retries.js';
 
 export interface Definition<Out> {
@@ -132,7 +132,6 @@ export class Epoch<Out, Transaction> {
     this.position = position;
     // Check for events removed by retention before the read model is cleared.
     let from = position === '' && acceptsGap(lease.status) ? undefined : this.resumePosition();
-    warnOfPartialHistory(lease.status);
     if (isFresh) await checkpoints.clear(reset && ((transaction) => reset({ transaction, signal: calls.signal })));
     for (;;) {
       try {

@@ -169,7 +169,17 @@ export class Instance<Out, Transaction> {
     const { context, name, filter, growFilter } = this.definition;
     const joinedGeneration = last?.generation ?? 0;
     const create = last === undefined;
-    const request = { stream: context.stream, name, filter, create, instance, leaseMs, growFilter, joinedGeneration };
+    const request = {
+      stream: context.stream,
+      name,
+      filter,
+      create,
+      instance,
+      leaseMs,
+      growFilter,
+      joinedGeneration,
+      usesStreamHistory: true,
+    };
     const kinds = this.hasSentDefinitions ? undefined : this.definition.kinds;
     const replays = {
       definitions: kinds?.definitions,

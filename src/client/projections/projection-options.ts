@@ -86,7 +86,7 @@ export interface ProjectionWaitOptions extends CallOptions {
 }
 
 export interface RebuildOptions extends CallOptions {
-  /** If retention has removed events, `complete` (the default) rejects with POSITION_REMOVED. */
+  /** If retention has removed events, `complete` rejects with POSITION_REMOVED. Default: the stream's `history`. */
   readonly history?: 'complete' | 'partial' | undefined;
 }
 

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../base/index.js';
+import { HISTORIES, invalidArgument } from '../../base/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
@@ -102,7 +102,7 @@ export class Projection<Out = Event> {
    */
   async rebuild(options: RebuildOptions = {}): Promise<void> {
     const signal = signalOf(options, checkRebuildOptions);
-    await this.reset('', wordOf(options.history, ['complete', 'partial'], 'history') === 'partial', signal);
+    await this.reset('', wordOf(options.history, HISTORIES, 'history'), signal);
   }
 
   /**
@@ -112,7 +112,7 @@ export class Projection<Out = Event> {
    * await projection.seek('12345.1');
    */
   async seek(id: string, options: CallOptions = {}): Promise<void> {
-    await this.reset(fullId(id), false, signalOf(options));
+    await this.reset(fullId(id), 'complete', signalOf(options));
   }
 
   /**
@@ -184,9 +184,14 @@ export class Projection<Out = Event> {
     await callWithRetry(context, PROJECTION, method, { stream: context.stream, name }, { signal });
   }
 
-  private async reset(startAfter: string, allowPartial: boolean, signal: AbortSignal | undefined): Promise<void> {
+  private async reset(
+    startAfter: string,
+    history: RebuildOptions['history'],
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
     const { context, name, filter, growFilter } = this.definition;
-    const request = { stream: context.stream, name, filter, startAfter, allowPartial, growFilter };
+    const gaps = { allowPartial: history === 'partial', usesStreamHistory: history === undefined };
+    const request = { stream: context.stream, name, filter, startAfter, growFilter, ...gaps };
     await callWithRetry(context, PROJECTION, 'resetProjection', request, { signal });
   }
 }

@@ -43,14 +43,3 @@ export function warnOfMissedEvents(status: Status): void {
         'which it now matches; rebuild it to include such events in order, or call replayMissed() or dropMissed()',
     );
 }
-
-/** A rebuild needs consent to leave out removed events, but a first run does not. */
-export function warnOfPartialHistory({ name, pending, details }: Status): void {
-  if (pending !== 'create' || details.firstCounter <= 1) return;
-  warnOnce(
-    'FLOTILLA_PARTIAL_HISTORY',
-    `the new projection "${name}" lacks any matching events that retention has removed; if it needs them, restore ` +
-      'the stream with --no-retention and rebuild it. To start without this warning, ' +
-      "call rebuild({ history: 'partial' })",
-  );
-}

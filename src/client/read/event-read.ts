@@ -20,12 +20,12 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   readonly signal: AbortSignal | undefined;
   /** The counter of the stream's first retained event when the read's start position was resolved, or 0 if unknown. */
   firstCounter = 0;
+  /** Whether the stream's `history` is `partial`. */
+  partialHistory = false;
   /** The lowest erasure generation of the nodes that served these events. Undefined if one of them reported none. */
   erasureGeneration: number | undefined;
   /** The id of the stream's last event when the read started. */
   endId = '';
-  /** Whether a majority confirmed `endId`. */
-  isConfirmed = false;
   /** Empty until the read has started. */
   incarnation = '';
   isOfAggregate = false;
@@ -53,6 +53,8 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   private attemptEndId = '';
   /** Set once a tail with `latest` has delivered the current state. From then on it needs every event. */
   private hasCurrentState = false;
+  /** Whether a node has reported that it has no leader. A tail then waits for one, even before its start. */
+  private awaitsLeader = false;
 
   /** If `request` is given, the read takes ownership of it, and uses only the signal and callbacks of `options`. */
   constructor(
@@ -163,6 +165,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
 
   private started(started: proto.ReadStarted, address: string): void {
     this.attemptEndId = started.endId;
+    this.partialHistory = started.partialHistory;
     if (this.lastId === '') this.firstCounter = started.firstCounter;
     const earlier = this.hasStarted ? (this.erasureGeneration ?? 0) : Number.POSITIVE_INFINITY;
     this.erasureGeneration = Math.min(earlier, started.erasureGeneration) || undefined;
@@ -177,8 +180,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
         this.lastCounter = end;
         this.lastId = started.endId;
       }
-      this.isConfirmed = started.confirmed;
-      if (this.options.onStarted !== undefined) this.reportStart();
+      if (this.options.onStarted !== undefined) this.reportStart(started);
     } else if (!this.initialRequest.tail && end < this.endCounter) {
       throw new FlotillaError(
         'NOT_READY',
@@ -187,8 +189,7 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     }
   }
 
-  private reportStart(): void {
-    const { isConfirmed: confirmed, endId, incarnation } = this;
+  private reportStart({ confirmed, endId, incarnation }: proto.ReadStarted): void {
     callBack('onStarted', () => this.options.onStarted?.({ confirmed, endId: endId || undefined, incarnation }));
   }
 
@@ -202,7 +203,8 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
     }
     // Another node may have an intact replica or have reached this position, so fail only if the error persists.
     const shouldRetry = code === 'POSITION_MISMATCH' && this.hasStarted;
-    const mayIdle = this.initialRequest.tail && this.hasStarted;
+    this.awaitsLeader ||= code === 'NO_LEADER';
+    const mayIdle = this.initialRequest.tail && (this.hasStarted || this.awaitsLeader);
     return { shouldRetry, mayIdle, isEndless: mayIdle && !shouldRetry && code !== 'DATA_LOSS' };
   }
 

@@ -6,6 +6,7 @@ import type { ReadAttempt } from '../connection/read-transports.js';
 import type { ResumableRead } from '../connection/resumable-read.js';
 import { checkOptions } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
+import { consistencyOf, type ReadOptions } from './read-options.js';
 
 /** Statistics for one namespace. */
 export interface NamespaceSummary {
@@ -22,11 +23,18 @@ export interface NamespacesOptions {
   readonly after?: string | undefined;
   /** The maximum number of results. Omit it or use 0 for no limit. */
   readonly limit?: number | undefined;
+  /** As in a read. Default: `confirmed`. */
+  readonly consistency?: ReadOptions['consistency'];
   /** Aborts the listing with CANCELLED. */
   readonly signal?: AbortSignal | undefined;
 }
 
-const checkNamespacesOptions = optionsCheck<NamespacesOptions>({ after: 'string', limit: 'any', signal: 'signal' });
+const checkNamespacesOptions = optionsCheck<NamespacesOptions>({
+  after: 'string',
+  limit: 'any',
+  consistency: 'any',
+  signal: 'signal',
+});
 
 /** Lists namespaces. After a failover, it resumes after the last namespace received. */
 export class NamespaceRead implements ResumableRead<proto.ListNamespacesResponse, NamespaceSummary[]> {
@@ -44,7 +52,7 @@ export class NamespaceRead implements ResumableRead<proto.ListNamespacesResponse
     if (!Number.isSafeInteger(limit) || limit < 0) {
       throw invalidArgument(`limit: ${String(limit)} is not a number of namespaces; use 0 or more`);
     }
-    this.rest = { stream, glob: glob ?? '', after, limit };
+    this.rest = { stream, glob: glob ?? '', after, limit, local: consistencyOf(options.consistency) === 'local' };
   }
 
   open(attempt: ReadAttempt): Responses<proto.ListNamespacesResponse> {

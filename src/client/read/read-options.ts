@@ -60,9 +60,8 @@ export interface ReadOptions extends FilterOptions {
   /** Continue with new events after reaching the end of the stream. */
   readonly tail?: boolean | undefined;
   /**
-   * How the end of the read is determined. `confirmed` requires a majority and otherwise fails with NO_LEADER. `local`
-   * uses the responding node's commit index. By default, the read is confirmed if possible, and `onStarted` reports
-   * whether it was.
+   * `confirmed` (the default) includes every acknowledged event, and fails with NO_LEADER without a majority. `local`
+   * accepts the responding node's events, which may be stale.
    */
   readonly consistency?: 'confirmed' | 'local' | undefined;
   /** Called once, before the first event. */
@@ -110,17 +109,15 @@ export interface ReadStarted {
   readonly incarnation: string;
 }
 
-const CONSISTENCIES = {
-  default: proto.Consistency.UNSPECIFIED,
-  confirmed: proto.Consistency.CONFIRMED,
-  local: proto.Consistency.LOCAL,
-} as const;
+export function consistencyOf(given: unknown): ReadOptions['consistency'] {
+  return wordOf(given, ['confirmed', 'local'], 'consistency');
+}
 
 /** Builds the read request. Throws INVALID_ARGUMENT naming the invalid option. The node validates combinations. */
 export function requestOf(stream: string, options: ReadOptions): proto.ReadRequest {
   checkReadOptions(options, 'options', stream);
   const { channel } = options;
-  const consistency = wordOf(options.consistency, ['confirmed', 'local'], 'consistency');
+  const consistency = consistencyOf(options.consistency);
   const filter = filterOf(options);
   if (channel !== undefined) checkChannelName(channel, 'channel');
   // In the protocol, 0 means no limit, so `until: 0` is sent as 1, which also matches nothing.
@@ -143,6 +140,8 @@ export function requestOf(stream: string, options: ReadOptions): proto.ReadReque
   request.fromNow = options.fromNow === true;
   request.nonDurable = options.nonDurable === true;
   request.checkpoints = request.tail;
+  // A tail gets every event in the end, so the node decides whether its start needs a majority.
+  if (request.tail && consistency === undefined) request.consistency = proto.Consistency.UNSPECIFIED;
   return request;
 }
 
@@ -170,7 +169,7 @@ export function requestForAll(
     tail: false,
     fromNow: false,
     nonDurable: false,
-    consistency: CONSISTENCIES[consistency ?? 'default'],
+    consistency: consistency === 'local' ? proto.Consistency.LOCAL : proto.Consistency.CONFIRMED,
     checkpoints: false,
     packed: true,
     incarnation: '',

@@ -32,7 +32,23 @@ function itemToProto({ globs = [], subtrees = [], templates = [], types = [], ta
 /** Throws INVALID_ARGUMENT if an event id is invalid. */
 export function conditionsFromProto(messages: readonly proto.AppendCondition[]): ConditionTerms[] {
   return messages.map(
-    ({ globs, exclude, types, tags, subtrees, anyOf, within, after, erasureGeneration, retainedFrom, turn }, at) => ({
+    (
+      {
+        globs,
+        exclude,
+        types,
+        tags,
+        subtrees,
+        anyOf,
+        within,
+        after,
+        erasureGeneration,
+        retainedFrom,
+        turn,
+        usesStreamHistory,
+      },
+      at,
+    ) => ({
       globs,
       exclude,
       types,
@@ -44,6 +60,7 @@ export function conditionsFromProto(messages: readonly proto.AppendCondition[]):
       erasureGeneration: erasureGeneration || undefined,
       retainedFrom: retainedFrom || undefined,
       turn,
+      ...(usesStreamHistory && { usesStreamHistory }),
     }),
   );
 }
@@ -66,5 +83,6 @@ function conditionToProto(terms: ConditionTerms): proto.AppendCondition {
     erasureGeneration: terms.erasureGeneration ?? 0,
     retainedFrom: terms.retainedFrom ?? 0,
     turn: terms.turn,
+    usesStreamHistory: terms.usesStreamHistory ?? false,
   };
 }

@@ -1,11 +1,12 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
+import { type ErrorCode, FlotillaError, HISTORIES, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
 import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../codecs/index.js';
 import {
   type ConditionTerms,
   checkIdempotencyKey,
   excerpt,
   formatEventId,
+  historyTerms,
   parseEventId,
   requiredTextsFrom,
 } from '../../event/index.js';
@@ -38,6 +39,11 @@ export const CONDITION = {
     anyOf: ANY_OF,
     subtrees: SUBTREES,
     after: { type: 'string', description: 'check only events after this one' },
+    history: {
+      type: 'string',
+      enum: HISTORIES,
+      description: "without after: partial accepts that retention has removed events (default: the stream's history)",
+    },
   },
   checkTogether: checkSelecting,
 } as const satisfies Schema;
@@ -161,11 +167,11 @@ export function conditionsIn(headers: IncomingHttpHeaders): ConditionTerms[] {
 }
 
 export function conditionsOf(given: ValueOf<typeof CONDITIONS>, field: string): ConditionTerms[] {
-  return given.map(({ glob = [], globs = [], subtree, after, ...terms }, at) => ({
+  return given.map(({ glob = [], globs = [], subtree, after, history, ...terms }, at) => ({
     globs: [...glob, ...globs],
     ...terms,
     ...(subtree && { subtrees: [...subtree, ...(terms.subtrees ?? [])] }),
-    after: after === undefined ? undefined : parseEventId(after, `${field}[${at}].after`),
+    ...(after === undefined ? historyTerms(history) : { after: parseEventId(after, `${field}[${at}].after`) }),
   }));
 }
 

@@ -27,6 +27,12 @@ export const EVENT_STREAM_TYPE = 'text/event-stream';
 const TEXTS = { type: 'array', items: { type: 'string' } } as const;
 const COUNT = { type: 'integer', minimum: 1, maximum: LIMITS.httpPageEventsMax } as const;
 
+export const CONSISTENCY = {
+  type: 'string',
+  enum: ['confirmed', 'local'],
+  description: "confirmed (default) needs a majority; local accepts this node's state, which may be stale",
+} as const;
+
 export const READ_QUERY = {
   glob: { ...TEXTS, description: 'include matching namespaces, such as /orders/**' },
   exclude: { ...TEXTS, description: 'exclude matching namespaces' },
@@ -47,6 +53,7 @@ export const READ_QUERY = {
   until: { type: 'string', description: 'only events appended before this time' },
   occurredSince: { type: 'string', description: 'only events that happened at or after this time' },
   occurredUntil: { type: 'string', description: 'only events that happened before this time' },
+  consistency: CONSISTENCY,
   backwards: { type: 'boolean', description: 'return the newest events first' },
   last: { ...COUNT, description: 'start with the last N matching events' },
   latest: { type: 'boolean', description: 'only the newest event of each namespace' },
@@ -134,6 +141,7 @@ export function readOf({ stream = '' }: Request['names'], query: ReadParameters)
     fromNow,
     limit,
     ...(occurred && { occurred }),
+    ...(query.consistency && { consistency: query.consistency }),
   };
 }
 

@@ -169,15 +169,18 @@ export const STREAM = object(
   {
     name: TEXT,
     incarnation: INCARNATION,
-    settings: object({
-      maxEvents: LIMIT,
-      maxBytes: LIMIT,
-      maxAgeMs: LIMIT,
-      keepUnfinished: { type: ['boolean', 'null'] },
-      schemas: { type: 'object', description: 'JSON Schemas by glob', additionalProperties: {} },
-      deadLetters: FLAG,
-      writer: TEXT_OR_NONE,
-    }),
+    settings: object(
+      {
+        maxEvents: LIMIT,
+        maxBytes: LIMIT,
+        maxAgeMs: LIMIT,
+        keepUnfinished: { type: ['boolean', 'null'] },
+        schemas: { type: 'object', description: 'JSON Schemas by glob', additionalProperties: {} },
+        deadLetters: FLAG,
+        writer: TEXT_OR_NONE,
+      },
+      { history: { type: 'string', enum: ['partial'] } },
+    ),
     firstId: TEXT_OR_NONE,
     lastId: TEXT_OR_NONE,
     nextCounter: COUNT,

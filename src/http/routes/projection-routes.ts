@@ -22,7 +22,7 @@ const REBUILD = {
     history: {
       type: 'string',
       enum: ['complete', 'partial'],
-      description: 'partial also rebuilds if retention has removed events (default: complete)',
+      description: 'partial also rebuilds if retention has removed events (default: as set for the stream)',
     },
     filter: NEW_FILTER,
   },
@@ -80,7 +80,12 @@ function repairRoutes(projections: Service['projections']): Route[] {
     terms: Partial<ValueOf<typeof REBUILD> & ValueOf<typeof SEEK>>,
   ) => {
     const { startAfter = '', history, filter } = terms;
-    const start = { startAfter, allowPartial: history === 'partial', growFilter: false };
+    const start = {
+      startAfter,
+      allowPartial: history === 'partial',
+      ...(history === undefined && { usesStreamHistory: true }),
+      growFilter: false,
+    };
     await projections.reset(caller, { ...names, ...start, filter: filter && filterToProto(filter) });
     return {};
   };

@@ -1,10 +1,18 @@
-import { invalidArgument, LIMITS, type PageRequest, pageOf, schemaNestingProblem } from '../../base/index.js';
+import {
+  HISTORIES,
+  invalidArgument,
+  LIMITS,
+  type PageRequest,
+  pageOf,
+  schemaNestingProblem,
+} from '../../base/index.js';
 import { ancestorsIn } from '../../codecs/index.js';
 import { checkPatterns, excerpt, formatEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { NamespaceSummary, Service, StreamInfo, StreamSummary } from '../../service/index.js';
 import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../state-machines/stream/index.js';
 import { JSON_TYPE } from '../events/json-texts.js';
+import { CONSISTENCY } from '../events/read.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
@@ -21,6 +29,11 @@ const SETTINGS = {
   keepUnfinished: {
     type: ['boolean', 'null'],
     description: 'the limits wait for unfinished jobs (null), also for a first consumer group (true), or not (false)',
+  },
+  history: {
+    type: 'string',
+    enum: HISTORIES,
+    description: 'partial lets aggregates, conditions and new projections use only the retained events',
   },
   deadLetters: { type: 'boolean', description: 'store invalid events under /$dead' },
   writer: { type: ['string', 'null'], description: 'the only named producer allowed to append; null allows all' },
@@ -58,7 +71,11 @@ export const PAGE_QUERY = {
   after: { type: 'string', description: 'start after this name' },
 } as const;
 
-const NAMESPACES_QUERY = { ...PAGE_QUERY, glob: { type: 'string', description: 'namespaces to list' } } as const;
+const NAMESPACES_QUERY = {
+  ...PAGE_QUERY,
+  glob: { type: 'string', description: 'namespaces to list' },
+  consistency: CONSISTENCY,
+} as const;
 
 export function streamRoutes({ streams }: Service): Route[] {
   return [
@@ -151,9 +168,16 @@ function namespacesRoute(streams: Service['streams']): Route {
     '/v1/streams/{stream}/namespaces',
     OPERATIONS.listNamespaces,
     { summary: 'List namespaces that have events', response: responses.NAMESPACES, query: NAMESPACES_QUERY },
-    async ({ caller, names, publicPath, query: text, signal }, { limit = LIMITS.httpPageEvents, ...terms }) => {
+    async (
+      { caller, names, publicPath, query: text, signal },
+      { limit = LIMITS.httpPageEvents, consistency, ...terms },
+    ) => {
       const { stream } = names;
-      const parts = streams.namespaces(caller, { stream, limit, ...terms }, signal);
+      const parts = streams.namespaces(
+        caller,
+        { stream, limit, ...terms, ...(consistency === 'local' && { local: true }) },
+        signal,
+      );
       const path = nextPath(publicPath, text);
       return listResponse('namespaces', parts, {
         limit,
@@ -243,7 +267,7 @@ function schemaText(glob: string, schema: unknown): string {
 
 function infoToJson(info: StreamInfo): Json<typeof responses.STREAM> {
   const { settings, validation, firstId, lastId, replicas, snapshots, retentionHold } = info;
-  const { maxEvents = null, maxBytes = null, maxAgeMs = null, keepUnfinished = false } = settings;
+  const { maxEvents = null, maxBytes = null, maxAgeMs = null, keepUnfinished = false, history } = settings;
   const { schemas = [], deadLetters = false, writer = null } = validation ?? {};
   const byGlob = Object.fromEntries(schemas.map(({ glob, schema }) => [glob, JSON.parse(schema)]));
   return jsonOf(responses.STREAM, {
@@ -254,7 +278,16 @@ function infoToJson(info: StreamInfo): Json<typeof responses.STREAM> {
     events: info.events,
     storedBytes: info.storedBytes,
     beginIndex: info.beginIndex,
-    settings: { maxEvents, maxBytes, maxAgeMs, keepUnfinished, schemas: byGlob, deadLetters, writer },
+    settings: {
+      maxEvents,
+      maxBytes,
+      maxAgeMs,
+      keepUnfinished,
+      ...(history === 'partial' && { history }),
+      schemas: byGlob,
+      deadLetters,
+      writer,
+    },
     retentionHold,
     firstId: firstId === undefined ? null : formatEventId(firstId),
     lastId: lastId === undefined ? null : formatEventId(lastId),

@@ -17,7 +17,7 @@ const OVERLAP = { requests: 2, perMs: 100 };
 interface ReadIndexParts {
   readonly clock: Clock;
   readonly deadlines: Deadlines;
-  readonly core: Pick<RaftCore, 'readIndex' | 'role' | 'isWithdrawn'>;
+  readonly core: Pick<RaftCore, 'readIndex' | 'role' | 'leader' | 'isWithdrawn'>;
   readonly inbox: Pick<Inbox, 'post'>;
 }
 
@@ -25,6 +25,8 @@ interface Waiter {
   readonly resolve: (index: LogIndex) => void;
   readonly reject: (error: FlotillaError) => void;
   readonly untilMs: number;
+  /** When the read gives up if no leader is known. */
+  readonly leaderlessUntilMs: number;
   /** The id of the first request that is sent after the read began. */
   readonly minRequestId: number;
 }
@@ -53,15 +55,20 @@ export class ReadIndexes {
     this.requestId = firstRequestId;
   }
 
-  /** Returns a read index that covers every write acknowledged before this call. Rejects with NO_LEADER on timeout. */
-  confirm(): Promise<LogIndex> {
+  /**
+   * Returns a read index that covers every write acknowledged before this call. Rejects with NO_LEADER on timeout, or
+   * after `electionWaitMs` if no leader is known.
+   */
+  confirm(electionWaitMs: number = LIMITS.readIndexTimeoutMs): Promise<LogIndex> {
     return new Promise((resolve, reject) => {
       if (this.stopped) return reject(stopping());
       if (this.next.length >= LIMITS.pendingReadIndexes) {
         return reject(new FlotillaError('TOO_MANY_REQUESTS', 'too many reads are waiting for confirmation; try again'));
       }
       const nowMs = this.parts.clock.nowMs();
-      this.next.push({ resolve, reject, untilMs: nowMs + LIMITS.readIndexTimeoutMs, minRequestId: this.requestId + 1 });
+      const untilMs = nowMs + LIMITS.readIndexTimeoutMs;
+      const leaderlessUntilMs = nowMs + electionWaitMs;
+      this.next.push({ resolve, reject, untilMs, leaderlessUntilMs, minRequestId: this.requestId + 1 });
       if (this.inFlight.length === 0) {
         if (nowMs >= this.overlap.untilMs) this.overlap = { left: OVERLAP.requests, untilMs: nowMs + OVERLAP.perMs };
         this.startNextRequest();
@@ -111,11 +118,14 @@ export class ReadIndexes {
 
   private retry(): void {
     const nowMs = this.parts.clock.nowMs();
-    const late = this.inFlight.filter(({ untilMs }) => untilMs <= nowMs);
-    this.inFlight = this.inFlight.filter(({ untilMs }) => untilMs > nowMs);
+    const isLate = ({ untilMs, leaderlessUntilMs }: Waiter): boolean =>
+      (this.parts.core.leader === undefined ? leaderlessUntilMs : untilMs) <= nowMs;
+    const late = [...this.inFlight, ...this.next].filter(isLate);
+    this.inFlight = this.inFlight.filter((waiter) => !isLate(waiter));
+    this.next = this.next.filter((waiter) => !isLate(waiter));
     const message = this.parts.core.isWithdrawn
       ? "this node's disk hangs, so it cannot confirm the read; use another node"
-      : "no majority could confirm the read in time; try again, or read this node's local state (consistency LOCAL)";
+      : 'no majority could confirm the read in time; try again, or accept stale data with the consistency "local"';
     for (const { reject } of late) reject(new FlotillaError('NO_LEADER', message));
     if (this.inFlight.length > 0) this.sendRequest();
     else this.startNextRequest();

@@ -16,7 +16,6 @@ import {
 } from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 import type { Scope } from '../context/authorize.js';
-import { committedEnd } from '../read/read-position.js';
 import { countOf } from '../read/read-request.js';
 import type { Reader } from '../read/read-resources.js';
 import { groupOf } from './group-info.js';
@@ -60,7 +59,8 @@ export async function* listParked(
   const isRequested = selectionOf(request);
   const after = request.afterCopyId ? parseEventId(request.afterCopyId, 'after_copy_id') : undefined;
   let left = countOf(request.limit, 'limit');
-  const group = await findGroup(stream, request.group);
+  await stream.group.confirmReadIndex();
+  const group = groupOf(stream, request.group);
   const scope = requireAccess(stream, request.group, access);
   const selects = (namespace: string): boolean => isRequested(namespace) && (scope?.matches(namespace) ?? true);
   for await (const page of standing(stream, group, reader, after)) {
@@ -144,13 +144,6 @@ async function* standing(
       });
     }
   }
-}
-
-/** Clients do not retry NOT_FOUND, so it is reported only after a majority confirms that this replica is current. */
-async function findGroup(stream: Stream, name: string): Promise<ConsumerGroup> {
-  const { confirmed } = await committedEnd(stream);
-  if (!confirmed && stream.state.groups.get(name) === undefined) await stream.group.confirmReadIndex();
-  return groupOf(stream, name);
 }
 
 function selectionOf({ globs = [] }: ParkedSelection, scope?: Scope): (namespace: string) => boolean {

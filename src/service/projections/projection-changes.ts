@@ -1,6 +1,6 @@
 /** The calls that change which events a projection handles next. */
 
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, partialHistoryError } from '../../base/index.js';
 import type { proto } from '../../codecs/index.js';
 import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
 import {
@@ -25,7 +25,8 @@ type Origin = Pick<Projection, 'limitedTo'>;
 
 export async function reset(context: StreamContext, request: ResetProjectionRequest): Promise<void> {
   const { stream, scope } = context;
-  const { name, startAfter, allowPartial } = request;
+  const { name, startAfter, usesStreamHistory = false } = request;
+  const allowPartial = request.allowPartial || (usesStreamHistory && stream.state.settings?.history === 'partial');
   checkProjectionName(name, 'name');
   const given = request.filter && permittedFilter(request.filter, scope);
   const isNew = given !== undefined && stream.projections.get(name) === undefined;
@@ -34,11 +35,7 @@ export async function reset(context: StreamContext, request: ResetProjectionRequ
   const id = startAfter === '' ? undefined : parseEventId(startAfter, 'start_after');
   if (id !== undefined) await startPosition(stream, { id, included: false, field: 'start_after' });
   else if (stream.first.firstCounter > 1 && !allowPartial)
-    throw new FlotillaError(
-      'POSITION_REMOVED',
-      `retention has removed events, so a rebuild of projection "${name}" would be incomplete; ` +
-        'allow a partial history to rebuild it from the retained events',
-    );
+    throw partialHistoryError(`a rebuild of projection "${name}" would be incomplete`);
   const found = find();
   const terms = (request.growFilter && found && given && grownFilter(found.filter, given)) || given;
   const wanted = terms && (await filterToStore(stream, { ...terms, skipDotted: given?.skipDotted }, found?.filter));

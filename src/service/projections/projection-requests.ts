@@ -3,7 +3,11 @@
 import type { FilterTerms, proto } from '../../codecs/index.js';
 
 export interface AcquireProjectionRequest
-  extends Omit<proto.AcquireProjectionRequest, 'filter' | 'growFilter' | 'joinedGeneration' | 'replays'> {
+  extends Omit<
+    proto.AcquireProjectionRequest,
+    'filter' | 'growFilter' | 'joinedGeneration' | 'replays' | 'usesStreamHistory'
+  > {
+  readonly usesStreamHistory?: boolean | undefined;
   readonly replays?: proto.ReplaySupport | undefined;
   readonly filter: FilterTerms | undefined;
   readonly growFilter?: boolean | undefined;
@@ -26,7 +30,9 @@ export interface UpdateProjectionRequest extends Omit<proto.UpdateProjectionRequ
   readonly batch?: proto.RunningBatch | undefined;
 }
 
-export interface ResetProjectionRequest extends Omit<proto.ResetProjectionRequest, 'filter' | 'growFilter'> {
+export interface ResetProjectionRequest
+  extends Omit<proto.ResetProjectionRequest, 'filter' | 'growFilter' | 'usesStreamHistory'> {
+  readonly usesStreamHistory?: boolean | undefined;
   readonly filter: FilterTerms | undefined;
   readonly growFilter?: boolean | undefined;
 }

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from 'node:util';
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, partialHistoryError } from '../../base/index.js';
 import { orderRulesFromProto, type proto } from '../../codecs/index.js';
 import { checkedOrderRules, checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
@@ -33,6 +33,8 @@ import type {
   UpdateProjectionRequest,
 } from './projection-requests.js';
 import { type LeaseContext, type ProjectionStatus, statusFor, statusWithHealth } from './projection-status.js';
+
+const CREATE_PARTIAL = "create it with a filter and rebuild({ history: 'partial' })";
 
 /** Leases and checkpoints of projections. See proto/flotilla/v1/projection_service.proto. */
 export class ProjectionUseCases {
@@ -102,7 +104,10 @@ async function acquire(context: LeaseContext, request: AcquireProjectionRequest)
   if (request.create && (existing === undefined || !isVisible(existing, readable))) {
     const filter = wanted ?? permittedFilter({}, scope);
     requireWhole(filter, readable);
-    const start = { name, pending: 'create', checkpoint: '', isComplete: false } as const;
+    const isComplete = request.usesStreamHistory === true && stream.requiresHistory;
+    if (existing === undefined && isComplete && stream.first.firstCounter > 1)
+      throw partialHistoryError(`the new projection "${name}" may be incomplete`, CREATE_PARTIAL);
+    const start = { name, pending: 'create', checkpoint: '', isComplete } as const;
     const origin = { ...originOf(reach), grows: request.growFilter ?? false };
     if (existing === undefined)
       await begin(context, undefined, { ...start, ...origin, filter: await filterToStore(stream, filter) });

@@ -14,6 +14,7 @@ import { filterToStore, requireSameDots, storedFilter } from '../auth/stored-fil
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { findStream, type Streams, withLeaderHint } from '../context/streams.js';
 import { committedEnd } from './read-position.js';
+import type { ReadPlan } from './read-request.js';
 
 /** Identifies a channel. An empty `stream` means the default stream. */
 export interface ChannelName {
@@ -54,7 +55,7 @@ async function show(streams: Streams, { stream: name, name: channel }: ChannelNa
 
 async function list(streams: Streams, { stream: name }: Pick<ChannelName, 'stream'>): Promise<readonly Channel[]> {
   const stream = await findStream(streams, name);
-  await committedEnd(stream);
+  await stream.group.confirmReadIndex();
   return stream.state.channels;
 }
 
@@ -103,14 +104,15 @@ function knownChannel({ state: { channels } }: Stream, name: string, wanted: Sto
 }
 
 /**
- * Returns the up-to-date channel, even if this node lags, or the local copy if `isLocal` is set. Clients do not retry
- * NOT_FOUND, so it is reported only after a majority confirms that this replica is current.
+ * Returns the up-to-date channel. A local read, and a tail without a majority, use this replica's copy. Clients do not
+ * retry NOT_FOUND, so it is reported only after a majority confirms that this replica is current.
  */
-export async function findChannel(stream: Stream, name: string, isLocal = false): Promise<Channel> {
-  const { confirmed } = isLocal ? { confirmed: false } : await committedEnd(stream);
-  const known = channelNamed(stream.state.channels, name);
+export async function findChannel(stream: Stream, name: string, read?: ReadPlan): Promise<Channel> {
+  const isLocal = read?.consistency === 'local';
+  if (read?.tail && !isLocal) await committedEnd(stream);
+  const known = isLocal || read?.tail ? channelNamed(stream.state.channels, name) : undefined;
   if (known !== undefined) return known;
-  if (!confirmed) await stream.group.confirmReadIndex();
+  await stream.group.confirmReadIndex();
   const found = channelNamed(stream.state.channels, name);
   if (found === undefined) throw unknownChannel(name);
   return found;

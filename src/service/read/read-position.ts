@@ -25,13 +25,14 @@ export interface CommittedEnd {
   readonly confirmed: boolean;
 }
 
-/** Returns the stream's commit index, confirmed by a majority. On NO_LEADER, it may fall back to the local one. */
-export function committedEnd(
-  { group }: { readonly group: Pick<Stream['group'], 'confirmReadIndex' | 'commitIndex'> },
-  mayFallBack = true,
-): Promise<CommittedEnd> {
+/** Returns the stream's commit index, confirmed by a majority, or the local one after NO_LEADER. */
+export function committedEnd({
+  group,
+}: {
+  readonly group: Pick<Stream['group'], 'confirmReadIndex' | 'commitIndex'>;
+}): Promise<CommittedEnd> {
   const fallBack = (error: unknown): CommittedEnd => {
-    if (!mayFallBack || !(error instanceof FlotillaError) || error.code !== 'NO_LEADER') throw error;
+    if (!(error instanceof FlotillaError) || error.code !== 'NO_LEADER') throw error;
     return { index: group.commitIndex, confirmed: false };
   };
   return group.confirmReadIndex().then((index) => ({ index, confirmed: true }), fallBack);

@@ -21,9 +21,8 @@ import type { ReadTargets } from './read-targets.js';
 /**
  * - `confirmed`: read up to the end of the stream as confirmed by a majority.
  * - `local`: read up to this node's commit index.
- * - `default`: confirm the end if that is possible and affects the result.
  */
-export type Consistency = 'default' | 'confirmed' | 'local';
+export type Consistency = 'confirmed' | 'local';
 
 /** The parameters of a read. An empty string or 0 is treated as an omitted field. */
 export interface ReadRequest {
@@ -57,7 +56,8 @@ export interface ReadRequest {
   readonly tail?: boolean;
   /** Skip all existing events. Requires `tail`. */
   readonly fromNow?: boolean;
-  readonly consistency?: Consistency;
+  /** Default: `confirmed`. A tail without it confirms its start only if that affects which events it gets. */
+  readonly consistency?: Consistency | undefined;
   /** Also deliver non-durable events once a tail has caught up. */
   readonly nonDurable?: boolean;
   /** Also send `checkpoint` parts once a tail has caught up. */
@@ -78,9 +78,8 @@ export interface ReadRequest {
 
 /** A read request, validated as far as possible without reading the log. `limit` and `last` are Infinity if unset. */
 export interface ReadPlan
-  extends Required<
-    Pick<ReadRequest, 'backwards' | 'limit' | 'last' | 'tail' | 'fromNow' | 'consistency' | 'nonDurable' | 'packed'>
-  > {
+  extends Required<Pick<ReadRequest, 'backwards' | 'limit' | 'last' | 'tail' | 'fromNow' | 'nonDurable' | 'packed'>> {
+  readonly consistency: Consistency | undefined;
   readonly checkpoints: boolean;
   readonly rows: boolean;
   /** The read waits until this event counter is committed. */
@@ -155,7 +154,7 @@ export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): R
     last: countOf(request.last, 'last'),
     tail,
     fromNow,
-    consistency: request.consistency ?? 'default',
+    consistency: request.consistency,
     nonDurable: request.nonDurable ?? false,
     checkpoints: request.checkpoints ?? false,
     rows: request.rows ?? false,
@@ -260,6 +259,8 @@ export interface ReadStarted {
   readonly endId: EventId | undefined;
   /** Whether a majority confirmed that end. */
   readonly confirmed: boolean;
+  /** Set if the stream's `history` is `partial`. */
+  readonly partialHistory?: true;
   /** The counter of the first retained event. */
   readonly firstCounter: number;
   /** See `Stream.revision`. */

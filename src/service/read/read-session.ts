@@ -1,11 +1,10 @@
-import { FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.js';
+import { FlotillaError, ignoreFailure, LIMITS, type LogIndex } from '../../base/index.js';
 import type { EventRows } from '../../codecs/index.js';
 import type { EventId } from '../../event/index.js';
 import { needsIndex } from '../../stream/index.js';
 import { BuildWait } from './build-wait.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';
 import {
-  committedEnd,
   type EventBound,
   endPosition,
   firstPosition,
@@ -14,7 +13,7 @@ import {
   untilCommitted,
 } from './read-position.js';
 import { lastOf, rangeFrom, resolveRange } from './read-range.js';
-import type { ReadRange, ReadStarted, SnapshotStart } from './read-request.js';
+import type { ReadPlan, ReadRange, ReadStarted, SnapshotStart } from './read-request.js';
 import type { ReadTargets } from './read-targets.js';
 import { firstRows, mayBeShort, partOfRows } from './short-read.js';
 import type { SnapshotAccess } from './snapshot-access.js';
@@ -46,16 +45,12 @@ export class ReadSession {
     const isWhole = this.mayBeShort && plan.start === undefined;
     const isLocal = plan.consistency === 'local' || (plan.tail && (await this.isLocalEnough()));
     if (isLocal) stream.group.expectCommits();
-    const end = isLocal
-      ? { index: stream.group.commitIndex, confirmed: false }
-      : await committedEnd(stream, plan.consistency !== 'confirmed');
+    const end = isLocal ? stream.group.commitIndex : await stream.group.confirmReadIndex(electionWaitMs(plan));
     const { revision } = stream;
     if (reader.isDue) await reader.next();
-    const snapshot = access && (await this.findSnapshot(access, end.index));
+    const snapshot = access && (await this.findSnapshot(access, end));
     const found = snapshot?.found;
-    const whole = isWhole
-      ? rangeFrom(firstPosition(stream), plan, end.index)
-      : await resolveRange(stream, plan, end.index);
+    const whole = isWhole ? rangeFrom(firstPosition(stream), plan, end) : await resolveRange(stream, plan, end);
     const bounds = found ? { ...whole, first: found.lastIndex, afterCounter: found.lastId.counter } : whole;
     const isFromStart = plan.start === undefined && found === undefined;
     const isReady = this.mayBeShort && stream.index.state === 'current';
@@ -63,11 +58,12 @@ export class ReadSession {
     const started: { -readonly [Field in keyof ReadStarted]: ReadStarted[Field] } = {
       kind: 'started',
       incarnation: stream.group.incarnation,
-      endId: this.cachedEndId(end.index) ?? (await this.endId(end.index)),
-      confirmed: end.confirmed,
+      endId: this.cachedEndId(end) ?? (await this.endId(end)),
+      confirmed: !isLocal,
       firstCounter: stream.first.firstCounter,
       erasureGeneration: revision,
     };
+    if (stream.state.settings?.history === 'partial') started.partialHistory = true;
     if (snapshot !== undefined) started.snapshot = snapshot;
     if (targets !== undefined) started.targets = targets;
     // A read cannot be forwarded after its first response.
@@ -182,7 +178,7 @@ export class ReadSession {
    */
   private async isLocalEnough(): Promise<boolean> {
     const { consistency, fromNow, last, latest, start } = this.parts.plan;
-    if (consistency !== 'default' || fromNow || latest !== undefined || last !== Number.POSITIVE_INFINITY) return false;
+    if (consistency !== undefined || fromNow || latest !== undefined || last !== Number.POSITIVE_INFINITY) return false;
     return (
       start === undefined ||
       start.id.counter <= (await lastCounterAt(this.parts.stream, this.parts.stream.group.commitIndex))
@@ -203,4 +199,12 @@ export class ReadSession {
     await stream.group.state.reached(end);
     return (await stream.events.locate(stream.state.ancestry.lastThrough(last)))?.id;
   }
+}
+
+/**
+ * A client that asks for rows retries, and takes a late first response for an unreachable node. It gets NO_LEADER in
+ * time, because a waiting read is checked every 200 ms.
+ */
+function electionWaitMs({ rows }: ReadPlan): number | undefined {
+  return rows ? LIMITS.clientOverdueMs / 2 : undefined;
 }

@@ -7,7 +7,7 @@ import type { Stream } from '../../stream/index.js';
 import type { Scope } from '../context/authorize.js';
 import type { Call, CallContext, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { findStream, requireIncarnation, type Streams } from '../context/streams.js';
-import { catchUpWithLeader, committedEnd } from '../read/read-position.js';
+import { catchUpWithLeader } from '../read/read-position.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import { type TagSamples, tagSamples } from './tag-samples.js';
 
@@ -27,7 +27,7 @@ export class DefinitionUseCases {
     this.record = dispatcher.register(OPERATIONS.recordDefinitions, record);
     this.list = dispatcher.register(OPERATIONS.listDefinitions, async ({ scope }, request) => {
       const stream = await findStream(streams, request.stream);
-      await committedEnd(stream);
+      await stream.group.confirmReadIndex();
       return visibleDefinitions(stream, scope);
     });
     this.sampleTags = dispatcher.register(OPERATIONS.sampleTags, (context, request) =>

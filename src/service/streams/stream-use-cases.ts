@@ -21,7 +21,6 @@ import {
   type StreamingContext,
 } from '../context/dispatcher.js';
 import { ancestryOf, findStream, SETTING_FIELDS, type Streams } from '../context/streams.js';
-import { committedEnd } from '../read/read-position.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
 import type { Catalogue, CreateStreamRequest, StreamSummary } from './catalogue.js';
 import { type NamespaceSummary, sendNamespaces } from './namespace-pages.js';
@@ -152,9 +151,7 @@ export class StreamUseCases {
       if (limit < 0) throw invalidArgument(`limit: ${limit} is negative; 0 means no limit`);
       const glob = compileGlob(request.glob || DEFAULT_GLOB);
       const namespaces = scope === undefined ? glob : narrowed(glob, scope);
-      // Catch up with a majority first, because a lagging replica could list namespaces that other replicas have
-      // removed.
-      await committedEnd(stream);
+      if (request.local !== true) await stream.group.confirmReadIndex();
       await stream.index.admit({ patience: 'forward', signal });
       await sendNamespaces(stream, { namespaces, after, limit }, sink, new Reader(readResources, signal));
     } finally {

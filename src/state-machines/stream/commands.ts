@@ -2,6 +2,7 @@ import {
   type ActorId,
   type Counter,
   FlotillaError,
+  type HistoryMode,
   invalidArgument,
   type LogIndex,
   type Term,
@@ -36,10 +37,14 @@ import type { EncodedScheduleUpdate } from './schedule/schedule.js';
 import type { LinkCommand } from './tag-links.js';
 import type { BatchCheck, ValidationChanges } from './validation.js';
 
-export interface StreamSettings extends RetentionSettings {}
+export interface StreamSettings extends RetentionSettings {
+  /** The default for calls that state no history. Absent means `complete`. */
+  readonly history?: 'partial';
+}
 
 /** A partial update. Omitted fields are unchanged, and {@link NO_BOUND} removes a limit. */
-export interface SettingsChanges extends Omit<StreamSettings, 'keepUnfinished'> {
+export interface SettingsChanges extends Omit<RetentionSettings, 'keepUnfinished'> {
+  readonly history?: HistoryMode;
   /** Null restores the default. */
   readonly keepUnfinished?: boolean | null;
 }
@@ -75,7 +80,7 @@ export interface LogBegin {
 }
 
 const LIMIT_NAMES = ['maxEvents', 'maxBytes', 'maxAgeMs'] as const;
-const SETTING_NAMES = [...LIMIT_NAMES, 'keepUnfinished', 'jobRules'] as const;
+const SETTING_NAMES = [...LIMIT_NAMES, 'keepUnfinished', 'jobRules', 'history'] as const;
 
 export type LimitName = (typeof LIMIT_NAMES)[number];
 
@@ -117,7 +122,11 @@ export function changedSettings(before: StreamSettings | undefined, changes: Set
   // Release 0.1.0a stored 0 instead of NO_BOUND.
   const bounded = LIMIT_NAMES.filter((name) => (merged[name] ?? NO_BOUND) > 0);
   const limits = Object.fromEntries(bounded.map((name) => [name, merged[name]]));
-  return { ...limits, ...changedJobRules(before, changes) };
+  return {
+    ...limits,
+    ...changedJobRules(before, changes),
+    ...(merged.history === 'partial' && { history: 'partial' }),
+  };
 }
 
 export function decodeSettings(payload: Uint8Array): SettingsCommand {
@@ -126,6 +135,7 @@ export function decodeSettings(payload: Uint8Array): SettingsCommand {
     ...names,
     keepUnfinished: 'boolean or null',
     jobRules: 'number',
+    history: 'string',
     validation: 'object',
   });
   return {

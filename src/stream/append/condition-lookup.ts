@@ -1,5 +1,5 @@
 import { runSliced, Semaphore, type TimeSlicer, type Waiter } from '../../async/index.js';
-import { counter, FlotillaError, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { counter, FlotillaError, type LogIndex, logIndex, partialHistoryError, type Work } from '../../base/index.js';
 import {
   batchesOf,
   lastEventsIn,
@@ -47,6 +47,7 @@ export interface ConditionLookupOptions {
   readonly index: EventIndex;
   readonly events: EventLookup;
   readonly erasedKeys: ErasedKeys;
+  readonly stream: { readonly requiresHistory: boolean };
   readonly slices: TimeSlicer;
 }
 
@@ -99,7 +100,8 @@ export class ConditionLookup {
    */
   withoutLookup(conditions: readonly AppendCondition[]): Guard | undefined {
     const { group } = this.options;
-    if (group.role !== 'leader' || !this.areInUse || this.staleBasis(conditions) !== undefined) return undefined;
+    if (group.role !== 'leader' || !this.areInUse || this.lacksEvents(conditions)) return undefined;
+    if (this.staleBasis(conditions) !== undefined) return undefined;
     let through = group.state.appliedIndex;
     for (const condition of conditions) {
       const { after } = condition.terms;
@@ -171,7 +173,13 @@ export class ConditionLookup {
     // An event that retention has removed is not a conflict. It is the newest match, so all other matches have been
     // removed too.
     const isKept = brokenBy !== undefined && brokenBy.counter >= firstOf(this.options.group).firstCounter;
-    return { conditions, through, brokenBy: isKept ? brokenBy : undefined };
+    if (isKept) return { conditions, through, brokenBy };
+    if (!this.lacksEvents(conditions)) return { conditions, through, brokenBy: undefined };
+    return {
+      conditions,
+      through,
+      refusal: partialHistoryError('a condition cannot be checked, and nothing was appended'),
+    };
   }
 
   /** Finds the newest event that violates a condition in the records after `seen`, up to `through`. */
@@ -203,22 +211,26 @@ export class ConditionLookup {
     return undefined;
   }
 
-  /** Returns an error if the append may be based on a read of events that have since been erased or removed. */
+  /** Returns an error if the append may be based on a read of events that have since been erased. */
   private staleBasis(conditions: readonly AppendCondition[]): FlotillaError | undefined {
-    const { group } = this.options;
-    for (const condition of conditions) {
-      const { erasureGeneration: revision, retainedFrom } = condition.terms;
-      if (revision !== undefined && this.mayBeErased(condition, revision)) {
-        const message = 'events were erased after the read that this append is based on; nothing was appended';
-        return new FlotillaError('CONDITION_FAILED', message, { reason: 'EVENTS_ERASED' });
-      }
-      if (retainedFrom !== undefined && retainedFrom < firstOf(group).firstCounter)
-        return new FlotillaError(
-          'POSITION_REMOVED',
-          `retention has removed event ${retainedFrom}; nothing was appended`,
-        );
-    }
-    return undefined;
+    const isStale = conditions.some((condition) => {
+      const { erasureGeneration: revision } = condition.terms;
+      return revision !== undefined && this.mayBeErased(condition, revision);
+    });
+    if (!isStale) return undefined;
+    const message = 'events were erased after the read that this append is based on; nothing was appended';
+    return new FlotillaError('CONDITION_FAILED', message, { reason: 'EVENTS_ERASED' });
+  }
+
+  /** Whether retention has removed events that a condition requires. */
+  private lacksEvents(conditions: readonly AppendCondition[]): boolean {
+    const { group, stream } = this.options;
+    const { firstCounter } = firstOf(group);
+    if (firstCounter <= 1) return false;
+    return conditions.some(
+      ({ terms }) =>
+        (terms.retainedFrom ?? firstCounter) < firstCounter || (terms.usesStreamHistory && stream.requiresHistory),
+    );
   }
 
   private mayBeErased(condition: AppendCondition, revision: number): boolean {

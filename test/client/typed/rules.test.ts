@@ -218,6 +218,6 @@ test('a command or a conditional append covers hundreds of values', async () => 
 
 test("an Append-Condition header takes the keys of the client's queries", () => {
   assert.deepEqual(conditionsIn({ 'append-condition': '{"glob":"/a","subtree":["/b"]}' }), [
-    { globs: ['/a'], subtrees: ['/b'], after: undefined },
+    { globs: ['/a'], subtrees: ['/b'], usesStreamHistory: true },
   ]);
 });

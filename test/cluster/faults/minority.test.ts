@@ -92,17 +92,16 @@ async function write(client: EventClient, data: string): Promise<Write> {
 
 async function assertReadsContinue(cluster: Cluster, alone: ClusterNode, client: EventClient): Promise<void> {
   const before = Array.from({ length: 20 }, (_, event) => `b${event}`);
-  const datas = (await readThrough(client)).map(({ data }) => data);
+  const datas = (await readThrough(client, { consistency: proto.Consistency.LOCAL })).map(({ data }) => data);
   assert.deepEqual(datas.slice(0, 20), before);
-  await assert.rejects(readThrough(client, { consistency: proto.Consistency.CONFIRMED }), { code: 'NO_LEADER' });
+  await assert.rejects(readThrough(client), { code: 'NO_LEADER' });
 
   const [consumed, produced] = await Promise.all([
-    cluster.command(alone, ['consume', '-n', '/before']),
+    cluster.command(alone, ['consume', '-n', '/before', '--consistency', 'local']),
     cluster.command(alone, ['produce', '-n', '/alone', '-d', 'by hand']),
   ]);
   assert.equal(consumed.code, 0, consumed.stderr);
   assert.deepEqual([...consumed.stdout.matchAll(/^b\d+$/gm)].map(String), before);
-  assert.match(consumed.stderr, /^warning: the end of the stream could not be confirmed with a majority[^\n]*\n$/);
   // If the command timed out with an attempt in flight, it can only report an unknown outcome.
   assert.match(
     produced.stderr,

@@ -40,7 +40,8 @@ test(
     const dry = await inScript(address, '--max-events 7 --dry-run --yes');
     assert.equal(
       dry.stdout + dry.stderr,
-      `Would permanently delete 3 events (${firstBatchId(1)} to ${firstBatchId(3)}) from stream default, and keep 7\n`,
+      `Would permanently delete 3 events (${firstBatchId(1)} to ${firstBatchId(3)}) from stream default, and keep 7\n` +
+        'Aggregates, conditions and new projections then fail, unless they or the stream have --history partial\n',
     );
     const declined = await inTerminal(address, '--max-events 99 --max-bytes 1', '');
     assert.match(declined.stdout, /delete 10 events.*nothing was changed/s);

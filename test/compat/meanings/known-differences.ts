@@ -58,6 +58,16 @@ const KNOWN: { readonly [Of in Program as Of['family']]?: readonly Known<Of>[] }
   ],
   selector: [
     {
+      reason: 'An erasure is refused if its glob would skip events in the parent or below a dotted component',
+      keys: ['error'],
+      applies: (difference) => /the glob would skip events/.test(difference.messages) && isRefused(difference),
+    },
+    {
+      reason: 'The namespace of an aggregate must not end with a slash, as it does if an id is empty',
+      keys: ['error'],
+      applies: (difference) => /an id may be missing/.test(difference.messages) && isRefused(difference),
+    },
+    {
       reason: 'A selecting key that is empty or undefined is refused, because it selected everything',
       keys: ['error'],
       applies: (difference) => hasBlankTerm(difference.program.selector) && isRefused(difference),

@@ -94,6 +94,7 @@ test(
   withStream(async ({ client }) => {
     await fill(client, '/a', 5);
     await retain(client, 3);
+    await client.setStream({ history: 'partial' });
     const projection = client.projection('p');
     for (const database of [new Database(), new Database()]) {
       const running = database.run(projection);
@@ -207,7 +208,7 @@ test(
 );
 
 test(
-  'a new projection warns if retention has removed events, unless it accepts a partial history',
+  'a new projection is refused if retention has removed events, unless it accepts a partial history',
   withStream(async ({ client, context }) => {
     const warnings = captureWarnings(context);
     const named = (name: string) => client.projection(name, { glob: '/a' });
@@ -220,11 +221,9 @@ test(
     await catchUp('in-time');
     await retain(client, 1);
     await named('accepting').rebuild({ history: 'partial' });
-    for (const name of ['in-time', 'accepting', 'too-late']) await catchUp(name);
-    assert.deepEqual(
-      warnings.map((each) => /"(.*)" lacks/.exec(each)?.[1]),
-      ['too-late'],
-    );
+    for (const name of ['in-time', 'accepting']) await catchUp(name);
+    await assert.rejects(named('too-late').create(), { code: 'POSITION_REMOVED' });
+    assert.deepEqual(warnings, []);
   }),
 );
 

@@ -55,7 +55,7 @@ test(
   'concurrent commands share log entries, resolve contention, and survive retention',
   withTestCluster({ nodes: 1 }, async (cluster) => {
     const client = cluster.connect();
-    const counter = (name: string) => client.aggregate(name, 0, (count) => count + 1);
+    const counter = (name: string) => client.aggregate(name, 0, (count) => count + 1, { history: 'partial' });
     let decisions = 0;
     const increment = (name: string) =>
       counter(name).change((count) => {

@@ -146,7 +146,7 @@ export function checkpointCounter(checkpoint: string): number {
 
 /** Whether the read model is about to be cleared, and may then start at the first retained event. */
 export function acceptsGap({ pending, build }: Projection): boolean {
-  return pending === 'create' || (pending === 'rebuild' && build?.isComplete !== true);
+  return (pending === 'create' || pending === 'rebuild') && build?.isComplete !== true;
 }
 
 /**

@@ -83,6 +83,7 @@ export interface AppendCondition {
   erasureGeneration: number;
   retainedFrom: number;
   turn: CommandTurn | undefined;
+  usesStreamHistory: boolean;
 }
 
 export interface CommandTurn {
@@ -890,6 +891,7 @@ function createBaseAppendCondition(): AppendCondition {
     erasureGeneration: 0,
     retainedFrom: 0,
     turn: undefined,
+    usesStreamHistory: false,
   };
 }
 
@@ -927,6 +929,9 @@ export const AppendCondition: MessageFns<AppendCondition> = {
     }
     if (message.turn !== undefined) {
       CommandTurn.encode(message.turn, writer.uint32(90).fork()).join();
+    }
+    if (message.usesStreamHistory !== false) {
+      writer.uint32(96).bool(message.usesStreamHistory);
     }
     return writer;
   },
@@ -1030,6 +1035,14 @@ export const AppendCondition: MessageFns<AppendCondition> = {
             }
 
             message.turn = CommandTurn.decode(reader, reader.uint32());
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.usesStreamHistory = reader.bool();
             continue;
           }
         }

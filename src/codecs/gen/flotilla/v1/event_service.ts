@@ -196,6 +196,7 @@ export interface ReadStarted {
   endId: string;
   confirmed: boolean;
   firstCounter: number;
+  partialHistory: boolean;
   snapshot: AggregateSnapshot | undefined;
   maySaveSnapshot: boolean;
   targets: ReadTargets | undefined;
@@ -2155,6 +2156,7 @@ function createBaseReadStarted(): ReadStarted {
     endId: "",
     confirmed: false,
     firstCounter: 0,
+    partialHistory: false,
     snapshot: undefined,
     maySaveSnapshot: false,
     targets: undefined,
@@ -2176,6 +2178,9 @@ export const ReadStarted: MessageFns<ReadStarted> = {
     }
     if (message.firstCounter !== 0) {
       writer.uint32(32).int64(message.firstCounter);
+    }
+    if (message.partialHistory !== false) {
+      writer.uint32(112).bool(message.partialHistory);
     }
     if (message.snapshot !== undefined) {
       AggregateSnapshot.encode(message.snapshot, writer.uint32(82).fork()).join();
@@ -2238,6 +2243,14 @@ export const ReadStarted: MessageFns<ReadStarted> = {
             }
 
             message.firstCounter = longToNumber(reader.int64());
+            continue;
+          }
+          case 14: {
+            if (tag !== 112) {
+              break;
+            }
+
+            message.partialHistory = reader.bool();
             continue;
           }
           case 10: {

@@ -12,6 +12,7 @@ export interface ListNamespacesRequest {
   glob: string;
   after: string;
   limit: number;
+  local: boolean;
 }
 
 export interface ListNamespacesResponse {
@@ -26,7 +27,7 @@ export interface NamespaceSummary {
 }
 
 function createBaseListNamespacesRequest(): ListNamespacesRequest {
-  return { stream: "", glob: "", after: "", limit: 0 };
+  return { stream: "", glob: "", after: "", limit: 0, local: false };
 }
 
 export const ListNamespacesRequest: MessageFns<ListNamespacesRequest> = {
@@ -42,6 +43,9 @@ export const ListNamespacesRequest: MessageFns<ListNamespacesRequest> = {
     }
     if (message.limit !== 0) {
       writer.uint32(32).int64(message.limit);
+    }
+    if (message.local !== false) {
+      writer.uint32(40).bool(message.local);
     }
     return writer;
   },
@@ -89,6 +93,14 @@ export const ListNamespacesRequest: MessageFns<ListNamespacesRequest> = {
             }
 
             message.limit = longToNumber(reader.int64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.local = reader.bool();
             continue;
           }
         }

@@ -96,6 +96,7 @@ export interface AcquireProjectionRequest {
   leaseMs: number;
   growFilter: boolean;
   joinedGeneration: number;
+  usesStreamHistory: boolean;
   replays: ReplaySupport | undefined;
 }
 
@@ -159,6 +160,7 @@ export interface ResetProjectionRequest {
   startAfter: string;
   allowPartial: boolean;
   growFilter: boolean;
+  usesStreamHistory: boolean;
 }
 
 export interface ResetProjectionResponse {
@@ -1107,6 +1109,7 @@ function createBaseAcquireProjectionRequest(): AcquireProjectionRequest {
     leaseMs: 0,
     growFilter: false,
     joinedGeneration: 0,
+    usesStreamHistory: false,
     replays: undefined,
   };
 }
@@ -1136,6 +1139,9 @@ export const AcquireProjectionRequest: MessageFns<AcquireProjectionRequest> = {
     }
     if (message.joinedGeneration !== 0) {
       writer.uint32(64).int64(message.joinedGeneration);
+    }
+    if (message.usesStreamHistory !== false) {
+      writer.uint32(72).bool(message.usesStreamHistory);
     }
     if (message.replays !== undefined) {
       ReplaySupport.encode(message.replays, writer.uint32(242).fork()).join();
@@ -1218,6 +1224,14 @@ export const AcquireProjectionRequest: MessageFns<AcquireProjectionRequest> = {
             }
 
             message.joinedGeneration = longToNumber(reader.int64());
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.usesStreamHistory = reader.bool();
             continue;
           }
           case 30: {
@@ -1852,7 +1866,15 @@ export const ListProjectionsResponse: MessageFns<ListProjectionsResponse> = {
 };
 
 function createBaseResetProjectionRequest(): ResetProjectionRequest {
-  return { stream: "", name: "", filter: undefined, startAfter: "", allowPartial: false, growFilter: false };
+  return {
+    stream: "",
+    name: "",
+    filter: undefined,
+    startAfter: "",
+    allowPartial: false,
+    growFilter: false,
+    usesStreamHistory: false,
+  };
 }
 
 export const ResetProjectionRequest: MessageFns<ResetProjectionRequest> = {
@@ -1874,6 +1896,9 @@ export const ResetProjectionRequest: MessageFns<ResetProjectionRequest> = {
     }
     if (message.growFilter !== false) {
       writer.uint32(48).bool(message.growFilter);
+    }
+    if (message.usesStreamHistory !== false) {
+      writer.uint32(56).bool(message.usesStreamHistory);
     }
     return writer;
   },
@@ -1937,6 +1962,14 @@ export const ResetProjectionRequest: MessageFns<ResetProjectionRequest> = {
             }
 
             message.growFilter = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.usesStreamHistory = reader.bool();
             continue;
           }
         }

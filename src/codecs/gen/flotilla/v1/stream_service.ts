@@ -29,6 +29,7 @@ export interface StreamSettings {
   violationPolicy: ViolationPolicy;
   writer: StreamWriter | undefined;
   keepUnfinished: KeepUnfinished;
+  history: string;
 }
 
 export interface StreamWriter {
@@ -149,6 +150,7 @@ function createBaseStreamSettings(): StreamSettings {
     violationPolicy: 0,
     writer: undefined,
     keepUnfinished: 0,
+    history: "",
   };
 }
 
@@ -174,6 +176,9 @@ export const StreamSettings: MessageFns<StreamSettings> = {
     }
     if (message.keepUnfinished !== 0) {
       writer.uint32(56).int32(message.keepUnfinished);
+    }
+    if (message.history !== "") {
+      writer.uint32(66).string(message.history);
     }
     return writer;
   },
@@ -245,6 +250,14 @@ export const StreamSettings: MessageFns<StreamSettings> = {
             }
 
             message.keepUnfinished = reader.int32() as any;
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.history = reader.string();
             continue;
           }
         }

@@ -1,0 +1,15 @@
+import { FlotillaError } from './errors.js';
+
+/** Whether a call needs all of a stream's events, or accepts that retention has removed some. */
+export const HISTORIES = ['complete', 'partial'] as const;
+
+export type HistoryMode = (typeof HISTORIES)[number];
+
+/** `consequence` states what would go wrong, and `remedy` how a single call accepts that. */
+export function partialHistoryError(consequence: string, remedy = "pass history: 'partial'"): FlotillaError {
+  return new FlotillaError(
+    'POSITION_REMOVED',
+    `retention has removed events, so ${consequence}; if the retained events are enough, ${remedy}, ` +
+      'or make that the default with "flotilla stream set --history partial"',
+  );
+}
