@@ -9,6 +9,8 @@ import { readEach } from '../connection/resumable-read.js';
 import { steadyTail } from '../connection/steady-tail.js';
 import { dataBytesOf, type Event } from '../read/event.js';
 import { EventRead } from '../read/event-read.js';
+import { filterOfInfo } from '../read/filter-options.js';
+import { requestOf } from '../read/read-options.js';
 import { counterOf, positionBefore, type Status } from './projection-info.js';
 
 export interface FeedOptions {
@@ -35,7 +37,8 @@ class PositionedTail extends EventRead {
   private caughtUpId = '';
 
   constructor(context: ClientContext, feed: FeedOptions, signal: AbortSignal) {
-    super(context, { tail: true, startAfter: feed.position || undefined, signal, ...feed.status.filter });
+    const options = { tail: true, startAfter: feed.position || undefined, signal };
+    super(context, options, { ...requestOf(context.stream, options), filter: filterOfInfo(feed.status.filter) });
     this.position = feed.position ?? '';
     this.feed = feed;
   }
