@@ -5,7 +5,9 @@ import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { openObjectStore } from '../../src/object-store/index.js';
 import { openBucket } from '../../src/offline/restore/restore-bucket.js';
+import { planRestore } from '../../src/offline/restore/restore-plan.js';
 import { RestoreWarnings } from '../../src/offline/restore/restore-source.js';
+import { wasSecured } from '../../src/offline/restore/restore-steps.js';
 import { Site } from '../backup/fixture.js';
 import { scratchRoot } from '../support/scratch-root.js';
 
@@ -33,4 +35,26 @@ test('a restore to a time has the accounts that were created by then, unless the
   const revoked = await openBucket({ backupDirectory, point }, warnings);
   assert.deepEqual(revoked.cluster?.accounts, { apiKeys: [inTime], users: cluster.users });
   assert.match(String(warnings.all), /API keys that were revoked or changed later are left out: later/);
+});
+
+test('a restore to a time stays secured if all its accounts were revoked later', async (t) => {
+  const folder = mkdtempSync(join(scratchRoot(), 'flotilla-accounts-'));
+  t.after(() => rmSync(folder, { recursive: true }));
+  const backupDirectory = pathToFileURL(folder).href;
+  const site = new Site();
+  const cluster = site.start('original', { store: openObjectStore(backupDirectory) });
+  const planAt = (utcMs: number) => planRestore({ backupDirectory, point: { kind: 'time', utcMs } });
+  cluster.main.append('an order');
+  await cluster.round();
+  assert.equal(wasSecured(await planAt(site.nowMs + 1)), false);
+
+  cluster.apiKeys = [{ name: 'leaked', createdMs: site.nowMs }];
+  await cluster.round();
+  const utcMs = site.nowMs + 1;
+  await cluster.round();
+  cluster.apiKeys = [];
+  await cluster.round();
+  const plan = await planAt(utcMs);
+  assert.deepEqual(plan.cluster?.accounts, { apiKeys: [], users: [] });
+  assert.equal(wasSecured(plan), true);
 });

@@ -86,7 +86,11 @@ export async function openBucket(
     missingStreams: missing.map(({ name }) => name),
   };
   const nodes = Math.max(1, ...catalogue.streams.map(({ actorIds }) => actorIds.length));
-  return { logs, history, cluster: { summary, accounts, nodes } };
+  return { logs, history, cluster: { summary, accounts, nodes, hadAccounts: hasAny(catalogue.accounts as Accounts) } };
+}
+
+function hasAny({ apiKeys, users }: Accounts): boolean {
+  return apiKeys.length + users.length > 0;
 }
 
 function tolerate(damage: string, warnings: RestoreWarnings): void {

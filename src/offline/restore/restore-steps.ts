@@ -16,6 +16,11 @@ export function notesOf({ cluster }: RestorePlan): RestoreNotes {
   };
 }
 
+/** Only a secured cluster has accounts. Revoking them must not expose its events. */
+export function wasSecured(plan: RestorePlan): boolean {
+  return plan.cluster?.hadAccounts === true || notesOf(plan).accounts !== undefined;
+}
+
 type RestoredStreams = readonly (RestoredContents & { readonly stream: string })[];
 
 interface NewCluster {
@@ -31,10 +36,9 @@ export function* clusterSteps(plan: RestorePlan, node: NewCluster): Generator<st
   const url = plan.selection.backupDirectory;
   const key = plan.selection.backupKey === undefined ? '' : ' --backup-key FILE';
   const uploads = node.isSuccessor ? shellCommand` --backup-url ${url}` + key : '';
-  const security =
-    accounts === undefined
-      ? 'If the cluster was secured, pass its --cluster-key. Without it, anyone has full access.'
-      : 'The backup has accounts, so pass a --cluster-key, or --insecure to give anyone full access.';
+  const security = wasSecured(plan)
+    ? 'The backup has accounts, so pass a --cluster-key, or --insecure to give anyone full access.'
+    : 'If the cluster was secured, pass its --cluster-key. Without it, anyone has full access.';
   yield `Start the node: ${shellCommand`flotilla -d ${node.dataDir} -A ${node.actor}`}${uploads} …\n${security}`;
   if (nodes !== undefined || plan.cluster === undefined)
     yield 'Start the other nodes on empty directories, with this one as --peer-addr. Do not restore on them.';

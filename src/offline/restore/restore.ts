@@ -45,7 +45,7 @@ import {
 import { checkRestoreOptions } from './restore-options.js';
 import { concludeRestore, planRestore, prepareStream, type RestorePlan, type RestoreReport } from './restore-plan.js';
 import { emptyLog, type RestoreSelection, type SourceLog } from './restore-source.js';
-import { clusterSteps, notesOf } from './restore-steps.js';
+import { clusterSteps, notesOf, wasSecured } from './restore-steps.js';
 import { type RestoredContents, type StreamOutcome, StreamRestore } from './restore-stream.js';
 
 export interface RestoreOptions extends RestoreSelection {
@@ -177,9 +177,8 @@ async function fill(folder: NewNode, plan: RestorePlan, options: RestoreOptions)
     await storage.close();
   }
   await beginNewCluster(folder, { clusterId: identity.clusterId, incarnations: new Map() });
-  const notes = notesOf(plan);
-  await writeRestoreNotes(folder, notes);
-  if (notes.accounts !== undefined) await disk.writeFile(securedMarkerPath(path), new Uint8Array(0));
+  await writeRestoreNotes(folder, notesOf(plan));
+  if (wasSecured(plan)) await disk.writeFile(securedMarkerPath(path), new Uint8Array(0));
   await writeIdentity(path, withExpectedFiles(identity, groupEntriesAmong(await disk.list(groupsPathOf(path)))), disk);
   await disk.syncDirectory(path);
   return streams;
