@@ -1,6 +1,7 @@
-/** Warns of events that lack the version or the tags of their recorded definition. */
-import { FlotillaError, LIMITS, messageOf, shellCommand } from '../../src/base/index.js';
+/** Compares events with their recorded definitions. A missing version is refused, and missing tags cause a warning. */
+import { FlotillaError, invalidArgument, LIMITS, messageOf, shellCommand } from '../../src/base/index.js';
 import type { FlotillaClient } from '../../src/client/index.js';
+import { hasKnownVersion } from '../../src/codecs/index.js';
 import {
   CORRECTION_GUIDE,
   type DefinedLabels,
@@ -8,8 +9,11 @@ import {
   type LabeledEvent,
   type LabelSyntax,
   type MissingLabels,
-  missingLabelsText,
+  missingTagsText,
+  missingVersionText,
+  type NewEvent,
   ReportedLabels,
+  VERSION_KEY,
 } from '../../src/event/index.js';
 import { warn } from '../io/output.js';
 
@@ -17,6 +21,11 @@ const FLAGS: LabelSyntax = {
   metadata: (key, value) => `--metadata ${key}=${value}`,
   tag: (name) => shellCommand`--tag ${`${name}:VALUE`}`,
 };
+
+/** One request holds many lines, so after a line that fails this, each needs the version in its metadata. */
+export function statesVersion(event: NewEvent): boolean {
+  return hasKnownVersion(event) || event.metadata?.has(VERSION_KEY) === true;
+}
 
 /** The node compares the events while it appends them, so the warnings need no request. */
 export function warnOfMissingLabels(client: FlotillaClient, syntax = FLAGS): void {
@@ -36,6 +45,8 @@ export function localLabelCheck(
     if (events.length === 0) return;
     check ??= new DefinitionCheck(await definitionsOf(client));
     for (const event of events) {
+      const definition = client.advice.requiresVersion && check.versionLackedBy(event);
+      if (definition) throw invalidArgument(`${event.namespace}: ${missingVersionText(definition, syntax)}`);
       const missing = check.take(event);
       if (missing !== undefined) warnOf(missing, syntax);
     }
@@ -55,5 +66,5 @@ async function definitionsOf(client: FlotillaClient): Promise<readonly DefinedLa
 }
 
 function warnOf(missing: MissingLabels, syntax: LabelSyntax): void {
-  warn(`${missingLabelsText(missing, syntax)}. See ${CORRECTION_GUIDE}`);
+  if (missing.tagNames.length > 0) warn(`${missingTagsText(missing, syntax)}. See ${CORRECTION_GUIDE}`);
 }

@@ -8,6 +8,7 @@ import {
   compileQuery,
   formatEventId,
   givenOccurrenceOf,
+  type NewEvent,
   parseEventId,
 } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
@@ -16,7 +17,7 @@ import { requireLiteral } from '../io/literal-values.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, Output, warn } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
-import { warnOfMissingLabels } from './definition-warnings.js';
+import { statesVersion, warnOfMissingLabels } from './definition-warnings.js';
 import { addEventOptions, dataOf, type EventFields, fieldsOf, LineCheck } from './event-options.js';
 import { callsOf, LineAppender } from './line-appender.js';
 import { JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput, textUntil } from './lines.js';
@@ -67,6 +68,7 @@ export function produceCommand(): Command {
       timeoutMs: job.source === 'arguments' ? PROMPT_TIMEOUT_MS : LIMITS.clientTimeoutMs,
     });
     warnOfMissingLabels(client);
+    client.advice.requiresVersion = job.source !== 'ndjson';
     process.exitCode = await new ProduceRun(client, job).run();
   });
 }
@@ -210,7 +212,9 @@ class ProduceRun {
     const ofJson = (line: Uint8Array, field: string): EventInput | undefined => {
       const text = jsonText(line, field);
       if (text === undefined) return undefined;
-      const event = eventOf(text, field, this.job);
+      const parsed = newEventFromJson(text, field, this.job.namespace, fields.contentType);
+      this.client.advice.requiresVersion ||= !statesVersion(parsed);
+      const event = inputOf(parsed, fields);
       if (!hasWarned && event.occurredAt === undefined && text.includes('"timestamp"') && JSON.parse(text).timestamp) {
         hasWarned = true;
         warn(`${field}: the timestamp is dropped; to keep such times, rename the key to occurredAt`);
@@ -257,9 +261,7 @@ class ProduceRun {
   }
 }
 
-/** Parses one line of JSON as an event. */
-function eventOf(text: string, field: string, { namespace, fields }: ProduceJob): EventInput {
-  const { parentId, ...event } = newEventFromJson(text, field, namespace, fields.contentType);
+function inputOf({ parentId, ...event }: NewEvent, fields: EventFields): EventInput {
   const metadata = fields.metadata ? new Map([...fields.metadata, ...(event.metadata ?? [])]) : event.metadata;
   const { deliverAt, delayMs } = (event.deliverAt ?? event.delayMs) === undefined ? fields : event;
   const occurredMs = givenOccurrenceOf(event);

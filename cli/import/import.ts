@@ -4,7 +4,7 @@ import { invalidArgument } from '../../src/base/index.js';
 import type { FlotillaClient, ImportReceiver } from '../../src/client/index.js';
 import { compileFilter } from '../../src/codecs/index.js';
 import { checkGroupName, checkNamespace, type LabelSyntax, queryItemsFrom } from '../../src/event/index.js';
-import { localLabelCheck, warnOfMissingLabels } from '../events/definition-warnings.js';
+import { localLabelCheck, statesVersion, warnOfMissingLabels } from '../events/definition-warnings.js';
 import { addFilterOptions, filterOf } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, printResult, warn, withProgress } from '../io/output.js';
@@ -127,6 +127,7 @@ class CommandJob implements ImportJob {
   private readonly receivers: ImportReceiver[] = [];
   /** Set in a dry run. */
   private checkLabels: ReturnType<typeof localLabelCheck> | undefined;
+  private advice: FlotillaClient['advice'] = {};
   readonly omissions = new Omissions(warn);
   readonly signal = this.stop.signal;
   readonly keepParents: boolean;
@@ -144,6 +145,7 @@ class CommandJob implements ImportJob {
   execute(client: FlotillaClient): Promise<number> {
     const { name, checksum, json } = this.flags;
     if (name !== undefined && this.flags.verify) return verify(client, this, name, json);
+    this.advice = client.advice;
     if (this.dryRun) this.checkLabels = localLabelCheck(client, MAP_FLAGS);
     else warnOfMissingLabels(client, MAP_FLAGS);
     return this.report(
@@ -162,6 +164,7 @@ class CommandJob implements ImportJob {
     omissions.clearCounts();
     const input = { chunks: file.chunks(this.signal), isFinished, storedLine };
     for await (const entries of entriesIn(input, flags.input, omissions, (each) => selected(each, flags, omissions))) {
+      this.advice.requiresVersion ||= entries.some(({ id, event }) => id === undefined && !statesVersion(event));
       await this.checkLabels?.(entries.map(({ event }) => event));
       yield entries;
     }

@@ -46,6 +46,7 @@ function setCommand(): Command {
     const schedule = scheduleOf(settings);
     const stored = await withClient(settings, async (client) => {
       warnOfMissingLabels(client);
+      client.advice.requiresVersion = true;
       return await client.recurring(name).set(schedule);
     });
     await print(settings, stored);

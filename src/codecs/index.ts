@@ -27,6 +27,7 @@ export {
   type ExportedEvent,
   eventToJson,
   exportedEventFromJson,
+  hasKnownVersion,
   type NonDurableEventJson,
   newEventFromJson,
   nonDurableToJson,

@@ -1,5 +1,5 @@
 /** Compares untyped events with recorded definitions. The console bundles this file, so keep its imports small. */
-import { COMPATIBLE_KEY, fitsTemplate, VERSION_KEY } from './version-metadata.js';
+import { COMPATIBLE_KEY, VERSION_KEY } from './version-metadata.js';
 
 export const CORRECTION_GUIDE = 'docs/guides/changing-events.md#correct-a-wrong-event';
 
@@ -33,7 +33,12 @@ export interface LabelSyntax {
   tag(name: string): string;
 }
 
-type ByEnding = ReadonlyMap<string, readonly DefinedLabels[]>;
+interface Indexed {
+  readonly definition: DefinedLabels;
+  readonly parts: readonly string[];
+}
+
+type ByEnding = ReadonlyMap<string, readonly Indexed[]>;
 
 /** A stream replaces its list of definitions instead of changing it, so all requests share one index. */
 const INDEXES = new WeakMap<readonly DefinedLabels[], ByEnding>();
@@ -67,11 +72,16 @@ export class DefinitionCheck {
     return this.byEnding.size === 0;
   }
 
+  /** The definition of an event that must state its version, but does not. */
+  versionLackedBy({ namespace, metadata }: LabeledEvent): DefinedLabels | undefined {
+    const definition = metadata?.has(VERSION_KEY) ? undefined : this.definitionAt(namespace);
+    return definition !== undefined && definition.version > 1 ? definition : undefined;
+  }
+
   take(event: LabeledEvent): MissingLabels | undefined {
-    const { byEnding, reported } = this;
+    const { reported } = this;
     const { namespace, metadata, tags = [] } = event;
-    const fits = ({ template }: DefinedLabels): boolean => fitsTemplate(namespace, template);
-    const definition = byEnding.get(endingOf(namespace))?.find(fits) ?? byEnding.get('')?.find(fits);
+    const definition = this.definitionAt(namespace);
     if (definition === undefined) return undefined;
     const { template, version, compatibleSince } = definition;
     const lacksVersion = version > 1 && !metadata?.has(VERSION_KEY);
@@ -81,15 +91,22 @@ export class DefinitionCheck {
     const missing = { template, version, compatibleSince, lacksVersion, tagNames };
     return reported.add(missing) ? missing : undefined;
   }
+
+  private definitionAt(namespace: string): DefinedLabels | undefined {
+    const actual = namespace.split('/');
+    const fits = ({ parts }: Indexed): boolean =>
+      parts.length === actual.length && parts.every((part, at) => part === actual[at] || part[0] === '{');
+    return (this.byEnding.get(endingOf(namespace))?.find(fits) ?? this.byEnding.get('')?.find(fits))?.definition;
+  }
 }
 
 /** Templates that end in a parameter have the empty key. */
 function indexOf(definitions: readonly DefinedLabels[]): ByEnding {
-  const byEnding = new Map<string, DefinedLabels[]>();
+  const byEnding = new Map<string, Indexed[]>();
   for (const each of definitions) {
     if (each.version === 1 && each.tags.length === 0) continue;
     const ending = each.template.endsWith('}') ? '' : endingOf(each.template);
-    byEnding.set(ending, [...(byEnding.get(ending) ?? []), each]);
+    byEnding.set(ending, [...(byEnding.get(ending) ?? []), { definition: each, parts: each.template.split('/') }]);
   }
   return byEnding;
 }
@@ -98,18 +115,22 @@ function endingOf(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);
 }
 
-/** It only warns, because an older producer rightly writes version 1, and a tag can be optional. */
-export function missingLabelsText(
-  { template, version, compatibleSince, lacksVersion, tagNames }: MissingLabels,
-  syntax: LabelSyntax,
+export function missingVersionText(
+  { version, compatibleSince }: Pick<DefinedLabels, 'version' | 'compatibleSince'>,
+  { metadata }: Pick<LabelSyntax, 'metadata'>,
 ): string {
-  const compatibility = compatibleSince < version ? ` and ${syntax.metadata(COMPATIBLE_KEY, compatibleSince)}` : '';
-  const entries = lacksVersion && `${syntax.metadata(VERSION_KEY, version)}${compatibility}`;
+  const compatibility = compatibleSince < version ? ` and ${metadata(COMPATIBLE_KEY, compatibleSince)}` : '';
+  return (
+    `the event states no version, but its recorded definition has version ${version}; if its data has that version, ` +
+    `add ${metadata(VERSION_KEY, version)}${compatibility}, and for old data ${metadata(VERSION_KEY, 1)}`
+  );
+}
+
+/** Only a warning, because a tag can be optional, and `migrate()` adds the others. */
+export function missingTagsText({ template, tagNames }: MissingLabels, syntax: LabelSyntax): string {
   const tags = tagNames.map(syntax.tag).join(' and ');
-  const sentences = [
-    `${template} has a recorded definition`,
-    entries && `An event without a version is read as version 1; if its data has version ${version}, add ${entries}`,
-    tags && `Selections by tag miss an event without its tags; unless they are optional, add ${tags}`,
-  ];
-  return sentences.filter(Boolean).join('. ');
+  return (
+    `${template} has a recorded definition. Selections by tag miss an event without its tags; ` +
+    `unless they are optional, add ${tags}`
+  );
 }

@@ -69,7 +69,8 @@ export function numberedFromProto(
   const { requestId } = request;
   try {
     const batch = batchFromProto(request, arrival);
-    return { requestId, batch: request.checkLabels ? { checksLabels: true, ...batch } : batch };
+    const checks = (request.checkLabels || request.requireVersion) && labelChecksFromProto(request);
+    return { requestId, batch: checks ? { ...checks, ...batch } : batch };
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
     return { requestId, batch: error };
@@ -99,3 +100,12 @@ export function produceResponseToProto(answer: ProduceAnswer): proto.ProduceResp
 
 /** The request id of responses that do not refer to a batch. */
 const NO_REQUEST = '0';
+
+export function labelChecksFromProto(
+  request: Pick<proto.ProduceRequest, 'checkLabels' | 'requireVersion'>,
+): Pick<NewBatch, 'checksLabels' | 'versionExemptions'> {
+  return {
+    ...(request.checkLabels && { checksLabels: true }),
+    ...(request.requireVersion && { versionExemptions: [] }),
+  };
+}

@@ -120,6 +120,7 @@ export function rejectedBatch(path: string, bytes: Uint8Array, error: FlotillaEr
     idempotencyKey: '',
     contentDigest: undefined,
     checkLabels: false,
+    requireVersion: false,
     taken: error,
   };
 }

@@ -28,9 +28,10 @@ export function recurringHandlers({ recurring }: Service): Handlers<typeof proto
   };
 }
 
-function fromProto({ stream, name, cron, timeZone, everyMs, event }: proto.SetRecurringRequest) {
+function fromProto({ stream, name, cron, timeZone, everyMs, event, requireVersion }: proto.SetRecurringRequest) {
   const timing = { cron: cron || undefined, timeZone: timeZone || undefined, everyMs: everyMs || undefined };
-  return { stream, name, ...timing, event: event && newEventFromProto(event, 'event') };
+  const checks = requireVersion && { requireVersion };
+  return { stream, name, ...timing, ...checks, event: event && newEventFromProto(event, 'event') };
 }
 
 function resultToProto(result: Awaited<ReturnType<Service['recurring']['set']>>): proto.SetRecurringResponse {

@@ -46,6 +46,7 @@ export {
   type NewBatch,
   type Receipt,
 } from './produce/append-admission.js';
+export { labelChecksOf } from './produce/label-check.js';
 export type * from './produce/produce-messages.js';
 export type { ProjectionStatus } from './projections/projection-status.js';
 export type { ProjectionUseCases } from './projections/projections.js';

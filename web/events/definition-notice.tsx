@@ -4,7 +4,8 @@ import {
   DefinitionCheck,
   type LabeledEvent,
   type LabelSyntax,
-  missingLabelsText,
+  missingTagsText,
+  missingVersionText,
 } from '../../src/event/definition-check.js';
 import { useRights } from '../access/session.js';
 import { api, dataOf } from '../api/client.js';
@@ -31,7 +32,7 @@ interface NoticeProps {
   readonly onReady: (isReady: boolean) => void;
 }
 
-/** Shows the version and tags that the event in the surrounding form lacks, and asks before it is sent without them. */
+/** Shows the version and tags that the event in the surrounding form lacks, and asks before it is sent without tags. */
 export function DefinitionNotice({ stream, onReady }: NoticeProps): VNode {
   const mayRead = useRights().some('read', stream);
   const { data, error } = useQuery([stream, mayRead], async (closed) => {
@@ -59,9 +60,10 @@ export function DefinitionNotice({ stream, onReady }: NoticeProps): VNode {
           Could not check whether the event lacks the version or tags of a recorded definition: {error.message}
         </Banner>
       )}
-      {missing && (
+      {missing?.lacksVersion && <Banner tone="warning">Not accepted: {missingVersionText(missing, FIELDS)}.</Banner>}
+      {missing && missing.tagNames.length > 0 && (
         <Banner tone="warning">
-          {missingLabelsText(missing, FIELDS)}.
+          {missingTagsText(missing, FIELDS)}.
           <label class="checkbox">
             <input type="checkbox" required />
             Produce it anyway

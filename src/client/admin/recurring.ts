@@ -90,7 +90,8 @@ export class RecurringSchedule<Input = EventInput> {
       this.context.stream,
     );
     if (schedule?.event === undefined) throw invalidArgument('event: is required');
-    const request = { ...this.named(), ...timingOf(schedule), event: this.encode(schedule.event) };
+    const requireVersion = this.context.advice?.requiresVersion === true;
+    const request = { ...this.named(), ...timingOf(schedule), event: this.encode(schedule.event), requireVersion };
     const signal = signalOf(options);
     const response = schedule.keepOwner
       ? await callWithRetry(this.context, RECURRING, 'changeRecurring', request, { signal })

@@ -34,10 +34,12 @@ export interface ClientContext {
   readonly onConnected: (address: string) => void;
 }
 
-/** @internal How the command line collects its warnings about appends. */
+/** @internal How the command line has its appends checked. */
 export interface Advice {
   /** If set, nodes compare appended events with their recorded definitions. */
   onMissingLabels?: (missing: MissingLabels) => void;
+  /** If set, nodes refuse an event that states no version, unless its recorded version is 1. */
+  requiresVersion?: boolean;
 }
 
 /** @internal */

@@ -137,6 +137,7 @@ export class ImportWriter<Cursor> {
       events: [],
       packed,
       checkLabels: context.advice?.onMissingLabels !== undefined,
+      requireVersion: context.advice?.requiresVersion === true,
     });
     if (response === undefined) throw new Overtaken();
     const { receipt } = response;

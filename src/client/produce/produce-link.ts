@@ -86,6 +86,7 @@ export class RpcProduceLink implements ProduceLink {
         idempotencyKey,
         contentDigest,
         checkLabels: this.context.advice?.onMissingLabels !== undefined,
+        requireVersion: this.context.advice?.requiresVersion === true,
       },
       written,
     );

@@ -124,6 +124,16 @@ const KEYS = [
 /** The further keys of a draft of the typed client. They are valid only with `template` and `dataVersion`. */
 const DRAFT_KEYS = ['template', 'dataVersion', 'derivedTags'];
 
+const VERSIONED = new WeakSet<NewEvent>();
+
+/**
+ * Whether an event was parsed from a draft or an export, and so has version 1 if its metadata states none. Up to 0.7.0,
+ * the JSON of a draft had a `timestamp` of null.
+ */
+export function hasKnownVersion(event: NewEvent): boolean {
+  return VERSIONED.has(event);
+}
+
 /**
  * Parses one line of JSON as an event to append, which must still pass `checkNewEvent`. A line without a namespace uses
  * `defaultNamespace`. Throws INVALID_ARGUMENT, naming the key and `field`, such as `line 3`.
@@ -202,6 +212,8 @@ function newEventOf(record: ReadonlyMap<string, unknown>, field: string, default
     metadata: isVersioned ? withDataVersion(metadata, record.get('dataVersion'), field) : metadata,
     data: dataOf(record, field),
   };
+  const timestamp = record.get('timestamp');
+  if (isVersioned || timestamp === null || (timestamp && record.has('id'))) VERSIONED.add(event);
   withTags(event, textsFrom(record.get('tags') ?? [], `${field}.tags`));
   const occurredAt = record.get('occurredAt') ?? undefined;
   if (occurredAt !== undefined) withGivenOccurrence(event, occurredAtFrom(occurredAt, `${field}.occurredAt`));

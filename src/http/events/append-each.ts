@@ -1,6 +1,6 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import { formatEventId, type NewEvent, ReportedLabels } from '../../event/index.js';
-import type { ProduceAnswer, ProducerStream, Service } from '../../service/index.js';
+import { labelChecksOf, type ProduceAnswer, type ProducerStream, type Service } from '../../service/index.js';
 import { APPENDED_LINE } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Request, Send } from '../routes/route.js';
@@ -27,7 +27,7 @@ export function appendEach(
       bytesInFlight.set(requestId, text.bytes);
       return onBatch({
         requestId,
-        batch: isInvalid ? event : { stream, content: { kind: 'events', events: [event] }, checksLabels: true },
+        batch: isInvalid ? event : { stream, content: { kind: 'events', events: [event] }, ...labelChecksOf([event]) },
       });
     });
   const run = async (send: Send): Promise<void> => {

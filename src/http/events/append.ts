@@ -10,7 +10,14 @@ import {
   parseEventId,
   requiredTextsFrom,
 } from '../../event/index.js';
-import { type BatchContent, firstSentAfter, type NewBatch, type Receipt, type Service } from '../../service/index.js';
+import {
+  type BatchContent,
+  firstSentAfter,
+  labelChecksOf,
+  type NewBatch,
+  type Receipt,
+  type Service,
+} from '../../service/index.js';
 import { ANY_OF, checkSelecting, SUBTREES, TAGS } from '../openapi/query-schemas.js';
 import { PUBLISHED, RECEIPT } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
@@ -86,7 +93,7 @@ export async function append(
       stream,
       conditions,
       content,
-      checksLabels: true,
+      ...labelChecksOf(sent.map(({ event }) => event)),
       ...stamped,
     });
     for (const warning of warningsIn(receipt)) request.warn(asHeaderText(warning));

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../base/index.js';
-import { CORRECTION_GUIDE, type LabelSyntax, type MissingLabels, missingLabelsText } from '../../event/index.js';
+import { CORRECTION_GUIDE, type LabelSyntax, type MissingLabels, missingTagsText } from '../../event/index.js';
 import type { Receipt } from '../../service/index.js';
 
 const SYNTAX: LabelSyntax = {
@@ -7,12 +7,12 @@ const SYNTAX: LabelSyntax = {
   tag: (name) => `the tag ${name}:VALUE`,
 };
 
-export function warningOf(missing: MissingLabels): string {
-  return `${missingLabelsText(missing, SYNTAX)}. See ${CORRECTION_GUIDE}`;
+export function warningOf(missing: MissingLabels): string | undefined {
+  return missing.tagNames.length === 0 ? undefined : `${missingTagsText(missing, SYNTAX)}. See ${CORRECTION_GUIDE}`;
 }
 
 export function warningsIn({ missingLabels = [] }: Receipt): string[] {
-  return missingLabels.slice(0, LIMITS.definitionWarnings).map(warningOf);
+  return missingLabels.flatMap((missing) => warningOf(missing) ?? []).slice(0, LIMITS.definitionWarnings);
 }
 
 /** Templates and tag names can have any characters, whereas the header holds quoted ASCII. */

@@ -101,7 +101,7 @@ export const APPENDED_LINE = {
   anyOf: [
     object(
       { line: COUNT, id: ID },
-      { isDeadLetter: FLAG, warning: text('the event lacks the version or tags of its recorded definition') },
+      { isDeadLetter: FLAG, warning: text('the event lacks the tags of its recorded definition') },
     ),
     object(FAILURE, { line: COUNT, ...HINTS }),
   ],

@@ -1,5 +1,5 @@
 import { LIMITS } from '../../base/index.js';
-import { newEventFromJson, untimedEventToJson } from '../../codecs/index.js';
+import { hasKnownVersion, newEventFromJson, untimedEventToJson } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { RecurringStatus, Service } from '../../service/index.js';
 import { receiptToJson } from '../events/append.js';
@@ -61,7 +61,8 @@ export function recurringRoutes({ recurring }: Service): Route[] {
         const { value, text } = await body.jsonWithText(SCHEDULE, 'event');
         const event = newEventFromJson(text ?? JSON.stringify(value.event), 'event');
         const { keepOwner, ...timing } = value;
-        const result = await recurring[keepOwner ? 'change' : 'set'](caller, { ...names, ...timing, event });
+        const request = { ...names, ...timing, event, requireVersion: !hasKnownVersion(event) };
+        const result = await recurring[keepOwner ? 'change' : 'set'](caller, request);
         if (result.lockedOutOwner !== undefined) warn(LOCKED_OUT);
         return scheduleToJson(result);
       },

@@ -8,7 +8,7 @@ import {
   UNAUTHENTICATED_CALLER,
 } from '../../base/index.js';
 import { JsonOutline, type SentEvent, sentEventFromJson } from '../../codecs/index.js';
-import type { Service } from '../../service/index.js';
+import { labelChecksOf, type Service } from '../../service/index.js';
 import { contentOf } from '../events/append.js';
 import { eventTexts } from '../events/event-texts.js';
 import { READ_QUERY, readOf } from '../events/read.js';
@@ -157,7 +157,8 @@ export class SocketSession {
     const { content, isDurable } = contentOf(sent);
     const outcome = await this.audited(isDurable ? 'EventService/Append' : 'EventService/Publish', async () => {
       if (!isDurable) return { nodes: await service.events.publish(this.caller, { stream, content }) };
-      const receipt = await service.events.append(this.caller, { stream, content, checksLabels: true });
+      const checks = labelChecksOf(sent.map(({ event }) => event));
+      const receipt = await service.events.append(this.caller, { stream, content, ...checks });
       return receiptMessage(receipt);
     });
     await socket.send({ op: 'published', ref, ...outcome });

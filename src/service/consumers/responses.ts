@@ -5,6 +5,7 @@ import type { ConditionTerms, NewEvent } from '../../event/index.js';
 import type { Proposed } from '../../state-machines/index.js';
 import type { ConsumerHandle, Stream, SubmittedBatch } from '../../stream/index.js';
 import type { AppendAdmission, Receipt } from '../produce/append-admission.js';
+import { labelChecksOf } from '../produce/label-check.js';
 
 /** Acknowledges one delivery and appends events. Their parent defaults to the delivered event. */
 export interface JobResponse {
@@ -39,7 +40,7 @@ export async function respond(
     stream: streamName,
     content: { kind: 'events', events },
     conditions,
-    checksLabels: true,
+    ...labelChecksOf(given),
     ...key,
   } as const;
   return await admission.append(caller, batch, stream, async (valid) => {

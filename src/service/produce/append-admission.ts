@@ -26,7 +26,7 @@ import { namespacesFor, requireWithin, type Scope } from '../context/authorize.j
 import { requireIncarnation } from '../context/streams.js';
 import { AppendWindow } from './append-window.js';
 import { hashesOfKey } from './hashed-key.js';
-import { labelCheckFor, missingLabelsIn } from './label-check.js';
+import { type LabelChecks, labelCheckFor, missingLabelsIn, requireVersions } from './label-check.js';
 import { placeWithin } from './receipt-scope.js';
 
 /** The events of a batch, in the form in which they were received. */
@@ -37,7 +37,7 @@ export type BatchContent =
   /** Already validated by {@link checkBatch} on a worker thread. */
   | { readonly kind: 'checked'; readonly body: PackedBody };
 
-export interface NewBatch {
+export interface NewBatch extends LabelChecks {
   /** Empty for the default stream. */
   readonly stream: string;
   readonly content: BatchContent;
@@ -53,8 +53,6 @@ export interface NewBatch {
   readonly firstSentAfterMs?: number | undefined;
   /** All conditions must be met at the batch's position in the log. */
   readonly conditions?: readonly ConditionTerms[];
-  /** Requests {@link Receipt.missingLabels}. */
-  readonly checksLabels?: boolean;
 }
 
 /** A request to publish events without storing them. */
@@ -247,6 +245,7 @@ export class AppendAdmission {
     requireIncarnation(stream, incarnation, 'producer.incarnation');
     const body = checkBatch(content, this.limits);
     const conditions = permittedConditions(batch.conditions ?? [], body, scope);
+    if (batch.versionExemptions !== undefined) requireVersions(body, batch.versionExemptions, stream);
     const key = keyOf(caller, batch, stream);
     // If the batch was forwarded, the receiving node has already set `bornAfter`.
     if (!isFirstOfUnnamed(stamp) || stamp.bornAfter !== undefined) return { stamp, key, body, conditions };

@@ -28,7 +28,7 @@ import { appendOrManage } from '../auth/append-or-manage.js';
 import { requireWithin } from '../context/authorize.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { type Receipt, receiptOf } from '../produce/append-admission.js';
-import { labelCheckFor } from '../produce/label-check.js';
+import { labelCheckFor, requireVersion } from '../produce/label-check.js';
 import { ownerName, RecurringAccess } from './recurring-access.js';
 
 interface Named {
@@ -38,6 +38,7 @@ interface Named {
 
 interface SetRequest extends Named, Omit<RecurringDefinition, 'event'> {
   readonly event: NewEvent | undefined;
+  readonly requireVersion?: boolean;
 }
 
 /** What only the receiving node knows about the caller. */
@@ -155,6 +156,7 @@ async function setSchedule(
     { ...request, event },
     {
       findOwner: async (stored, isUnchanged) => {
+        if (request.requireVersion && !isUnchanged) requireVersion(event, stream, 'event');
         if (keepsOwner) return await access.keptOwner(event.namespace, target.name, stored);
         const owner = await access.ownerAfterSet(event.namespace, stored, isUnchanged);
         // This lookup can fail, so it must precede the commit.

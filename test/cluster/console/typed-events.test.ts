@@ -37,13 +37,13 @@ describe("an application's events in the console", () => {
     await using tab = await open('#/streams/visits/events');
     const fields = { Namespace: '/tenants/a/visits/1/paid', Data: '{"method":"cash"}' };
     await tab.submit('Produce event', fields);
-    await tab.sees(/"flotilla-version: 2".*"tenant:VALUE" and the tag "visit:VALUE"/, tab.dialog);
+    await tab.sees(/"flotilla-version: 2".*"tenant:VALUE" and the tag "visit:VALUE"/s, tab.dialog);
     await tab.checkAccessibility();
     await tab.submit(undefined, { Metadata: 'flotilla-version: 2', Tags: 'tenant:a\nvisit:1' });
     await tab.lists([fields.Namespace]);
     assert.deepEqual((await client.typed(events).read().next()).value?.data, { method: 'cash' });
 
-    await tab.submit('Produce event', { ...fields, 'Produce it anyway': true });
+    await tab.submit('Produce event', { ...fields, Metadata: 'flotilla-version: 2', 'Produce it anyway': true });
     await tab.lists([fields.Namespace, fields.Namespace]);
   });
 

@@ -137,7 +137,7 @@ export class Application {
     } else {
       this.appended.push(result.id);
       this.registrations.push({ email, version, isTagged: derivesEmail });
-      if (!derivesEmail || holders.length === 0) return;
+      if (IsTaken === undefined || holders.length === 0) return;
       assert.ok(!holders.some(({ isTagged }) => isTagged), 'the rule was broken');
       // The check is periodic, so it may only refuse a later call.
       const isRefused = () =>

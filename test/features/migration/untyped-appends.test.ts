@@ -26,9 +26,12 @@ const events = defineEvents({
   '/größen/{id}': { tags: ({ params }) => ({ 'a"ß': params.id }) },
   '/visits/{id}/seen': {},
 });
-const PAID = { namespace: '/visits/1/paid', data: '{"method":"cash"}' };
-const COMPLETE = { ...PAID, tags: ['till:front', 'visit:1'], metadata: { 'flotilla-version': '2' } };
-const ADVICE = /flotilla-version=2.*the tag till:VALUE and the tag visit:VALUE.*#correct-a-wrong-event/;
+const BARE = { namespace: '/visits/1/paid', data: '{"method":"cash"}' };
+const PAID = { ...BARE, metadata: { 'flotilla-version': '2' } };
+const COMPLETE = { ...PAID, tags: ['till:front', 'visit:1'] };
+const ADVICE = /the tag till:VALUE and the tag visit:VALUE.*#correct-a-wrong-event/;
+const REFUSAL = /states no version.*flotilla-version=2.*old data.*flotilla-version=1/;
+const VERSION_2 = '--metadata flotilla-version=2';
 
 /** Runs on the replica before it lists the definitions, whichever node the client asks. */
 let beforeLookup: (() => Promise<unknown>) | undefined;
@@ -86,9 +89,8 @@ for (const node of [1, 2]) {
     };
     assert.match((await warningOf(PAID)) ?? '', ADVICE);
     const stored = await newest();
-    assert.deepEqual([stored?.text(), stored?.tags, stored?.metadata.size], [PAID.data, [], 0]);
+    assert.deepEqual([stored?.text(), stored?.tags, stored?.metadata.size], [PAID.data, [], 1]);
     assert.match((await warningOf({ ...COMPLETE, tags: ['visit:1'] })) ?? '', /definition\. Selections.*till:VALUE\./);
-    assert.match((await warningOf({ namespace: '/notes/1' })) ?? '', /version=2 and .*compatible-since=1\. See/);
     assert.match((await warningOf({ namespace: '/größen/1' })) ?? '', /^299 - "\/gr%c3%b6[^"]*a%22%c3%9f:VALUE[^"]*"$/);
     const older = { ...COMPLETE, metadata: { 'flotilla-version': '1' } };
     assert.equal(await warningOf([COMPLETE, older, { namespace: '/visits/1/seen' }, { namespace: '/a' }]), undefined);
@@ -96,6 +98,46 @@ for (const node of [1, 2]) {
     assert.equal(await warningOf(PAID, producer), undefined);
     assert.equal(await warningOf(PAID, scoped), undefined);
     assert.match((await warningOf({ ...PAID, namespace: '/visits/7/paid' }, scoped)) ?? '', ADVICE);
+  });
+
+  test(`node ${node} refuses an event without a version from every caller`, async () => {
+    const before = (await newest())?.id;
+    for (const secret of [operator, producer, scoped])
+      for (const [path, body] of [
+        ['events', [COMPLETE, BARE]],
+        ['recurring/hourly', { everyMs: 3_600_000, event: BARE }],
+      ] as const) {
+        const { status, text: problem } = await post(node, secret, `visits/${path}`, body);
+        assert.equal(status, 400, problem);
+        assert.match(problem, REFUSAL);
+      }
+    assert.match((await post(node, producer, 'visits/events?atomic=false', [BARE])).text, REFUSAL);
+    assert.match((await post(node, producer, 'visits/events', { namespace: '/notes/1' })).text, /compatible-since=1/);
+    for (const line of [
+      `produce -n ${BARE.namespace} --stdin`,
+      'produce --ndjson',
+      'import -',
+      'import - --dry-run',
+      `import - --name bare${node}`,
+      `recurring set hourly --every 1h -n ${BARE.namespace}`,
+    ]) {
+      const { code, stderr } = await cli(node, line.split(' '), `${JSON.stringify(BARE)}\n`);
+      assert.notEqual(code, 0, line);
+      assert.match(stderr, REFUSAL, line);
+    }
+    assert.deepEqual([(await newest())?.id, await admin.recurringSchedules()], [before, []]);
+  });
+
+  test(`node ${node} accepts version 1 from a program, a draft, an outbox row and an export`, async () => {
+    const exported = (await admin.get((await admin.produce(BARE)).id)).toJSON();
+    const draft = { ...BARE, template: '/visits/{id}/paid', dataVersion: 1, derivedTags: [] };
+    const rows = [exported, draft, { ...BARE, timestamp: null }];
+    assert.equal((await post(node, producer, 'visits/events', rows)).status, 201);
+    for (const line of ['produce --ndjson', 'import -']) {
+      const { code, stderr } = await cli(node, line.split(' '), rows.map((row) => `${JSON.stringify(row)}\n`).join(''));
+      assert.equal(code, 0, stderr);
+      assert.equal((await newest())?.metadata.size, 0);
+    }
   });
 
   test(`atomic=false and WebSockets on node ${node} warn in their results`, async () => {
@@ -112,15 +154,17 @@ for (const node of [1, 2]) {
     await once(socket, 'open');
     socket.send(JSON.stringify({ op: 'publish', ref: '1', events: [PAID] }));
     const published = await until('it is published', () => messages.find((message) => message.includes('published')));
+    socket.send(JSON.stringify({ op: 'publish', ref: '2', events: [BARE] }));
+    await until('it is refused', () => messages.some((message) => REFUSAL.test(message)));
     socket.close();
     assert.match(published, ADVICE);
   });
 
   test(`flotilla produce on node ${node} names the flags with which the event is read as meant`, async () => {
-    const produce = ['produce', '-n', PAID.namespace, '-d', PAID.data];
+    const produce = ['produce', '-n', PAID.namespace, '-d', PAID.data, ...VERSION_2.split(' ')];
     const { code, stderr } = await cli(node, produce);
     assert.equal(code, 0);
-    assert.match(stderr, /^warning: [^\n]*--metadata flotilla-version=2.*--tag till:VALUE and --tag visit:VALUE.*\n$/);
+    assert.match(stderr, /^warning: [^\n]*--tag till:VALUE and --tag visit:VALUE.*\n$/);
     const flags = [...stderr.matchAll(/(--\w+) ([\w-]+[=:]\w+)/g)].flatMap((match) => match.slice(1));
     assert.equal((await cli(node, [...produce, ...flags])).stderr, '');
     assert.deepEqual((await admin.typed(events).get((await newest())?.id ?? '')).data, { method: 'cash' });
@@ -130,9 +174,9 @@ for (const node of [1, 2]) {
 test('lines, imports and recurring schedules warn once', async () => {
   const lines = [COMPLETE, PAID, PAID].map((event) => `${JSON.stringify(event)}\n`).join('');
   for (const [args, input, flag] of [
-    ['produce --ndjson', lines, '--metadata flotilla-version=2'],
-    ['import - --dry-run', lines, "--map 'metadata.flotilla-version=2'"],
-    ['recurring set nightly --every 1d -n /visits/1/paid', undefined, '--metadata flotilla-version=2'],
+    ['produce --ndjson', lines, '--tag till:VALUE'],
+    ['import - --dry-run', lines, 'tag=till:'],
+    [`recurring set nightly --every 1d -n /visits/1/paid ${VERSION_2}`, undefined, '--tag till:VALUE'],
   ] as const) {
     const { code, stderr } = await cli(1, args.split(' '), input);
     assert.deepEqual([code, stderr.split(flag).length], [0, 2], stderr);
@@ -140,7 +184,7 @@ test('lines, imports and recurring schedules warn once', async () => {
 });
 
 test('flotilla produce with a key that may only append succeeds without a warning', async () => {
-  const args = ['produce', '-n', PAID.namespace, '--stream', 'visits', '--api-key', producer];
+  const args = ['produce', '-n', PAID.namespace, '--stream', 'visits', '--api-key', producer, ...VERSION_2.split(' ')];
   writeFileSync(`${keyPath}.ca`, ca);
   const { code, stderr } = await cluster.command(cluster.node(1), [...args, '--ca', `${keyPath}.ca`]);
   assert.deepEqual([code, stderr], [0, '']);
@@ -154,11 +198,11 @@ test('an append needs no other call for its warning, also on a node that forward
       'produce --ndjson',
       'import -',
       `import - --name n${node}`,
-      'recurring set a --every 1d -n /visits/1/paid',
+      `recurring set a --every 1d -n /visits/1/paid ${VERSION_2}`,
     ]) {
       const { code, stderr } = await cli(node, line.split(' '), `${JSON.stringify(PAID)}\n`);
       assert.equal(code, 0, stderr);
-      assert.match(stderr, /^warning: [^\n]*flotilla-version=2.*\n$/, line);
+      assert.match(stderr, /^warning: [^\n]*till:.*\n$/, line);
     }
   }
 });
@@ -168,7 +212,7 @@ test('a warning is printed once, although every receipt repeats it', async () =>
   const line = `${JSON.stringify({ ...PAID, data: 'x'.repeat(600_000) })}\n`;
   const { code, stderr } = await cli(1, ['produce', '--ndjson'], line.repeat(2));
   assert.equal(code, 0);
-  assert.match(stderr, /^warning: [^\n]*--metadata flotilla-version=2.*\n$/);
+  assert.match(stderr, /^warning: [^\n]*--tag till:.*\n$/);
 });
 
 test('a check that fails does not fail its stored batch', async (context) => {
@@ -198,4 +242,24 @@ test('a dry run succeeds if the lookup fails, and reports that it could not chec
   const { code, stderr } = await cli(1, ['import', '-', '--dry-run'], `${JSON.stringify(PAID)}\n`);
   assert.equal(code, 0, stderr);
   assert.match(stderr, /^warning: could not check .*lost\n$/);
+});
+
+test('a schedule that was set without a version can be set again unchanged', async () => {
+  await admin.recurring('old').set({ everyMs: 86_400_000, event: { namespace: BARE.namespace } });
+  const { code, stderr } = await cli(1, `recurring set old --every 1d -n ${BARE.namespace}`.split(' '));
+  assert.equal(code, 0, stderr);
+});
+
+test('an untyped erasure by a tag that invalid events may lack needs accept in every interface', async () => {
+  const eraser = await keyWith('eraser', { actions: ['erase'] });
+  await admin.typed(events).migrate({ accept: ['INVALID_EVENTS'], validate: 'all' });
+  const [filter, message] = [{ tags: ['visit:1'] }, /may miss \/visits.*accept: true.*--accept/];
+  await assert.rejects(admin.erase(filter), { code: 'MIGRATION_NEEDED', message });
+  for (const node of [1, 2]) assert.match((await post(node, eraser, 'visits/erasures', { filter })).text, message);
+  assert.match((await cli(1, ['erase', '--tag', 'visit:1', '--yes'])).stderr, message);
+  assert.deepEqual(await toArray(admin.erasures()), []);
+  assert.equal((await admin.erase({ ...filter, glob: '/orders/*' })).events, 0);
+  assert.ok((await admin.erase(filter, { accept: true, dryRun: true })).events > 0);
+  assert.equal((await post(1, eraser, 'visits/erasures', { filter, accept: true, dryRun: true })).status, 200);
+  assert.equal((await cli(1, ['erase', '--tag', 'visit:1', '--yes', '--accept'])).code, 0);
 });

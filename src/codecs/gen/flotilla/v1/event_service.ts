@@ -79,6 +79,7 @@ export interface ProduceRequest {
   idempotencyKey: string;
   contentDigest: ContentDigest | undefined;
   checkLabels: boolean;
+  requireVersion: boolean;
 }
 
 export interface ProduceResponse {
@@ -773,6 +774,7 @@ function createBaseProduceRequest(): ProduceRequest {
     idempotencyKey: "",
     contentDigest: undefined,
     checkLabels: false,
+    requireVersion: false,
   };
 }
 
@@ -804,6 +806,9 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
     }
     if (message.checkLabels !== false) {
       writer.uint32(64).bool(message.checkLabels);
+    }
+    if (message.requireVersion !== false) {
+      writer.uint32(72).bool(message.requireVersion);
     }
     return writer;
   },
@@ -891,6 +896,14 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
             }
 
             message.checkLabels = reader.bool();
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.requireVersion = reader.bool();
             continue;
           }
         }

@@ -55,6 +55,7 @@ export interface AppendToImportRequest {
   startChecksum: number;
   previousCursor: string;
   checkLabels: boolean;
+  requireVersion: boolean;
 }
 
 export interface AppendToImportResponse {
@@ -484,6 +485,7 @@ function createBaseAppendToImportRequest(): AppendToImportRequest {
     startChecksum: 0,
     previousCursor: "",
     checkLabels: false,
+    requireVersion: false,
   };
 }
 
@@ -521,6 +523,9 @@ export const AppendToImportRequest: MessageFns<AppendToImportRequest> = {
     }
     if (message.checkLabels !== false) {
       writer.uint32(88).bool(message.checkLabels);
+    }
+    if (message.requireVersion !== false) {
+      writer.uint32(96).bool(message.requireVersion);
     }
     return writer;
   },
@@ -624,6 +629,14 @@ export const AppendToImportRequest: MessageFns<AppendToImportRequest> = {
             }
 
             message.checkLabels = reader.bool();
+            continue;
+          }
+          case 12: {
+            if (tag !== 96) {
+              break;
+            }
+
+            message.requireVersion = reader.bool();
             continue;
           }
         }

@@ -28,6 +28,7 @@ export interface SetRecurringRequest {
   timeZone: string;
   everyMs: number;
   event: NewEvent | undefined;
+  requireVersion: boolean;
 }
 
 export interface SetRecurringResponse {
@@ -43,6 +44,7 @@ export interface ChangeRecurringRequest {
   timeZone: string;
   everyMs: number;
   event: NewEvent | undefined;
+  requireVersion: boolean;
 }
 
 export interface ChangeRecurringResponse {
@@ -260,7 +262,7 @@ export const RecurringSchedule: MessageFns<RecurringSchedule> = {
 };
 
 function createBaseSetRecurringRequest(): SetRecurringRequest {
-  return { stream: "", name: "", cron: "", timeZone: "", everyMs: 0, event: undefined };
+  return { stream: "", name: "", cron: "", timeZone: "", everyMs: 0, event: undefined, requireVersion: false };
 }
 
 export const SetRecurringRequest: MessageFns<SetRecurringRequest> = {
@@ -282,6 +284,9 @@ export const SetRecurringRequest: MessageFns<SetRecurringRequest> = {
     }
     if (message.event !== undefined) {
       NewEvent.encode(message.event, writer.uint32(50).fork()).join();
+    }
+    if (message.requireVersion !== false) {
+      writer.uint32(56).bool(message.requireVersion);
     }
     return writer;
   },
@@ -345,6 +350,14 @@ export const SetRecurringRequest: MessageFns<SetRecurringRequest> = {
             }
 
             message.event = NewEvent.decode(reader, reader.uint32());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.requireVersion = reader.bool();
             continue;
           }
         }
@@ -429,7 +442,7 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
 };
 
 function createBaseChangeRecurringRequest(): ChangeRecurringRequest {
-  return { stream: "", name: "", cron: "", timeZone: "", everyMs: 0, event: undefined };
+  return { stream: "", name: "", cron: "", timeZone: "", everyMs: 0, event: undefined, requireVersion: false };
 }
 
 export const ChangeRecurringRequest: MessageFns<ChangeRecurringRequest> = {
@@ -451,6 +464,9 @@ export const ChangeRecurringRequest: MessageFns<ChangeRecurringRequest> = {
     }
     if (message.event !== undefined) {
       NewEvent.encode(message.event, writer.uint32(50).fork()).join();
+    }
+    if (message.requireVersion !== false) {
+      writer.uint32(56).bool(message.requireVersion);
     }
     return writer;
   },
@@ -514,6 +530,14 @@ export const ChangeRecurringRequest: MessageFns<ChangeRecurringRequest> = {
             }
 
             message.event = NewEvent.decode(reader, reader.uint32());
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.requireVersion = reader.bool();
             continue;
           }
         }
