@@ -6,6 +6,7 @@ import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filte
 import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
 import { backlogAgeText, backlogText, parkedLossRows } from './backlog-text.js';
+import { confirmingLoss, LOSS_FLAG } from './confirm-loss.js';
 import { jobsCommand } from './group-jobs.js';
 import { missedCommand } from './group-missed.js';
 import { type Family, NOUNS, parkedCommand } from './group-parked.js';
@@ -155,16 +156,17 @@ Examples:
   $ flotilla group set billing -n '/orders/**' -n '/refunds/**'`;
 
 function setCommand(): Command {
-  const command = addSettings(clientCommand('set', "change a consumer group's settings", SET_HELP)).argument(
-    '<name>',
-    'consumer group name',
-  );
+  const command = addSettings(clientCommand('set', "change a consumer group's settings", SET_HELP))
+    .option(...LOSS_FLAG)
+    .argument('<name>', 'consumer group name');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     if (!SETTINGS.some((option) => settings.isGiven(option)))
       settings.fail(`specify a setting to change: --${SETTINGS.join(', --')}`);
     const changes = await settingsOf(settings);
-    await change(settings, name, (client) => client.group(name).set(changes));
+    await change(settings, name, (client) =>
+      confirmingLoss(settings, (options) => client.group(name).set(changes, options)),
+    );
   });
 }
 
@@ -182,11 +184,14 @@ export function resetCommand(family: Family = 'group'): Command {
   const command = clientCommand('reset', `move a ${NOUNS[family]} to another position`, help)
     .argument('<name>', `${NOUNS[family]} name`)
     .option('--to <where>', 'new position: beginning, end, an event id or a time')
+    .option(...LOSS_FLAG)
     .option('--json', 'print the consumer group as JSON');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     const start = settings.parsed('to', (text) => parseGroupStart(text)) ?? settings.missing('to');
-    await change(settings, name, (client) => client.group(name).reset(start));
+    await change(settings, name, (client) =>
+      confirmingLoss(settings, (options) => client.group(name).reset(start, options)),
+    );
   });
 }
 
@@ -204,11 +209,13 @@ function deleteCommand(): Command {
     'delete',
     'delete a consumer group and disconnect its consumers',
     'Example:\n  $ flotilla group delete billing',
-  ).argument('<name>', 'consumer group name');
+  )
+    .option(...LOSS_FLAG)
+    .argument('<name>', 'consumer group name');
   return command.option('--json', 'print the result as JSON').action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
-    await withClient(settings, (client) => client.group(name).delete());
+    await withClient(settings, (client) => confirmingLoss(settings, (options) => client.group(name).delete(options)));
     await printResult(settings.flag('json') ? { name, deleted: true } : `Deleted group ${name}\n`);
   });
 }

@@ -16,6 +16,7 @@ import {
 import { printResult, tableOf } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
 import { backlogAgeText, backlogText, parkedLossRows } from './backlog-text.js';
+import { confirmingLoss, LOSS_FLAG } from './confirm-loss.js';
 import { resetCommand } from './group.js';
 import { jobsCommand } from './group-jobs.js';
 import { parkedCommand } from './group-parked.js';
@@ -287,11 +288,13 @@ function rotateSecretCommand(): Command {
 
 function deleteCommand(): Command {
   const help = 'Example:\n  $ flotilla webhook delete shop';
-  const command = clientCommand('delete', 'delete a webhook', help).argument('<name>', 'webhook name');
+  const command = clientCommand('delete', 'delete a webhook', help)
+    .option(...LOSS_FLAG)
+    .argument('<name>', 'webhook name');
   return command.option('--json', 'print the result as JSON').action(async (name: string) => {
     const settings = new Settings(command);
     checkName(settings, name);
-    await withClient(settings, (client) => client.webhook(name).delete());
+    await withClient(settings, (client) => confirmingLoss(settings, (options) => client.webhook(name).delete(options)));
     await printResult(settings.flag('json') ? { name, deleted: true } : `Deleted webhook ${name}\n`);
   });
 }

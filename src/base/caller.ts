@@ -109,8 +109,20 @@ export interface Caller {
   readonly meter?: CallMeter;
   /** The caller's IP:PORT. Absent for in-process and forwarded calls. */
   readonly address?: string;
+  /** The id that the caller's client gave itself. In a forwarded call, the result of {@link sourceOf}. */
+  readonly clientId?: string | undefined;
   /** The node that forwarded the call, if any. */
   readonly via?: ActorId;
+}
+
+/** A client without an id is known only by its host, because its calls may use several connections. */
+export function sourceOf({ clientId, address = '' }: Caller): string {
+  return clientId ?? address.replace(/:\d+$/, '');
+}
+
+/** Identifies the client of a call, on every node. */
+export function clientOf(caller: Caller): string {
+  return `${caller.accountRef ?? ''} ${sourceOf(caller)}`;
 }
 
 /** The `address` of a caller in the node's own process. */

@@ -68,6 +68,13 @@ export const CONSUMER_LIMITS = {
   skipCountMs: 500,
   /** How long one check of retention searches for unfinished events. Max-bytes is applied after it. */
   unfinishedSearchMs: 500,
+  /** Parked copies move only if that frees this many times their size, so that they cannot chase each other. */
+  parkedMoveGain: 4,
+  /** A move must also free this much, or a quarter of max-bytes. */
+  parkedMoveFreesBytes: 1024 * 1024,
+  parkedMoveBatchBytes: 1024 * 1024,
+  /** A refused change of a consumer group stops counting the jobs that it would lose at this number. */
+  releasedJobs: 10_000,
   /** Concurrent log reads for counting, per node. */
   backlogReads: 4,
   /** How long `close()` waits for running handlers by default. */

@@ -73,7 +73,7 @@ export const ERRORS = {
     ...NOT_RETRYABLE,
     grpc: 'RESOURCE_EXHAUSTED',
     http: 409,
-    meaning: 'The maximum number of resources, such as channels in a stream, was reached. Delete one first.',
+    meaning: 'The maximum number of resources, such as channels in a stream, was reached, or the stream is full.',
   },
   DISK_NEARLY_FULL: {
     ...EXHAUSTED,
@@ -261,6 +261,14 @@ export const ERROR_REASONS = {
   IDEMPOTENCY_KEY_REUSED: {
     code: 'SEQUENCE_REUSED',
     meaning: 'The account has already used the idempotency key for different events.',
+  },
+  STREAM_FULL: {
+    code: 'LIMIT_REACHED',
+    meaning: "Unfinished jobs fill the stream's max-bytes. Append again when the consumers have caught up.",
+  },
+  UNFINISHED_JOBS: {
+    code: 'CONDITION_FAILED',
+    meaning: 'The change would let retention delete unfinished jobs. Finish them, or confirm it with `dropUnfinished`.',
   },
   EVENTS_ERASED: {
     code: 'CONDITION_FAILED',

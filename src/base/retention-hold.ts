@@ -1,8 +1,11 @@
-/** How the APIs, the CLI and `doctor` describe what `keepUnfinished` keeps. */
+/** How the APIs, the CLI and `doctor` describe the events that unfinished jobs keep. */
+
+import { errorFromRecord, errorToRecord } from './error-record.js';
+import { FlotillaError } from './errors.js';
 
 export type UnfinishedState = 'unsettled' | 'parked' | 'replaying' | 'missed';
 
-/** The oldest unfinished event of a stream with `keepUnfinished`, which keeps all later events. */
+/** The oldest unfinished event of a stream, which keeps all later events. */
 export interface RetentionHold {
   /** The consumer group or webhook. This field and the next two are null if the stream has none. */
   readonly group: string | null;
@@ -20,12 +23,45 @@ const REMEDIES: Readonly<Record<UnfinishedState, string>> = {
   missed: 'replay or drop the missed events',
 };
 
-export function retentionHoldText({ group, eventId, state, events, bytes }: RetentionHold): string {
+const WAITS = {
+  waiting: ['waiting', 'start a consumer or cancel it'],
+  running: ['running', 'let its handler finish or cancel it'],
+  retrying: ['retrying', 'fix its handler, or park or cancel it'],
+  postponed: ['postponed', 'retry it now, or park or cancel it'],
+  declined: ['declined', 'start a consumer that knows it, or park or cancel it'],
+  paused: ['waiting while the consumer group is paused', 'resume the consumer group'],
+  held: ['waiting, or held by a parked job', 'start a consumer, and replay or drop the parked jobs'],
+} as const;
+
+/** Why a job that awaits its delivery has not finished. */
+export type JobWait = keyof typeof WAITS;
+
+export function retentionHoldText({ group, eventId, state, events, bytes }: RetentionHold, wait?: JobWait): string {
   const kept = `${events} ${events === 1 ? 'event' : 'events'} (${bytes} bytes)`;
   if (state === null)
     return `the stream keeps all ${kept}, because it has no consumer group; create one, or turn keepUnfinished off`;
+  const [detail, remedy] = wait === undefined ? ['', REMEDIES[state]] : WAITS[wait];
   return (
-    `consumer group "${group}" keeps ${kept}, because event ${eventId} is ${state}; ${REMEDIES[state]}, or to ` +
-    'free space at the cost of unfinished jobs, lower max-bytes or delete the consumer group'
+    `consumer group "${group}" keeps ${kept}, because event ${eventId} is ${state}${detail && ` (${detail})`}; ` +
+    `${remedy}, or to free space at the cost of unfinished jobs, delete the consumer group or turn keepUnfinished off`
   );
+}
+
+/** Precedes the hold in an error message. Only the node that received a call knows whether its caller may see that. */
+const CAUSE = '. The oldest unfinished job: ';
+
+export function streamFull(maxBytes: number, hold: RetentionHold, wait: JobWait | undefined): FlotillaError {
+  const message =
+    `unfinished jobs fill the stream's max-bytes of ${maxBytes}; nothing was appended: ` +
+    'let the consumers catch up, or raise max-bytes';
+  return withHold(new FlotillaError('LIMIT_REACHED', message, { reason: 'STREAM_FULL' }), hold, wait);
+}
+
+export function withHold(error: FlotillaError, hold: RetentionHold, wait?: JobWait): FlotillaError {
+  return errorFromRecord({ ...errorToRecord(error), message: error.message + CAUSE + retentionHoldText(hold, wait) });
+}
+
+export function throwWithoutHold(error: unknown): never {
+  if (!(error instanceof FlotillaError) || !error.message.includes(CAUSE)) throw error;
+  throw errorFromRecord({ ...errorToRecord(error), message: error.message.slice(0, error.message.indexOf(CAUSE)) });
 }

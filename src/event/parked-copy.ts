@@ -1,4 +1,6 @@
-import { type Event, type EventId, formatEventId, parseEventId } from './event.js';
+import { LIMITS } from '../base/index.js';
+import { type Event, type EventId, formatEventId, type NewEvent, parseEventId } from './event.js';
+import { canonicalTags } from './tags.js';
 
 /** An event that a consumer group failed to process. */
 export interface ParkedEvent {
@@ -7,9 +9,11 @@ export interface ParkedEvent {
   /** The number of failed attempts. */
   readonly attempts: number;
   readonly reason: string;
-  /** The id of the parked copy, and the time it was written in UTC milliseconds. */
+  /** The id of the parked copy, and the time at which the event was parked in UTC milliseconds. */
   readonly copyId: EventId;
   readonly parkedMs: number;
+  /** If the copy was moved, the ids of its predecessor and of the first copy. */
+  readonly formerIds?: readonly [previous: EventId, first: EventId];
 }
 
 /** The metadata keys that are added to a parked copy. */
@@ -21,6 +25,10 @@ const PARKED_KEYS = {
   deliverAt: 'parked-deliver-at',
   attempts: 'parked-attempts',
   reason: 'parked-reason',
+  /** `PREVIOUS-ID FIRST-ID PARKED-MS`. */
+  moved: 'parked-moved',
+  /** The copy's tags that the event does not get, one per line. */
+  copyTags: 'parked-copy-tags',
 } as const;
 
 const KEYS: ReadonlySet<string> = new Set(Object.values(PARKED_KEYS));
@@ -55,7 +63,9 @@ export function parkedMetadata(event: Event, attempts: number, reason: string): 
 export function parkedEventOf(copy: Event): ParkedEvent {
   const about = (name: keyof typeof PARKED_KEYS): string => copy.metadata?.get(PARKED_KEYS[name]) ?? '';
   const metadata = new Map([...(copy.metadata ?? [])].filter(([key]) => !KEYS.has(key)));
-  const { data, type, contentType, tags, occurredAt } = copy;
+  const { data, type, contentType, occurredAt } = copy;
+  const copyTags = about('copyTags').split('\n');
+  const tags = copy.tags?.filter((tag) => !copyTags.includes(tag));
   const deliverAt = Date.parse(about('deliverAt'));
   return {
     event: {
@@ -67,7 +77,7 @@ export function parkedEventOf(copy: Event): ParkedEvent {
       type,
       contentType,
       metadata: metadata.size === 0 ? undefined : metadata,
-      ...(tags && { tags }),
+      ...(tags !== undefined && tags.length > 0 && { tags }),
       ...(occurredAt !== undefined && { occurredAt }),
       ...(deliverAt > 0 && { deliverAt }),
     },
@@ -75,7 +85,41 @@ export function parkedEventOf(copy: Event): ParkedEvent {
     reason: about('reason'),
     copyId: copy.id,
     parkedMs: copy.timestampMs,
+    ...moveOf(copy),
   };
+}
+
+const MOVE = /^(\d{25}) (\d{25}) (\d{1,15})$/;
+
+/** Returns undefined unless the event is a parked copy that replaces an earlier one. */
+export function moveOf({
+  namespace,
+  metadata,
+}: Event): Required<Pick<ParkedEvent, 'formerIds' | 'parkedMs'>> | undefined {
+  const text = metadata?.get(PARKED_KEYS.moved);
+  if (text === undefined || !namespace.startsWith(`${PARKED_ROOT}/`)) return undefined;
+  const [, previous, first, parkedMs] = MOVE.exec(text) ?? [];
+  if (previous === undefined || first === undefined) return undefined;
+  const formerIds = [parseEventId(previous, PARKED_KEYS.moved), parseEventId(first, PARKED_KEYS.moved)] as const;
+  return { formerIds, parkedMs: Number(parkedMs) };
+}
+
+/** The event that replaces a parked copy at the end of the log. */
+export function movedCopy(copy: Event): NewEvent {
+  const { id, timestampMs, ...event } = copy;
+  const { formerIds: [, first] = [id, id], parkedMs = timestampMs } = moveOf(copy) ?? {};
+  const text = `${formatEventId(id)} ${formatEventId(first)} ${Math.round(parkedMs)}`;
+  return { ...event, metadata: new Map(event.metadata).set(PARKED_KEYS.moved, text) };
+}
+
+/** Stores added tags in a parked copy. Those that would change its event's ordering key stay with the copy. */
+export function withAddedTags(copy: Event, added: readonly string[], changesKey: (tag: string) => boolean): Event {
+  const { tags: own = [] } = copy;
+  const fresh = [...new Set(added)].filter((tag) => !own.includes(tag)).slice(0, LIMITS.tags - own.length);
+  const metadata = new Map(copy.metadata);
+  const copyTags = [metadata.get(PARKED_KEYS.copyTags) ?? [], fresh.filter(changesKey)].flat();
+  if (copyTags.length > 0) metadata.set(PARKED_KEYS.copyTags, copyTags.join('\n'));
+  return { ...copy, metadata, tags: canonicalTags([...own, ...fresh]) };
 }
 
 /**

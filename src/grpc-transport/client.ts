@@ -17,6 +17,7 @@ import {
   deferToNextTurn,
   ResponseReadAhead,
 } from './client-call.js';
+import { CLIENT_ID_HEADER } from './client-id.js';
 import { CLIENT_VERSION_HEADER } from './client-version.js';
 import { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 import { type ChannelLimits, clientOptions } from './connections.js';
@@ -221,6 +222,7 @@ export class RpcClient<Service extends RpcService> {
     return metadataOf({
       [CLIENT_VERSION_HEADER]: PACKAGE_VERSION,
       ...this.security.headers,
+      [CLIENT_ID_HEADER]: this.cluster.clientId,
       ...this.cluster.headers,
       ...metadata,
     });

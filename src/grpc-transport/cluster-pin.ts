@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { FlotillaError } from '../base/index.js';
 import { type ChannelSecurity, NO_SECURITY } from './channel-security.js';
 import type { TokenSource } from './token-source.js';
@@ -14,6 +15,7 @@ export class ClusterPin {
   readonly security: ChannelSecurity;
   /** Supplies the bearer token of each call, unless `security` has a fixed one. */
   readonly tokens: TokenSource | undefined;
+  readonly clientId = randomBytes(9).toString('base64url');
   private clusterId: string | undefined;
 
   constructor(security: ChannelSecurity = NO_SECURITY, tokens?: TokenSource) {

@@ -21,6 +21,7 @@ import {
 import { isCompression, proto } from '../codecs/index.js';
 import { CallExpiries } from './call-expiries.js';
 import { CallerBudgets, type ConnectionBudgets } from './caller-budgets.js';
+import { CLIENT_ID_HEADER, clientIdIn } from './client-id.js';
 import { CLIENT_VERSION_HEADER, rejectionOfClient } from './client-version.js';
 import { CLUSTER_HEADER, foreignCluster } from './cluster-pin.js';
 import type { UnsentResponses } from './flow-control.js';
@@ -282,7 +283,7 @@ export class Inbound {
     let caller: Caller = UNAUTHENTICATED_CALLER;
     try {
       connection.proxies?.requireTls(headers);
-      caller = this.callerOf(credentials, method, peer);
+      caller = this.callerOf(credentials, method, { address: peer, ...clientIdIn(headers[CLIENT_ID_HEADER]) });
       // After authentication, so that the audit log names the account of the outdated program.
       if (outdated !== undefined) throw outdated;
       const kind = SPECIAL_SHARES.get(path) ?? this.kindOf(path, session);
@@ -361,12 +362,16 @@ export class Inbound {
   }
 
   /** Throws UNAUTHENTICATED, or PERMISSION_DENIED if a client calls a method that is restricted to nodes. */
-  private callerOf(credentials: Credentials, { admits }: InboundMethod, address: string): Caller {
+  private callerOf(
+    credentials: Credentials,
+    { admits }: InboundMethod,
+    source: Pick<Caller, 'address' | 'clientId'>,
+  ): Caller {
     const { authorization, hasClusterKey } = credentials;
     const isProtected = this.security !== UNPROTECTED;
     if (isProtected && admits === 'everybody' && authorization === undefined && !hasClusterKey)
       return UNAUTHENTICATED_CALLER;
-    const caller = this.metered({ address, ...this.security.authenticate(credentials) });
+    const caller = this.metered({ ...source, ...this.security.authenticate(credentials) });
     if (admits !== 'nodes' || hasClusterKey || !isProtected) return caller;
     throw new FlotillaError('PERMISSION_DENIED', 'this method is restricted to nodes that have the cluster key');
   }

@@ -142,7 +142,7 @@ export class StatusLog {
   private async ensureStream(streams: Writer['streams'], caller: Caller): Promise<boolean> {
     const { stream } = this.options;
     try {
-      await streams.create(caller, { stream, settings: { maxBytes: LIMITS.statusLogBytes } });
+      await streams.create(caller, { stream, settings: { maxBytes: LIMITS.statusLogBytes, keepUnfinished: false } });
       return true;
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;

@@ -113,7 +113,7 @@ export class OutboundStreams {
    */
   forward(
     group: GroupId,
-    { body: packed, stamp = NO_PRODUCER, conditions = [], key }: SubmittedBatch,
+    { body: packed, stamp = NO_PRODUCER, conditions = [], key, client = '' }: SubmittedBatch,
   ): Promise<Proposed> {
     const forwarding = present(this.forwarding, 'forwarding batches requires the bulk connection');
     const bytes = packed.body.byteLength;
@@ -134,6 +134,7 @@ export class OutboundStreams {
       packed,
       producer: stampToProto(stamp),
       key: key && keyToProto(key),
+      client,
       proof: undefined,
       conditions: conditionsToProto(conditions.map(({ terms }) => terms)),
     });
@@ -213,6 +214,7 @@ export class OutboundStreams {
     const onResponse = (response: proto.ForwardResponse): void => this.settle(response);
     this.open(forwarding, handshake, onResponse, (proof) =>
       forwarding.send({
+        client: '',
         requestId: 0,
         group: 0,
         packed: undefined,

@@ -12,6 +12,7 @@ const NOTHING_DONE: ReadonlySet<ErrorCode> = new Set(['FOREIGN_NODE', 'ROLLED_BA
 /** A client's request that this node cannot serve, and the client's identity. */
 export interface RelayedCall extends Pick<proto.RelayedCall, 'name' | 'principal'> {
   readonly accountRef?: string;
+  readonly clientId?: string;
   readonly permissions: (Omit<proto.Permission, 'groups'> & { groups?: string[] })[];
   /** The request as plain data, like all later messages of the call. */
   readonly request: unknown;
@@ -61,7 +62,7 @@ export class OutboundRelay {
       const permissions = call.permissions.map((permission) => ({ groups: [], ...permission }));
       void this.stream.send({
         proof: handshake.proof(vouchers()),
-        call: { accountRef: '', ...call, permissions, request },
+        call: { accountRef: '', clientId: '', ...call, permissions, request },
         said: NOTHING,
       });
       this.onSent();
@@ -146,10 +147,15 @@ export async function serveRelayed(
     const begin = ({ call }: proto.RelayRequest): Promise<void> =>
       new Promise((listening) => {
         if (call === undefined) throw new FlotillaError('INVALID_ARGUMENT', 'call: is missing');
-        const { accountRef, ...rest } = call;
+        const { accountRef, clientId, ...rest } = call;
         const relay: InboundRelay = {
           from: inbound.caller.actor,
-          call: { ...rest, ...(accountRef !== '' && { accountRef }), request: decodePlainData(call.request) },
+          call: {
+            ...rest,
+            ...(accountRef !== '' && { accountRef }),
+            ...(clientId !== '' && { clientId }),
+            request: decodePlainData(call.request),
+          },
           signal: left.signal,
           sentAfterMs,
           receive: (onMessage) => {

@@ -1,35 +1,36 @@
-import { FlotillaError, LIMITS, type LogIndex, logIndex, type RetentionHold } from '../base/index.js';
+import { FlotillaError, LIMITS, type LogIndex, logIndex, type RetentionHold, withHold } from '../base/index.js';
 import type { LogRecord } from '../codecs/index.js';
-import { formatEventId } from '../event/index.js';
 import { FEATURES } from '../operations/index.js';
 import type { Deadline } from '../raft-group/index.js';
 import {
   changedSettings,
   hasRetention,
+  LIMIT_NAMES,
   type LogBeginContent,
+  mergeRanges,
+  protectsJobs,
   type RemovalBasis,
   type SettingsChanges,
   type StreamMachine,
   type StreamSettings,
   settingsCommand,
+  waitsForJobs,
   withJobRules,
 } from '../state-machines/stream/index.js';
+import { type Applied, LogSizes } from './base/log-sizes.js';
 import { DEFAULT_GROUP, firstOf, indexFrom } from './base/stream-group.js';
-import type { UnfinishedEvent, UnfinishedEvents } from './consumers/backlog/unfinished-events.js';
+import { Capacity } from './capacity.js';
+import type { Release } from './consumers/backlog/released-jobs.js';
+import type { Consumers } from './consumers/consumers.js';
 import type { BackupHold, StreamOptions } from './context/stream-options.js';
-
-/** The applied position at the start of a check. */
-interface Applied {
-  readonly index: LogIndex;
-  readonly nextCounter: number;
-}
+import { type Allowance, JobHolds } from './job-holds.js';
 
 interface Removal {
   /** Lowers the first retained counter, to keep pending scheduled events and to expire many jobs in steps. */
   firstToKeep(wanted: number): Promise<number>;
   /** The oldest pending scheduled event before `wanted`, if any. It does not report that retention is held. */
   oldestPendingBelow(wanted: number): Promise<number | undefined>;
-  readonly unfinished: Pick<UnfinishedEvents, 'find'>;
+  readonly consumers: Pick<Consumers, 'unfinished' | 'moves' | 'holders' | 'requireNoLoss'>;
   removeBefore(begin: LogBeginContent, basis: RemovalBasis): Promise<void>;
 }
 
@@ -52,6 +53,9 @@ interface PlannedRemoval {
  * Without new appends there are no checks, so the Raft group can quiesce. Expiry by age has a separate deadline.
  */
 export class Retention {
+  readonly capacity: Capacity;
+  private readonly sizes: LogSizes;
+  private readonly holds: JobHolds;
   private readonly options: Omit<StreamOptions, 'random'>;
   private readonly deadline: Deadline;
   private readonly removal: Removal;
@@ -67,6 +71,10 @@ export class Retention {
   constructor(options: Omit<StreamOptions, 'random'>, removal: Removal) {
     this.options = options;
     this.removal = removal;
+    const { consumers } = removal;
+    this.sizes = new LogSizes(options);
+    this.holds = new JobHolds(options.group, this.sizes, consumers);
+    this.capacity = new Capacity({ ...options, sizes: this.sizes, holds: this.holds, consumers });
     this.deadline = options.deadlines.add(() => void this.check());
   }
 
@@ -78,12 +86,17 @@ export class Retention {
     this.deadline.set(dueMs);
   }
 
-  /** What `keepUnfinished` keeps beyond the other limits or half of max-bytes, as of this leader's last check. */
+  /** What unfinished jobs keep beyond the limits or half of max-bytes, as of this leader's last check. */
   get hold(): RetentionHold | undefined {
     const { settings } = this.state;
-    const applies = this.options.group.role === 'leader' && settings?.keepUnfinished && hasRetention(settings);
+    const applies = this.options.group.role === 'leader' && waitsForJobs(settings) && hasRetention(settings);
     return applies ? this.lastHold : undefined;
   }
+
+  readonly withCause = (diskFull: FlotillaError): FlotillaError => {
+    const { hold } = this;
+    return hold === undefined ? diskFull : withHold(diskFull, hold);
+  };
 
   /** Commits the initial settings, unless the stream already has settings. Must be called on the leader. */
   async initialize(): Promise<void> {
@@ -109,23 +122,18 @@ export class Retention {
    * always exceeds them slightly between two checks.
    */
   async preview(changes: SettingsChanges): Promise<PlannedRemoval> {
-    const { group, clock } = this.options;
-    const { appliedIndex, nextCounter, settings, ancestry } = this.state;
-    const { firstCounter } = firstOf(group);
-    const current = new Map(Object.entries(settings ?? {}));
-    const { keepUnfinished, ...limits } = changedSettings(settings, changes);
-    const endsHold = settings?.keepUnfinished === true && !keepUnfinished;
-    const changed: StreamSettings = Object.fromEntries(
-      Object.entries(limits).filter(([name, limit]) => endsHold || limit !== current.get(name)),
-    );
-    const applied = { index: appliedIndex, nextCounter };
-    // An unconfirmed clock only postpones expiry, so those events count too.
-    const nowMs = group.time.now()?.latestMs ?? clock.utcMs();
-    let wanted = await this.firstToKeep(changed, applied, () => nowMs);
-    if (keepUnfinished && wanted > firstCounter) {
-      const found =
-        this.state.groups.size > 0 && (await this.removal.unfinished.find(wanted, Number.POSITIVE_INFINITY));
-      wanted = Math.max(found ? found.finishedBefore : 1, await this.firstByBytes(changed.maxBytes, applied));
+    const { nextCounter, settings: before, ancestry } = this.state;
+    const { firstCounter } = firstOf(this.options.group);
+    const { applied } = this.sizes;
+    const after = changedSettings(before, this.marked(changes));
+    const endsHold = waitsForJobs(before) && after.keepUnfinished !== before?.keepUnfinished;
+    const unchanged = LIMIT_NAMES.filter((name) => !endsHold && after[name] === before?.[name]);
+    const settings = { ...after, ...Object.fromEntries(unchanged.map((name) => [name, undefined])) };
+    let wanted = await this.firstWithinLimits(settings, applied);
+    if (waitsForJobs(after) && wanted > firstCounter) {
+      const check = { settings, wanted, applied, limitMs: Number.POSITIVE_INFINITY };
+      const { firstToKeep } = await this.holds.allowance(check, rethrow);
+      wanted = (await this.holds.planMove(check, firstToKeep))?.firstToKeep ?? firstToKeep;
     }
     const firstKept = Math.max(firstCounter, wanted);
     return {
@@ -135,6 +143,24 @@ export class Retention {
       deferredEvents: ancestry.count((await this.removal.oldestPendingBelow(firstKept)) ?? firstKept, firstKept - 1),
       retainedEvents: ancestry.count(firstKept, nextCounter - 1),
     };
+  }
+
+  /** Rejects with CONDITION_FAILED if a change of a consumer group would let the limits delete its unfinished jobs. */
+  async requireNoLoss(name: string, release: Release): Promise<void> {
+    const { settings = {}, groups } = this.state;
+    if (!hasRetention(settings) || !waitsForJobs(settings) || !this.options.activeVersion.has(FEATURES.keptJobs))
+      return;
+    const waitsForNext = settings.keepUnfinished === true && release.action === 'delete' && groups.size === 1;
+    const { maxBytes } = settings;
+    const limits = waitsForNext ? { ...(maxBytes !== undefined && { maxBytes }) } : settings;
+    await this.removal.consumers.requireNoLoss(name, release, await this.firstWithinLimits(limits));
+  }
+
+  /** The first counter that the limits keep if nothing holds them. An unconfirmed clock only postpones expiry. */
+  private firstWithinLimits(settings: StreamSettings, applied = this.sizes.applied): Promise<number> {
+    const { group, clock } = this.options;
+    const nowMs = group.time.now()?.latestMs ?? clock.utcMs();
+    return this.firstToKeep(settings, applied, () => nowMs);
   }
 
   private get state(): StreamMachine {
@@ -190,11 +216,10 @@ export class Retention {
     const applied = { index: appliedIndex, nextCounter };
     const basis = { term: group.term, index: appliedIndex };
     const wanted = await this.firstToKeep(settings, applied, (maxAgeMs) => group.time.reachedMs(maxAgeMs));
-    const finished = settings.keepUnfinished ? await this.finishedBefore(wanted, settings, applied) : undefined;
-    const unheld =
-      finished === undefined ? wanted : Math.max(finished, await this.firstByBytes(settings.maxBytes, applied));
+    const allowance = waitsForJobs(settings) ? await this.allowance(settings, wanted, applied) : undefined;
+    const { finishedBefore: finished, firstToKeep: unheld = wanted } = allowance ?? {};
     const hold = this.options.backupHold?.();
-    const allowed = await this.heldForBackup(Math.min(wanted, unheld), hold, applied);
+    const allowed = await this.heldForBackup(unheld, hold, applied);
     const firstCounter = ancestry.lowestStart(await this.removal.firstToKeep(allowed));
     if (firstCounter > firstOf(group).firstCounter) {
       const keepsNone = ancestry.firstFrom(firstCounter) >= applied.nextCounter;
@@ -202,52 +227,50 @@ export class Retention {
       // The backup also needs the records without events that follow its last event.
       const limit = hold !== undefined && firstCounter <= this.firstAfter(hold) ? hold.index : applied.index;
       const isProved = finished !== undefined && finished > firstOf(group).firstCounter;
-      const begin = { firstCounter, finishedBefore: isProved ? Math.min(finished, firstCounter) : undefined };
+      const finishedBefore = isProved ? Math.min(finished, firstCounter) : undefined;
+      const sparesGroups = (protectsJobs(settings) && finishedBefore !== firstCounter) || undefined;
+      const begin = { firstCounter, finishedBefore, sparesGroups };
       if (index !== undefined)
         await this.removal.removeBefore({ ...begin, index: logIndex(Math.min(index, limit)) }, basis);
       if (firstCounter < allowed && firstOf(group).firstCounter >= firstCounter) this.nextCheckMs = clock.nowMs();
     }
+    await this.capacity.measure();
     const { maxAgeMs } = this.state.settings ?? {};
     // No timer is needed if a pending scheduled event or an unfinished job is holding back retention. Its end appends a
-    // record, which triggers the next check.
-    if (maxAgeMs !== undefined && firstCounter === wanted) await this.scheduleExpiry(maxAgeMs);
+    // record, which triggers the next check. Parked copies, however, move once enough events have expired.
+    if (maxAgeMs !== undefined && (firstCounter === wanted || this.hold?.state === 'parked'))
+      await this.scheduleExpiry(maxAgeMs, wanted);
+    if (protectsJobs(settings)) await this.moveParked(settings, wanted, unheld, applied);
   }
 
-  /** Returns a counter before which no event is unfinished, and notes the hold. A failed search keeps all events. */
-  private async finishedBefore(wanted: number, { maxBytes }: StreamSettings, applied: Applied): Promise<number> {
-    const { group, clock } = this.options;
-    const { firstCounter } = firstOf(group);
-    // A hold must be visible before max-bytes ends it, even if no other limit is reached.
-    const end = Math.max(wanted, await this.firstByBytes(maxBytes && Math.ceil(maxBytes / 2), applied));
-    if (this.state.groups.size === 0) {
-      this.lastHold = end > firstCounter ? await this.holdFrom(firstCounter, undefined) : undefined;
-      return firstCounter;
-    }
-    try {
-      const { finishedBefore, oldest } = await this.removal.unfinished.find(end);
-      if (oldest === undefined && finishedBefore < end) this.nextCheckMs = clock.nowMs();
-      else this.lastHold = oldest && (await this.holdFrom(oldest.counter, oldest));
-      return finishedBefore;
-    } catch (error) {
+  private async allowance(settings: StreamSettings, wanted: number, applied: Applied): Promise<Allowance> {
+    let hasFailed = false;
+    const allowance = await this.holds.allowance({ settings, wanted, applied }, (error) => {
+      hasFailed = true;
       this.failed(error);
-      return firstCounter;
-    }
+    });
+    if (!allowance.isPartial || allowance.hold !== undefined) this.lastHold = allowance.hold;
+    if (allowance.isPartial && !hasFailed) this.nextCheckMs = this.options.clock.nowMs();
+    return allowance;
   }
 
-  private async holdFrom(first: number, oldest: UnfinishedEvent | undefined): Promise<RetentionHold> {
-    const { group, stored } = this.options;
-    const index = await indexFrom(group, first);
-    const bytes = index === undefined ? 0 : await stored.eventBytesFrom(index);
-    const events = this.state.ancestry.count(first, this.state.lastCounter);
-    if (oldest === undefined) return { group: null, eventId: null, state: null, events, bytes };
-    return { group: oldest.group, eventId: formatEventId(oldest.id), state: oldest.state, events, bytes };
+  private async moveParked(settings: StreamSettings, wanted: number, held: number, applied: Applied): Promise<void> {
+    const { moves } = this.removal.consumers;
+    const interrupted = this.state.groups.all().filter(({ movingThrough }) => movingThrough !== undefined);
+    let names: readonly string[] = interrupted.map(({ name }) => name);
+    if (names.length === 0 && held < wanted) {
+      const reachable = (await this.removal.oldestPendingBelow(wanted)) ?? wanted;
+      names = (await this.holds.planMove({ settings, wanted: reachable, applied }, held))?.groups ?? [];
+    }
+    for (const name of names) await (interrupted.length > 0 ? moves.complete(name) : moves.move(name));
+    if (names.length > 0) this.nextCheckMs = this.options.clock.nowMs();
   }
 
   /** Lowers the first retained counter to the end of the backup, as far as the hold's limit allows. */
   private async heldForBackup(wanted: number, hold: BackupHold | undefined, applied: Applied): Promise<number> {
     if (hold === undefined || wanted <= this.firstAfter(hold)) return wanted;
     const { clock, retentionCheckMs = LIMITS.retentionCheckMs } = this.options;
-    const withinLimit = await this.firstByBytes(hold.maxBytes, applied);
+    const withinLimit = await this.sizes.firstWithin(hold.maxBytes, applied);
     if (withinLimit >= wanted) return wanted;
     // An upload appends nothing to this log, so only a timer notices it.
     this.nextCheckMs = Math.min(this.nextCheckMs, clock.nowMs() + retentionCheckMs);
@@ -264,16 +287,20 @@ export class Retention {
     reachedMs: (maxAgeMs: number) => number | undefined,
   ): Promise<number> {
     const { ancestry } = this.state;
-    let first = await this.firstByBytes(maxBytes, applied);
-    if (maxEvents !== undefined) first = Math.max(first, ancestry.firstOfLast(maxEvents, applied.nextCounter));
+    let first = await this.sizes.firstWithin(maxBytes, applied);
+    if (maxEvents !== undefined) first = Math.max(first, this.firstByCount(maxEvents, applied));
     if (maxAgeMs !== undefined)
       first = Math.max(first, await this.firstByAge(maxAgeMs, reachedMs(maxAgeMs), applied.index));
     return ancestry.lowestStart(Math.min(first, applied.nextCounter));
   }
 
-  private async firstByBytes(maxBytes: number | undefined, applied: Applied): Promise<number> {
-    const index = maxBytes === undefined ? undefined : await this.options.stored.indexOfBytes(maxBytes);
-    return index === undefined ? 1 : this.state.ancestry.lowestStart(await this.counterAt(index, applied));
+  /** Moved copies do not count, or they would push each other out for ever. */
+  private firstByCount(maxEvents: number, { nextCounter }: Applied): number {
+    const { ancestry, groups } = this.state;
+    let count = maxEvents;
+    for (const [first, last] of mergeRanges(groups.all().flatMap(({ moved = [] }) => moved)).toReversed())
+      if (first < nextCounter && last >= ancestry.firstOfLast(count, nextCounter)) count += last - first + 1;
+    return ancestry.firstOfLast(count, nextCounter);
   }
 
   /**
@@ -290,11 +317,6 @@ export class Retention {
     return record === undefined || record.timeMs >= keptMs ? 1 : record.firstCounter + record.eventCount;
   }
 
-  /** Returns the counter of the first event in or after a record. Unapplied records are ignored. */
-  private async counterAt(index: LogIndex, applied: Applied): Promise<number> {
-    return index > applied.index ? applied.nextCounter : ((await this.recordAt(index))?.firstCounter ?? 1);
-  }
-
   private async recordAt(index: LogIndex): Promise<LogRecord | undefined> {
     return (await this.options.group.read(index, index, 1))[0];
   }
@@ -304,11 +326,11 @@ export class Retention {
     return index === undefined ? undefined : logIndex(index - 1);
   }
 
-  /** Schedules a check for when the oldest event expires. The Raft group may quiesce until then. */
-  private async scheduleExpiry(maxAgeMs: number): Promise<void> {
+  /** Schedules a check for when the oldest event from `first` on expires. The Raft group may quiesce until then. */
+  private async scheduleExpiry(maxAgeMs: number, first: number): Promise<void> {
     const { group, clock, retentionCheckMs: intervalMs = LIMITS.retentionCheckMs } = this.options;
     const { time } = group;
-    const { firstCounter } = firstOf(group);
+    const firstCounter = Math.max(first, firstOf(group).firstCounter);
     if (firstCounter > this.state.lastCounter) return;
     const index = await indexFrom(group, firstCounter);
     const oldest = index === undefined ? undefined : await this.recordAt(index);
@@ -325,10 +347,15 @@ export class Retention {
   }
 }
 
+function rethrow(error: unknown): never {
+  throw error;
+}
+
 /** Errors that are expected during elections and other concurrent changes. */
 const EXPECTED: ReadonlySet<string> = new Set([
   'CONDITION_FAILED',
   'NOT_LEADER',
+  'NOT_READY',
   'OUTCOME_UNKNOWN',
   'POSITION_REMOVED',
   'SHUTTING_DOWN',

@@ -97,7 +97,7 @@ export class Stream {
   readonly projectionMonitor: ProjectionMonitor;
   readonly eraser: Eraser;
   readonly tagger: Tagger;
-  readonly retention: Pick<Retention, 'preview' | 'hold' | 'initialize' | 'marked'>;
+  readonly retention: Pick<Retention, 'preview' | 'hold' | 'initialize' | 'marked' | 'requireNoLoss'>;
   readonly purge: Pick<Purger, 'progress'>;
   private readonly options: StreamOptions;
   private readonly positions: LogPositions;
@@ -142,12 +142,11 @@ export class Stream {
     this.keys = new KeyLookup({ group, index, slices });
     this.dots = new DotGuard(options, this);
     this.checks = new EventChecks({ group, slices });
-    const { keys, checks, dots } = this;
-    this.appender = new Appender(options, { index, conditions, keys, checks, dots, deferred });
-    const { events } = this;
-    const node = { clock, budget, storeRun: options.storeRun, activeVersion: options.activeVersion };
+    const { events, keys, checks, dots } = this;
+    const withoutRevisions = (run: () => Promise<void>): Promise<void> => this.eraser.exclusively(run);
     const withoutReleases = <Result>(run: () => Promise<Result>): Promise<Result> => scheduler.cancelling([], run);
-    const consumers = new Consumers({ ...node, group, index, events, deferred, matcher, withoutReleases }, append);
+    const locks = { withoutRevisions, withoutReleases };
+    const consumers = new Consumers({ ...options, ...locks, index, events, deferred, matcher }, append);
     this.consumers = consumers;
     const hidden = new HiddenEvents(group, stored.purge, slices, (counters) => consumers.erase(counters));
     group.redaction = () => hidden.current();
@@ -162,16 +161,10 @@ export class Stream {
     this.recurring = new RecurringSchedules(options, this, appendUpdate);
     const scheduler = new Scheduler(options, this, appendUpdate);
     this.schedule = scheduler;
-    const retention = new Retention(options, {
-      firstToKeep: async (wanted) => await consumers.firstToKeep(await scheduler.firstToKeep(wanted)),
-      oldestPendingBelow: async (wanted) => (await scheduler.oldestPendingBelow(wanted))?.[1],
-      unfinished: consumers.unfinished,
-      removeBefore: async (begin, basis) => {
-        await this.projectionMonitor.recordIdle(begin.firstCounter);
-        await consumers.removing(begin, () => group.execute(logBeginCommand(group.self, begin, basis)));
-      },
-    });
+    const retention = this.newRetention(scheduler);
     this.retention = retention;
+    const { capacity, withCause } = retention;
+    this.appender = new Appender(options, { index, conditions, keys, checks, dots, deferred, capacity, withCause });
     const parts = { group, index, events: this.events, slices, scheduler, consumers, erasedKeys };
     this.eraser = new Eraser({ observer: streamObserver?.erasure, recurring: this.recurring, ...parts });
     this.tagger = new Tagger({ group, index, slices, eraser: this.eraser });
@@ -184,6 +177,19 @@ export class Stream {
   /** Whether calls that state no history need every event. They do not before an operator can change the setting. */
   get requiresHistory(): boolean {
     return this.state.settings?.history !== 'partial' && this.options.activeVersion.has(FEATURES.streamHistory);
+  }
+
+  private newRetention(scheduler: Scheduler): Retention {
+    const { group, consumers } = this;
+    return new Retention(this.options, {
+      firstToKeep: async (wanted) => await consumers.firstToKeep(await scheduler.firstToKeep(wanted)),
+      oldestPendingBelow: async (wanted) => (await scheduler.oldestPendingBelow(wanted))?.[1],
+      consumers,
+      removeBefore: async (begin, basis) => {
+        await this.projectionMonitor.recordIdle(begin.firstCounter);
+        await consumers.removing(begin, () => group.execute(logBeginCommand(group.self, begin, basis)));
+      },
+    });
   }
 
   /** Runs the stream's background work. Before the baseline version is active, the stream is only replicated. */

@@ -30,7 +30,8 @@ const firsts = (cluster: TestCluster): number[] => [1, 2, 3].map((actor) => clus
 
 test('retention settings are replicated to all nodes', async () => {
   const cluster = await filled({ maxEvents: 100 });
-  for (const actor of [1, 2, 3]) assert.deepEqual(cluster.stream(actor).state.settings, { maxEvents: 100 });
+  for (const actor of [1, 2, 3])
+    assert.deepEqual(cluster.stream(actor).state.settings, { maxEvents: 100, jobRules: 9 });
   await cluster.advance(2000);
   assert.deepEqual(firsts(cluster), [1, 1, 1]);
 });
@@ -45,7 +46,7 @@ test('concurrent changes to different settings both take effect', async () => {
   await cluster.propagateCommit();
   await Promise.all(both);
   for (const actor of [1, 2, 3])
-    assert.deepEqual(cluster.stream(actor).state.settings, { maxBytes: 5000, maxAgeMs: 60_000 });
+    assert.deepEqual(cluster.stream(actor).state.settings, { maxBytes: 5000, maxAgeMs: 60_000, jobRules: 9 });
 });
 
 test('maxEvents keeps exactly the latest events on all nodes and deletes older ones', async () => {
@@ -130,7 +131,7 @@ test('a restarted node recovers the settings and the start of the stream', async
   cluster.start(3);
   await cluster.propagateCommit();
   await cluster.advance(200);
-  assert.deepEqual(cluster.stream(3).state.settings, { maxEvents: 4 });
+  assert.deepEqual(cluster.stream(3).state.settings, { maxEvents: 4, jobRules: 9 });
   assert.deepEqual(firsts(cluster), [7, 7, 7]);
 });
 

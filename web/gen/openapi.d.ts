@@ -2569,7 +2569,9 @@ export interface operations {
     };
     deleteGroup: {
         parameters: {
-            query?: never;
+            query?: {
+                dropUnfinished?: boolean;
+            };
             header?: never;
             path: {
                 stream: string;
@@ -2598,7 +2600,9 @@ export interface operations {
     };
     setGroup: {
         parameters: {
-            query?: never;
+            query?: {
+                dropUnfinished?: boolean;
+            };
             header?: never;
             path: {
                 stream: string;
@@ -2733,7 +2737,9 @@ export interface operations {
     };
     resetGroup: {
         parameters: {
-            query?: never;
+            query?: {
+                dropUnfinished?: boolean;
+            };
             header?: never;
             path: {
                 stream: string;
@@ -3916,7 +3922,9 @@ export interface operations {
     };
     deleteWebhook: {
         parameters: {
-            query?: never;
+            query?: {
+                dropUnfinished?: boolean;
+            };
             header?: never;
             path: {
                 stream: string;

@@ -13,6 +13,7 @@ import {
   startOf,
 } from '../consumers/group-options.js';
 import { durationOf, settingOf, wholeNumberOf } from '../consumers/numbers.js';
+import { type ReleaseOptions, releaseTermsOf } from '../consumers/release-options.js';
 import { checkText, wordOf } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import type { TermForm } from '../produce/event-form.js';
@@ -204,8 +205,9 @@ export class Webhook {
   }
 
   /** Deletes the webhook. */
-  async delete(options: CallOptions = {}): Promise<void> {
-    await callWithRetry(this.context, WEBHOOK, 'deleteWebhook', this.named(), { signal: signalOf(options) });
+  async delete(options: ReleaseOptions = {}): Promise<void> {
+    const { signal, dropUnfinished } = releaseTermsOf(options);
+    await callWithRetry(this.context, WEBHOOK, 'deleteWebhook', { ...this.named(), dropUnfinished }, { signal });
   }
 
   /** Replaces the signing secret and returns the new one, which cannot be retrieved later. */

@@ -41,6 +41,7 @@ import {
 } from './group-options.js';
 import { durationOf } from './numbers.js';
 import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions, unpark } from './parked-events.js';
+import { type ReleaseOptions, releaseTermsOf } from './release-options.js';
 import { Worker, type WorkerOptions } from './worker.js';
 
 const GROUP = proto.GroupServiceDefinition;
@@ -142,7 +143,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * Changes the given settings. Running handlers keep their events. If the order changes, those events block later
    * events with the same key under the new order.
    */
-  async set(changes: GroupChanges, options: CallOptions = {}): Promise<GroupInfo> {
+  async set(changes: GroupChanges, options: ReleaseOptions = {}): Promise<GroupInfo> {
     checkGroupChanges(changes, 'changes', this.context.stream);
     const settings = settingsOf(this.plainTerms(changes), this.entityKeys);
     return infoOf(await this.store(settings, options));
@@ -152,7 +153,7 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * Stores the filter that this object was created with, and keeps the position. Use it to narrow a filter that has
    * grown, once no instance needs the additional events.
    */
-  async setFilter(options: CallOptions = {}): Promise<GroupInfo> {
+  async setFilter(options: ReleaseOptions = {}): Promise<GroupInfo> {
     const { filter } = settingsOf(this.options, this.entityKeys);
     if (filter === undefined) throw invalidArgument('filter: pass one to client.group() first');
     return infoOf(await this.store({ ...settingsOf({}), filter }, options));
@@ -162,9 +163,10 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     return this.form.plainTerms?.(options) ?? options;
   }
 
-  private async store(settings: proto.GroupSettings, options: CallOptions): Promise<proto.SetGroupResponse> {
-    const request = { stream: this.context.stream, name: this.name, settings };
-    return await callWithRetry(this.context, GROUP, 'setGroup', request, { signal: signalOf(options) });
+  private async store(settings: proto.GroupSettings, options: ReleaseOptions): Promise<proto.SetGroupResponse> {
+    const { signal, dropUnfinished } = releaseTermsOf(options);
+    const request = { stream: this.context.stream, name: this.name, settings, dropUnfinished };
+    return await callWithRetry(this.context, GROUP, 'setGroup', request, { signal });
   }
 
   /**
@@ -174,11 +176,12 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    * @example
    * await client.group('billing').reset('beginning');
    */
-  async reset(start: GroupStart, options: CallOptions = {}): Promise<GroupInfo> {
+  async reset(start: GroupStart, options: ReleaseOptions = {}): Promise<GroupInfo> {
     if (start === undefined) throw invalidArgument('start: is missing; use beginning, end, { after } or { since }');
     const { stream, incarnation } = this.context;
-    const request = { stream, name: this.name, start: startOf(start, incarnation.first) };
-    return infoOf(await callWithRetry(this.context, GROUP, 'resetGroup', request, { signal: signalOf(options) }));
+    const { signal, dropUnfinished } = releaseTermsOf(options);
+    const request = { stream, name: this.name, start: startOf(start, incarnation.first), dropUnfinished };
+    return infoOf(await callWithRetry(this.context, GROUP, 'resetGroup', request, { signal }));
   }
 
   /**
@@ -204,9 +207,10 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   }
 
   /** Deletes the consumer group. Its consumers fail with NOT_FOUND. */
-  async delete(options: CallOptions = {}): Promise<void> {
-    const request = { stream: this.context.stream, name: this.name };
-    await callWithRetry(this.context, GROUP, 'deleteGroup', request, { signal: signalOf(options) });
+  async delete(options: ReleaseOptions = {}): Promise<void> {
+    const { signal, dropUnfinished } = releaseTermsOf(options);
+    const request = { stream: this.context.stream, name: this.name, dropUnfinished };
+    await callWithRetry(this.context, GROUP, 'deleteGroup', request, { signal });
   }
 
   /**

@@ -38,7 +38,7 @@ export async function createGroup(
   const create = (): Promise<proto.CreateGroupResponse> =>
     callWithRetry(context, GROUP, 'createGroup', request, { signal });
   const store = (changes: proto.GroupSettings): Promise<proto.SetGroupResponse> =>
-    callWithRetry(context, GROUP, 'setGroup', { ...named, settings: changes }, { signal });
+    callWithRetry(context, GROUP, 'setGroup', { ...named, settings: changes, dropUnfinished: false }, { signal });
   const response = await create().catch(async (error: unknown) => {
     if (!applySettings || !(error instanceof FlotillaError) || error.code !== 'ALREADY_EXISTS') throw error;
     const { group } = await callWithRetry(context, GROUP, 'getGroup', named, { signal });

@@ -1,6 +1,7 @@
 import type { Metadata } from '@grpc/grpc-js';
 import { CallScheduler } from '../../async/index.js';
 import { ByteBudget, FlotillaError, LIMITS, present, UNNAMED_PRINCIPALS, unrestricted } from '../../base/index.js';
+import { CLIENT_ID_HEADER, clientIdIn } from '../client-id.js';
 import { CLUSTER_HEADER } from '../cluster-pin.js';
 import { UnsentResponses } from '../flow-control.js';
 import type { Nesting } from '../inbound.js';
@@ -48,7 +49,7 @@ export class LocalServer {
     const end = this.begin();
     const clusterId = this.clusterId();
     const headers = clusterId === undefined ? {} : { [CLUSTER_HEADER]: clusterId };
-    const caller = { address: from, ...HOST_PROCESS };
+    const caller = { address: from, ...clientIdIn(metadata.get(CLIENT_ID_HEADER)[0]), ...HOST_PROCESS };
     const nesting: Nesting = {
       inbound: this.inbound,
       begin: () => this.begin(),

@@ -206,10 +206,11 @@ export function groupRoutes({ groups }: Service): Route[] {
         summary: 'Update a consumer group; omitted settings are unchanged',
         response: responses.GROUP,
         body: { [JSON_TYPE]: GROUP_CHANGES },
+        query: RELEASE_QUERY,
       },
-      async ({ caller, names, body }) => {
+      async ({ caller, names, body }, query) => {
         const settings = await body.json(GROUP_CHANGES);
-        const group = await groups.change(caller, { ...names, settings });
+        const group = await groups.change(caller, { ...names, ...query, settings });
         return groupToJson(group);
       },
     ),
@@ -217,9 +218,9 @@ export function groupRoutes({ groups }: Service): Route[] {
       'DELETE',
       `${GROUPS}/{name}`,
       OPERATIONS.deleteGroup,
-      { summary: 'Delete a consumer group' },
-      async ({ caller, names }) => {
-        await groups.delete(caller, names);
+      { summary: 'Delete a consumer group', query: RELEASE_QUERY },
+      async ({ caller, names }, query) => {
+        await groups.delete(caller, { ...names, ...query });
         return {};
       },
     ),
@@ -249,15 +250,24 @@ function pauseRoutes(groups: Service['groups']): Route[] {
   ];
 }
 
+export const RELEASE_QUERY = {
+  dropUnfinished: { type: 'boolean', description: "confirm the loss of unfinished jobs past the stream's limits" },
+} as const;
+
 function resetRoute(groups: Service['groups']): Route {
   return apiRoute(
     'POST',
     `${GROUPS}/{name}/reset`,
     OPERATIONS.resetGroup,
-    { summary: "Reset a consumer group's position", response: responses.GROUP, body: { [JSON_TYPE]: RESET } },
-    async ({ caller, names, body }) => {
+    {
+      summary: "Reset a consumer group's position",
+      response: responses.GROUP,
+      body: { [JSON_TYPE]: RESET },
+      query: RELEASE_QUERY,
+    },
+    async ({ caller, names, body }, query) => {
       const start = startOf(await body.json(RESET));
-      return groupToJson(await groups.reset(caller, { ...names, start }));
+      return groupToJson(await groups.reset(caller, { ...names, ...query, start }));
     },
   );
 }

@@ -7,7 +7,7 @@ import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema } from '../openapi/schema.js';
 import { apiRoute } from './api-route.js';
-import { FILTER, filterToJson, ORDER_BY, START, startOf } from './group-routes.js';
+import { FILTER, filterToJson, ORDER_BY, RELEASE_QUERY, START, startOf } from './group-routes.js';
 import type { Route } from './route.js';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
 import { created } from './typed-response.js';
@@ -129,9 +129,9 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
       'DELETE',
       `${WEBHOOKS}/{name}`,
       OPERATIONS.deleteWebhook,
-      { summary: 'Delete a webhook' },
-      async ({ caller, names }) => {
-        await webhooks.delete(caller, names);
+      { summary: 'Delete a webhook', query: RELEASE_QUERY },
+      async ({ caller, names }, query) => {
+        await webhooks.delete(caller, { ...names, ...query });
         return {};
       },
     ),

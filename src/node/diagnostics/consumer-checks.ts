@@ -1,5 +1,13 @@
 import { type Finding, LIMITS, type RetentionHold, retentionHoldText, shellCommand } from '../../base/index.js';
-import { type ConsumerGroup, failingCountOf, type ParkedLoss, pauseOf } from '../../state-machines/stream/index.js';
+import {
+  type ConsumerGroup,
+  failingCountOf,
+  hasEarlierJobRules,
+  hasRetention,
+  type ParkedLoss,
+  pauseOf,
+  waitsForJobs,
+} from '../../state-machines/stream/index.js';
 import type { ConsumerGroupStats, Stream } from '../../stream/index.js';
 import { checkRecurring } from './recurring-checks.js';
 
@@ -18,6 +26,7 @@ export async function checkConsumers(
     ...ofGroups,
     ...checkHold(name, stream),
     ...checkDots(name, stream),
+    ...checkJobRules(name, stream),
     ...checkSchedule(name, stream),
     ...checkRecurring(name, stream),
   ];
@@ -37,6 +46,17 @@ function checkDots(stream: string, { dots }: Stream): Finding[] {
     'start with a dot; set each filter or schema again, with a subtree or skipDotted if the stream has such events';
   const command = shellCommand`flotilla consume -n '/**/.*' -n '/**/.*/**' --limit 10 --stream ${stream}`;
   return [{ check: 'dotted-names', severity: 'warning', stream, evidence, command }];
+}
+
+function checkJobRules(stream: string, { state: { settings, groups } }: Stream): Finding[] {
+  if (groups.size === 0 || !hasRetention(settings) || !hasEarlierJobRules(settings)) return [];
+  const isKept = settings?.keepUnfinished === true;
+  if (isKept && settings.maxBytes === undefined) return [];
+  const evidence =
+    `the stream's limits predate cluster version 9, so ${isKept ? 'max-bytes deletes' : 'they delete'} the ` +
+    'unfinished jobs of its consumer groups; set keepUnfinished again, to false if that is intended';
+  const command = `${shellCommand`flotilla stream set ${stream}`} --${isKept ? '' : 'reset-'}keep-unfinished`;
+  return [{ check: 'retention', severity: 'warning', stream, evidence, command }];
 }
 
 function holdCommand(stream: string, { group, eventId, state }: RetentionHold): string {
@@ -104,7 +124,7 @@ async function checkGroup(
 }
 
 function lossText(lost: string, { settings }: Stream['state'], effect = ''): string {
-  const remedy = settings?.keepUnfinished ? 'keepUnfinished does not hold max-bytes' : 'keepUnfinished prevents this';
+  const remedy = waitsForJobs(settings) ? 'raise max-bytes if it was the cause' : 'keepUnfinished prevents this';
   return `has lost ${lost} to retention, the last within seven days${effect}; ${remedy}`;
 }
 

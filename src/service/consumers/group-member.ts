@@ -1,6 +1,7 @@
 import {
   type ActorId,
   type Caller,
+  clientOf,
   type ErrorRecord,
   errorFromRecord,
   errorToRecord,
@@ -256,6 +257,7 @@ export class MemberSession {
     return {
       address: this.options.call.address,
       name: consumerName,
+      isOf: (client) => client === clientOf(this.options.caller),
       follows: (settings) => {
         if (!followsChanges || !isVisible({ settings }, scope)) return false;
         void this.send({ kind: 'settings', settings });

@@ -1,4 +1,4 @@
-import type { Caller } from '../../base/index.js';
+import { type Caller, clientOf } from '../../base/index.js';
 import type { ParkedEvent } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { type Delivery, ExpiredDeliveries, type PullLimits, type Settlement } from '../../stream/index.js';
@@ -37,12 +37,18 @@ import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './pa
 import { type JobResponse, respond } from './responses.js';
 import { type OnSubscribed, observeConsumer } from './subscriptions.js';
 
+/** Names a consumer group whose hold on unfinished jobs may end. */
+export interface GroupRelease extends GroupName {
+  /** Confirms that retention may delete those jobs. */
+  readonly dropUnfinished?: boolean | undefined;
+}
+
 /** Absent settings are unchanged. */
-export interface GroupChanges extends GroupName {
+export interface GroupChanges extends GroupRelease {
   readonly settings: NewGroupSettings;
 }
 
-export interface GroupReset extends GroupName {
+export interface GroupReset extends GroupRelease {
   readonly start: GroupStart;
 }
 
@@ -78,7 +84,7 @@ export class GroupUseCases {
   /** Stops new deliveries. Consumers stay connected and can settle the events that they hold. */
   readonly pause: Call<GroupName, GroupInfo>;
   readonly resume: Call<GroupName, GroupInfo>;
-  readonly delete: Call<GroupName, void>;
+  readonly delete: Call<GroupRelease, void>;
   /** Returns events as soon as any are available. Acknowledge them with {@link settle}. */
   readonly pull: Call<GroupName & PullLimits, readonly Delivery[]>;
   /** Rejects with `ExpiredDeliveries` if some deliveries had already expired. The others are still settled. */
@@ -172,11 +178,15 @@ async function sendParked(
   }, context.caller);
 }
 
-async function change(context: StreamContext, { name, settings }: GroupChanges): Promise<GroupInfo> {
+async function change(context: StreamContext, { name, settings, dropUnfinished }: GroupChanges): Promise<GroupInfo> {
   const { stream } = context;
   const scope = requireAccess(stream, name, context);
   const filter = settings.filter && filterWithin(settings.filter, scope);
   const marked = filter && (await filterToStore(stream, filter, requireOpenGroup(stream, name).settings.filter));
+  if (marked !== undefined && !dropUnfinished) {
+    const wanted = changedSettings(requireOpenGroup(stream, name).settings, { ...settings, filter: marked });
+    await stream.retention.requireNoLoss(name, { action: 'set', filter: wanted.filter });
+  }
   await stream.consumers.update(name, () => {
     requireAccess(stream, name, context);
     const before = requireOpenGroup(stream, name);
@@ -202,10 +212,11 @@ async function list({ stream, caller }: StreamContext, request: Pick<GroupName, 
   return await Promise.all(visible.map(({ name }) => countedInfoOf(stream, name)));
 }
 
-async function reset(context: StreamContext, { name, start }: GroupReset): Promise<GroupInfo> {
+async function reset(context: StreamContext, { name, start, dropUnfinished }: GroupReset): Promise<GroupInfo> {
   const { stream } = context;
   requireAccess(stream, name, context);
   const position = await startOf(stream, start);
+  if (!dropUnfinished) await stream.retention.requireNoLoss(name, { action: 'reset', ...position });
   // A webhook may have taken the name in the meantime.
   requireAccess(stream, name, context);
   await stream.consumers.change({ action: 'reset', name, ...position });
@@ -219,8 +230,11 @@ async function setPaused(context: StreamContext, name: string, isPaused: boolean
   return await countedInfoOf(stream, name);
 }
 
-async function remove(context: StreamContext, { name }: GroupName): Promise<void> {
+async function remove(context: StreamContext, { name, dropUnfinished }: GroupRelease): Promise<void> {
   const { stream } = context;
+  requireAccess(stream, name, context);
+  if (!dropUnfinished) await stream.retention.requireNoLoss(name, { action: 'delete' });
+  // A webhook may have taken the name in the meantime.
   requireAccess(stream, name, context);
   await stream.consumers.change({ action: 'delete', name });
 }
@@ -232,7 +246,11 @@ async function pull(
   const { stream } = context;
   const scope = requireAccess(stream, name, context);
   requireOpenGroup(stream, name);
-  const deliveries = await stream.consumers.pull(name, { limit, waitMs }, context.signal);
+  const deliveries = await stream.consumers.pull(
+    name,
+    { limit, waitMs, client: clientOf(context.caller) },
+    context.signal,
+  );
   // The group's filter may have changed while the pull was waiting.
   return deliveries.filter(({ event }) => scope?.matches(event.namespace) ?? true);
 }

@@ -80,8 +80,9 @@ export async function unpark(
 ): Promise<number> {
   const inNamespaces = selectionOf(request, access.scope);
   const copyIds = request.copyIds && new Set(request.copyIds.map((id) => formatEventId(parseEventId(id, 'copyId'))));
-  const selects = ({ event, copyId }: ParkedEvent): boolean =>
-    inNamespaces(event.namespace) && (copyIds?.has(formatEventId(copyId)) ?? true);
+  const selects = ({ event, copyId, formerIds }: ParkedEvent): boolean =>
+    inNamespaces(event.namespace) &&
+    (copyIds === undefined || [copyId, ...(formerIds ?? [])].some((id) => copyIds.has(formatEventId(id))));
   const limit = Math.min(countOf(request.limit, 'limit'), copyIds?.size ?? Number.POSITIVE_INFINITY);
   let count = 0;
   await stream.consumers.unpark(request.group, async (group) => {

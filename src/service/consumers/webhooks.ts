@@ -42,6 +42,7 @@ import {
   positionOf,
   settingsOf,
 } from './group-info.js';
+import type { GroupRelease } from './groups.js';
 
 /** The configurable settings of a webhook's consumer group. */
 type Choices = Pick<NewGroupSettings, 'filter' | 'order' | 'orderBy' | SharedSettingName>;
@@ -124,7 +125,7 @@ export class WebhookUseCases {
   readonly test: Call<GroupName, WebhookAttempt>;
   /** Lists recent delivery attempts, newest first. */
   readonly attempts: Call<AttemptsRequest, readonly WebhookAttempt[]>;
-  readonly delete: Call<GroupName, void>;
+  readonly delete: Call<GroupRelease, void>;
   /** Lists, and optionally pauses, the webhooks that an account created or whose URL it changed last. */
   readonly ofAccount: Call<AccountWebhooksRequest, AccountWebhook[]>;
 
@@ -235,8 +236,9 @@ function list(context: StreamContext): Promise<WebhookInfo[]> {
   return Promise.all(webhooks.map(({ name }) => webhookInfoOf(context, name)));
 }
 
-async function remove({ stream }: StreamContext, { name }: GroupName): Promise<void> {
+async function remove({ stream }: StreamContext, { name, dropUnfinished }: GroupRelease): Promise<void> {
   webhookOf(stream, name);
+  if (!dropUnfinished) await stream.retention.requireNoLoss(name, { action: 'delete' });
   await stream.consumers.change({ action: 'delete', name });
 }
 

@@ -1,4 +1,12 @@
-import { type ActorId, assert, type Caller, FlotillaError, knownPermission, LIMITS } from '../../base/index.js';
+import {
+  type ActorId,
+  assert,
+  type Caller,
+  FlotillaError,
+  knownPermission,
+  LIMITS,
+  sourceOf,
+} from '../../base/index.js';
 import { permissionToProto } from '../../codecs/index.js';
 import type { InboundRelay, OutboundRelay, RelayedCall, RelayOptions } from '../../peer/index.js';
 import { CallerShares } from './caller-shares.js';
@@ -58,11 +66,16 @@ export class RelayedCalls {
 
   /** Handles a call forwarded by another node. */
   async answer(relay: InboundRelay): Promise<void> {
-    const { name, principal, permissions, accountRef } = relay.call;
+    const { name, principal, permissions, accountRef, clientId } = relay.call;
     const handler = this.handlers.get(name);
     if (handler === undefined)
       throw new FlotillaError('UPGRADE_NEEDED', `the leader does not support ${JSON.stringify(name)}: upgrade it`);
-    const caller = { principal, permissions: permissions.map(knownPermission), via: relay.from };
+    const caller = {
+      principal,
+      permissions: permissions.map(knownPermission),
+      via: relay.from,
+      ...(clientId && { clientId }),
+    };
     return handler(accountRef === undefined ? caller : { accountRef, ...caller }, relay);
   }
 
@@ -86,7 +99,11 @@ export class RelayedCalls {
     }
     const { principal, accountRef } = caller;
     const permissions = caller.permissions.map(permissionToProto);
-    const relay = this.relay.open(to, { ...call, principal, permissions, ...(accountRef && { accountRef }) }, options);
+    const relay = this.relay.open(
+      to,
+      { ...call, principal, permissions, clientId: sourceOf(caller), ...(accountRef && { accountRef }) },
+      options,
+    );
     this.forwarded[kind].add(caller, 1);
     let unsentBytes = 0;
     let isOver = false;

@@ -1,4 +1,13 @@
-import { type Caller, counter, FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../base/index.js';
+import {
+  type Caller,
+  clientOf,
+  counter,
+  FlotillaError,
+  ignoreFailure,
+  invalidArgument,
+  LIMITS,
+  throwWithoutHold,
+} from '../../base/index.js';
 import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../codecs/index.js';
 import type { MissingLabels } from '../../event/index.js';
 import {
@@ -22,7 +31,7 @@ import { isFirstOfUnnamed } from '../../state-machines/stream/index.js';
 import type { Stream, SubmittedBatch } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { conditionsWithin } from '../auth/query-scope.js';
-import { namespacesFor, requireWithin, type Scope } from '../context/authorize.js';
+import { isPermitted, namespacesFor, requireWithin, type Scope } from '../context/authorize.js';
 import { requireIncarnation } from '../context/streams.js';
 import { AppendWindow } from './append-window.js';
 import { hashesOfKey } from './hashed-key.js';
@@ -223,14 +232,15 @@ export class AppendAdmission {
     const mayBeKey = valid.key === undefined && isFirstOfUnnamed(batch.stamp ?? NO_PRODUCER);
     const scope = mayBeKey ? namespacesFor(caller, 'append', batch.stream) : undefined;
     const place = scope === undefined ? proposal : placeWithin(stream, proposal, scope);
-    const receipt = this.receiptFor(stream, body, place, isCommand);
+    const stored = this.receiptFor(stream, body, place, isCommand);
+    const receipt = isPermitted(caller, 'read', batch.stream) ? stored : stored.catch(throwWithoutHold);
     const check = batch.checksLabels ? labelCheckFor(caller, batch.stream, stream) : undefined;
     if (check === undefined) return { body, receipt };
     // The check runs beside the commit. It only serves a warning, so its failure must not fail a stored batch.
     const checked = missingLabelsIn(body, check, stream).catch(ignoreFailure);
-    const withLabels = async (stored: Receipt): Promise<Receipt> => ({
+    const withLabels = async (plain: Receipt): Promise<Receipt> => ({
       missingLabels: (await checked) ?? [],
-      ...stored,
+      ...plain,
     });
     return { body, receipt: receipt.then(withLabels) };
   }
@@ -265,7 +275,9 @@ export class AppendAdmission {
   }
 
   /** Proposes a batch. A forwarded batch keeps the receiving node's actor id and is not forwarded again. */
-  propose({ via }: Caller, stream: Stream, batch: SubmittedBatch): Promise<Proposed> {
+  propose(caller: Caller, stream: Stream, valid: SubmittedBatch): Promise<Proposed> {
+    const { via } = caller;
+    const batch = stream.state.settings?.maxBytes === undefined ? valid : { client: clientOf(caller), ...valid };
     const { body } = batch;
     const proposal = via === undefined ? stream.submit(body, batch) : stream.proposeFor(via, body, batch);
     return this.window.track(stream, plainLengthOf(body.body), proposal);

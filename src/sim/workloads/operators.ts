@@ -58,12 +58,14 @@ export class Operators {
   /** Changes the retention limits. A node that lacks compacted records then needs a snapshot. */
   changeSettings(): void {
     const { cluster } = this;
-    const changes: SettingsChanges = {
+    const limits = {
       maxEvents: cluster.random() < 0.7 ? cluster.between(1, 60) : NO_BOUND,
       maxBytes: cluster.random() < 0.3 ? cluster.between(1, 10_000) : NO_BOUND,
       maxAgeMs: cluster.random() < 0.3 ? cluster.between(50, 3000) : NO_BOUND,
-      ...(this.options.holds && { keepUnfinished: this.options.holds() < 0.8 }),
     };
+    // The checks of a consumer group's history do not follow moved copies, which small sizes would cause.
+    const keepUnfinished = (this.options.holds?.() ?? 1) < 0.8 && limits.maxBytes === NO_BOUND;
+    const changes: SettingsChanges = { ...limits, keepUnfinished };
     cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => {
       stream?.changeSettings(changes).catch(cluster.expectRefusal);
     });

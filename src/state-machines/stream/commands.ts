@@ -79,7 +79,7 @@ export interface LogBegin {
   readonly index: LogIndex;
 }
 
-const LIMIT_NAMES = ['maxEvents', 'maxBytes', 'maxAgeMs'] as const;
+export const LIMIT_NAMES = ['maxEvents', 'maxBytes', 'maxAgeMs'] as const;
 const SETTING_NAMES = [...LIMIT_NAMES, 'keepUnfinished', 'jobRules', 'history'] as const;
 
 export type LimitName = (typeof LIMIT_NAMES)[number];
@@ -155,10 +155,18 @@ export interface LogBeginContent extends LogBegin {
   readonly scheduled?: number;
   /** No removed event before this counter is unfinished in any consumer group. */
   readonly finishedBefore?: number | undefined;
+  /** Only webhooks have unfinished events among the removed ones. */
+  readonly sparesGroups?: true | undefined;
 }
 
 export function decodeLogBegin(payload: Uint8Array): LogBeginContent {
-  const names = { firstCounter: 'number', index: 'number', scheduled: 'number', finishedBefore: 'number' } as const;
+  const names = {
+    firstCounter: 'number',
+    index: 'number',
+    scheduled: 'number',
+    finishedBefore: 'number',
+    sparesGroups: 'boolean',
+  } as const;
   const { firstCounter, index, ...rest } = decode<LogBeginContent>('log-begin', payload, names);
   if (firstCounter !== undefined && index !== undefined) return { firstCounter, index, ...rest };
   throw unknownContent('a log-begin record without a counter or an index');
@@ -232,6 +240,8 @@ export interface AppendCommand extends Command {
   readonly importStep?: ProposedImportStep;
   /** Whether the stream itself generated the events, rather than a producer. */
   readonly isOwn: boolean;
+  /** Forwarded with the batch, but not stored. */
+  readonly client?: string | undefined;
 }
 
 export interface Progress {
@@ -273,7 +283,7 @@ export interface RemovalBasis {
 export interface LogBeginCommand extends Command {
   readonly kind: 'log-begin';
   readonly basis: RemovalBasis | undefined;
-  /** Whether the removal has `finishedBefore`. */
+  /** Whether the removal has `finishedBefore` or `sparesGroups`. */
   readonly dependsOnGroups: boolean;
   readonly payload: Uint8Array;
 }
@@ -316,19 +326,28 @@ export function forwardedBatchOf(command: StreamCommand) {
   // Consumer group progress is valid only if the leader produced it, and a forwarded batch has no room for a cursor.
   if (command.kind !== 'events' || (command.progress ?? command.schedule ?? command.importStep) !== undefined)
     throw new FlotillaError('NOT_LEADER', "this node is not the stream's leader; nothing was proposed: use the leader");
-  const { body, check, stamp, guard, claim } = command;
+  const { body, check, stamp, guard, claim, client } = command;
   // The leader runs its own checks, so it gets the batch as the producer sent it.
-  return { body: check?.sent ?? body, stamp, conditions: guard?.conditions ?? [], ...(claim && { key: claim.key }) };
+  return {
+    body: check?.sent ?? body,
+    stamp,
+    conditions: guard?.conditions ?? [],
+    ...(claim && { key: claim.key }),
+    ...(client && { client }),
+  };
 }
 
 export type NewAppend = Pick<AppendCommand, 'body'> &
   Partial<
-    Pick<AppendCommand, 'stamp' | 'lastEvents' | 'guard' | 'claim' | 'check' | 'progress' | 'schedule' | 'isOwn'>
+    Pick<
+      AppendCommand,
+      'stamp' | 'lastEvents' | 'guard' | 'claim' | 'check' | 'progress' | 'schedule' | 'isOwn' | 'client'
+    >
   >;
 
 export function appendCommand(
   actor: ActorId,
-  { body, stamp = NO_PRODUCER, guard, claim, check, lastEvents, progress, schedule, isOwn = false }: NewAppend,
+  { body, stamp = NO_PRODUCER, guard, claim, check, lastEvents, progress, schedule, isOwn = false, client }: NewAppend,
 ): AppendCommand {
   const keyBytes = claim === undefined ? 0 : BATCH_HEADER_BYTES + KEY_BODY_BYTES;
   return {
@@ -348,6 +367,7 @@ export function appendCommand(
     progress,
     schedule,
     isOwn,
+    client,
   };
 }
 
@@ -412,11 +432,20 @@ export function settingsCommand(
 
 export function logBeginCommand(
   actor: ActorId,
-  { firstCounter, index, finishedBefore }: LogBeginContent,
+  { firstCounter, index, finishedBefore, sparesGroups }: LogBeginContent,
   basis?: RemovalBasis,
 ): LogBeginCommand {
-  const command = stateCommand('log-begin', actor, encodeContent({ firstCounter, index, finishedBefore }));
-  return { ...command, isUnconditional: basis === undefined, basis, dependsOnGroups: finishedBefore !== undefined };
+  const command = stateCommand(
+    'log-begin',
+    actor,
+    encodeContent({ firstCounter, index, finishedBefore, sparesGroups }),
+  );
+  return {
+    ...command,
+    isUnconditional: basis === undefined,
+    basis,
+    dependsOnGroups: (finishedBefore ?? sparesGroups) !== undefined,
+  };
 }
 
 /** Resets log time to `timeMs`, in UTC milliseconds. */

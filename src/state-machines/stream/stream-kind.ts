@@ -121,7 +121,9 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
         `only the latest instance of producer "${writer}" may append to this stream`,
       );
     if (decision.kind === 'refuse') return decision;
-    if (check?.refusal !== undefined) return { kind: 'refuse', error: check.refusal, isCertain: true };
+    // If the stream is full, a later leader may still have had room for an earlier attempt.
+    if (check?.refusal !== undefined)
+      return { kind: 'refuse', error: check.refusal, isCertain: check.refusal.reason !== 'STREAM_FULL' };
     const held = guard === undefined ? APPEND : this.decideGuard(guard, machine);
     return held.kind !== 'append' || progress === undefined ? held : this.decideProgress(progress, machine.groups);
   }

@@ -561,10 +561,11 @@ export class StreamMachine implements StateMachine {
    * start backwards or past the end.
    */
   private beginAt(content: LogBeginContent, recordIndex: LogIndex, nextCounter: Counter): void {
-    const { scheduled = 0, finishedBefore, ...begin } = content;
+    const { scheduled = 0, finishedBefore, sparesGroups, ...begin } = content;
     if (begin.firstCounter <= this.state.begin.firstCounter) return;
     if (begin.firstCounter > nextCounter || begin.index >= recordIndex) return;
     if (finishedBefore !== undefined) this.groups.settleAll([this.state.begin.firstCounter, finishedBefore - 1]);
+    if (sparesGroups) this.groups.settleAll([this.state.begin.firstCounter, begin.firstCounter - 1], true);
     this.state.begin = begin;
     if (scheduled > 0) this.state.schedule &&= scheduleAfterRetention(this.state.schedule, scheduled, recordIndex);
     this.state.snapshotLedger &&= ledgerAfterRetention(this.state.snapshotLedger, begin.index);

@@ -24,7 +24,7 @@ import { OvertakenLookups } from './overtaken-lookups.js';
 import { maxAgeRejection } from './schedule-checks.js';
 import { ValidationQueue } from './validation-queue.js';
 
-type AppendedBatch = SubmittedBatch & Partial<Pick<AppendCommand, 'progress' | 'schedule'>>;
+export type AppendedBatch = SubmittedBatch & Partial<Pick<AppendCommand, 'progress' | 'schedule'>>;
 
 interface ValidatedBatch {
   readonly check: CheckedBatch;
@@ -38,6 +38,13 @@ interface AppenderParts {
   readonly checks: EventChecks;
   readonly dots: DotGuard;
   readonly deferred: DeferredProgress;
+  readonly capacity: {
+    mustCheck(batch: AppendedBatch): boolean;
+    refusalOf(batch: AppendedBatch): Promise<FlotillaError | undefined>;
+    appended(bytes: number): void;
+  };
+  /** Adds the unfinished job that keeps the disk from being freed, if there is one. */
+  readonly withCause: (diskFull: FlotillaError) => FlotillaError;
 }
 
 /** Checks a batch's schemas, idempotency key and conditions, and proposes it. */
@@ -50,6 +57,8 @@ export class Appender {
   private readonly checks: EventChecks;
   private readonly dots: DotGuard;
   private readonly deferred: DeferredProgress;
+  private readonly capacity: AppenderParts['capacity'];
+  private readonly withCause: AppenderParts['withCause'];
   private readonly turns: CommandTurns;
   private readonly overtaken: OvertakenLookups;
   private readonly validationQueue = new ValidationQueue();
@@ -64,6 +73,8 @@ export class Appender {
     this.checks = parts.checks;
     this.dots = parts.dots;
     this.deferred = parts.deferred;
+    this.capacity = parts.capacity;
+    this.withCause = parts.withCause;
     this.turns = new CommandTurns({ clock, whenReadable: () => group.waitCommitted(group.tail.index) });
     this.overtaken = new OvertakenLookups(clock);
   }
@@ -103,7 +114,7 @@ export class Appender {
     batch: AppendedBatch,
     propose: (command: AppendCommand) => Promise<Proposed>,
   ): Promise<Proposed> {
-    const { body: sent, stamp = NO_PRODUCER, key, conditions = [], progress, schedule, isOwn = false } = batch;
+    const { body: sent, stamp = NO_PRODUCER, key, conditions = [], progress, schedule, isOwn = false, client } = batch;
     if (
       this.group.role === 'leader' &&
       this.group.state.machine.settings === undefined &&
@@ -116,7 +127,7 @@ export class Appender {
     let overtaken: Partial<ValidatedBatch> | undefined;
     for (let tries = 1; ; tries++) {
       const validated: Partial<ValidatedBatch> =
-        overtaken ?? (this.mustQueue(sent) ? await this.validateQueued(sent, isOwn) : {});
+        overtaken ?? (this.mustQueue(batch) ? await this.validateQueued(batch) : {});
       const { check, unplaced } = validated;
       const hasPriority = overtaken !== undefined;
       if (hasPriority) this.overtaken.count++;
@@ -129,11 +140,14 @@ export class Appender {
         }
         const lastEvents = unplaced ?? this.conditions.lastEventsSync(body);
         const proposed = propose(
-          appendCommand(actor, { body, stamp, lastEvents, progress, schedule, check, guard, claim, isOwn }),
+          appendCommand(actor, { body, stamp, lastEvents, progress, schedule, check, guard, claim, isOwn, client }),
         );
+        if (check?.refusal === undefined) this.capacity.appended(body.body.byteLength);
         if (body.count > 0) this.deferred.onAppend();
         return await proposed;
       } catch (error) {
+        if (error instanceof FlotillaError && error.code === 'DISK_NEARLY_FULL' && !isOwn && body.count > 0)
+          throw this.withCause(error);
         const isOutdated = error instanceof OutdatedGuard || error instanceof OutdatedCheck;
         // Leadership moved during a lookup, so the next attempt forwards the batch.
         const hasYielded = error instanceof IndexNotReady && error.forwardTo !== undefined;
@@ -146,7 +160,9 @@ export class Appender {
   }
 
   /** Whether a batch must pass through the validation queue. Later batches wait for a slow batch, to preserve order. */
-  private mustQueue(body: PackedBody): boolean {
+  private mustQueue(batch: AppendedBatch): boolean {
+    const { body } = batch;
+    if (body.count > 0 && this.capacity.mustCheck(batch)) return true;
     const mustWait =
       !this.validationQueue.isEmpty || this.isThrottled || this.overtaken.delays(body.count) || hasSchedules(body.body);
     return body.count > 0 && (mustWait || this.checks.areNeededFor(body) || this.conditions.needsSlicing(body));
@@ -156,7 +172,8 @@ export class Appender {
     return this.index.isOverloaded && this.group.role === 'leader';
   }
 
-  private validateQueued(sent: PackedBody, isOwn: boolean): Promise<ValidatedBatch> {
+  private validateQueued(batch: AppendedBatch): Promise<ValidatedBatch> {
+    const { body: sent, isOwn = false } = batch;
     const { checks, conditions } = this;
     const arrivedMs = this.options.clock.nowMs();
     return this.validationQueue.run(plainLengthOf(sent.body), async () => {
@@ -165,7 +182,8 @@ export class Appender {
       const checked = await checks.check(sent);
       // Copies and the occurrences of stored schedules are exempt, because nobody could correct them.
       const overlooked = isOwn || this.group.role !== 'leader' ? undefined : await this.dots.refusalOf(checked.body);
-      const refusal = overlooked ?? (hasSchedules(sent.body) ? maxAgeRejection(this.options, sent) : undefined);
+      const invalid = overlooked ?? (hasSchedules(sent.body) ? maxAgeRejection(this.options, sent) : undefined);
+      const refusal = invalid ?? checked.refusal ?? (await this.capacity.refusalOf(batch));
       const check = refusal === undefined ? checked : { ...checked, refusal };
       const { body } = check;
       return { check, unplaced: conditions.needsSlicing(body) ? await conditions.lastEventsSliced(body) : undefined };

@@ -95,6 +95,8 @@ export interface BatchOptions {
   readonly key?: HashedKey | undefined;
   /** All conditions must hold at the batch's position in the log. */
   readonly conditions?: readonly AppendCondition[];
+  /** A full stream accepts the batch if this client holds a lease. See `clientOf`. */
+  readonly client?: string | undefined;
 }
 
 /** A batch that a node has received and validated. */

@@ -2,6 +2,7 @@ import { SerialQueue } from '../../async/index.js';
 import type { Term } from '../../base/index.js';
 import { type CounterSet, FlotillaError, ignoreFailure, LIMITS } from '../../base/index.js';
 import { areSameRules, type EventId, findRegroupedKey, formatEventId } from '../../event/index.js';
+import { FEATURES } from '../../operations/index.js';
 import type { Proposed } from '../../state-machines/index.js';
 import {
   type ConsumerGroup,
@@ -12,6 +13,7 @@ import {
   groupCommand,
   groupKey,
   hasHashes,
+  hasRetention,
   isLedgerFull,
   jobExpiryMsOf,
   type KnownDefinitions,
@@ -22,6 +24,7 @@ import {
   type StoredFilter,
   type Unparking,
   type Webhook,
+  waitsForJobs,
 } from '../../state-machines/stream/index.js';
 import type { DeferredProgress } from '../base/deferred-progress.js';
 import type { SubmittedBatch } from '../base/ports.js';
@@ -33,6 +36,7 @@ import type { CommitMatcher } from '../matching/commit-matcher.js';
 import type { CountedStats } from './backlog/backlog.js';
 import { limitExpiringJobs, recordExpiringParked, recordExpiringReplays } from './backlog/expiring-jobs.js';
 import { type NewKinds, PassedEvents } from './backlog/passed-events.js';
+import { type Release, requireNoLoss } from './backlog/released-jobs.js';
 import { UnfinishedEvents } from './backlog/unfinished-events.js';
 import type { ConsumerHandle, ConsumerPort, Delivery, WorkerJoin } from './base/consumer.js';
 import { groupFilter } from './base/group-filters.js';
@@ -40,6 +44,8 @@ import type { Job } from './base/jobs.js';
 import type { AppendProgress } from './base/progress-committer.js';
 import { type CountedLog, findsMatch } from './base/tally.js';
 import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
+import { LeaseHolders } from './lease-holders.js';
+import { ParkedMoves } from './parked-moves.js';
 import { Handover } from './running/handover.js';
 import { haveSameFilterAndOrder, LocalGroup, unknownGroup } from './running/local-group.js';
 import type { PullConsumer, PullLimits } from './running/pull-consumer.js';
@@ -73,11 +79,15 @@ export class Consumers {
   readonly handover: Handover;
   readonly unfinished: UnfinishedEvents;
   readonly single: SingleJobs;
+  readonly moves: ParkedMoves;
+  readonly holders: LeaseHolders;
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun' | 'activeVersion'> & {
     readonly index: EventIndex;
     readonly events: EventLookup;
     readonly deferred: DeferredProgress;
     readonly matcher: CommitMatcher;
+    /** Runs while no event is erased or tagged. */
+    readonly withoutRevisions: (run: () => Promise<void>) => Promise<void>;
     readonly withoutReleases: SingleJobsOptions['withoutReleases'];
   };
   private readonly append: AppendProgress;
@@ -104,6 +114,12 @@ export class Consumers {
       [...this.running.all.values()].flatMap(({ runner }) => runner ?? []),
     );
     this.unfinished = new UnfinishedEvents(this.log, options.clock);
+    this.holders = new LeaseHolders(options.group, this.groups);
+    this.moves = new ParkedMoves({
+      log: this.log,
+      exclusively: (run) => options.withoutRevisions(() => this.unparks.run(run)),
+      commit: (...entry) => this.commit(...entry),
+    });
     this.single = new SingleJobs({
       ...options,
       log: this.log,
@@ -177,6 +193,7 @@ export class Consumers {
     const lagging = (): ConsumerGroup[] =>
       group.state.machine.groups
         .all()
+        .filter(({ webhook }) => webhook !== undefined || begin.sparesGroups !== true)
         .filter(({ position, deferred, expiring }) => position < firstKept - 1 || deferred || expiring);
     for (const state of mayLose ? lagging() : [])
       await this.localOf(state)
@@ -228,7 +245,8 @@ export class Consumers {
     const local: LocalGroup = new LocalGroup(name, {
       ...this.options,
       log: this.log,
-      append: (...entry) => this.append(...entry),
+      append: (progress, batch) =>
+        batch?.isOwn === true ? this.moves.park(this.append, progress, batch) : this.append(progress, batch),
       electedMs: () => this.electedMs ?? this.options.clock.nowMs(),
       handover: this.handover,
       onAhead: this.running.schedulePositions,
@@ -243,15 +261,23 @@ export class Consumers {
     const { group } = this.options;
     // A reset or deletion would fail the acknowledgements of jobs that have finished before it.
     if (change.action === 'reset' || change.action === 'delete') await this.catchUp(change.name);
-    if (group.state.machine.settings?.keepUnfinished) {
+    const { settings } = group.state.machine;
+    if (hasRetention(settings) && waitsForJobs(settings)) {
       // A removal that is proposed after this change is rejected instead.
       while (this.removal !== undefined) await this.removal;
       this.requireRetained(change);
     }
     const isNew = group.isEstablishedLeader && group.state.machine.groups.get(change.name) === undefined;
-    await group.execute(groupCommand(group.self, change));
+    const keepsReplays = change.action === 'reset' && this.options.activeVersion.has(FEATURES.keptJobs);
+    await group.execute(groupCommand(group.self, keepsReplays ? { ...change, parksReplays: true } : change));
     if (change.action === 'delete') this.prune();
     else if (isNew && change.action === 'create' && rateLimitOf(change)) this.localOf(change).created();
+  }
+
+  /** See {@link requireNoLoss}. */
+  async requireNoLoss(name: string, release: Release, firstKept: number): Promise<void> {
+    await this.catchUp(name);
+    await requireNoLoss(this.log, this.stateOf(name), release, firstKept);
   }
 
   /** Rejects a position that a removal has passed since it was chosen, because its events would count as skipped. */
@@ -398,8 +424,9 @@ export class Consumers {
    * Unparks the events that `choose` selects. Must be called on the leader. Calls are serialized so that no event is
    * selected twice. Rejects with NOT_READY, without any effect, if the consumer group changed concurrently.
    */
-  unpark(name: string, choose: ChooseParked): Promise<void> {
-    return this.unparks.run(() => this.unparkNow(name, choose));
+  async unpark(name: string, choose: ChooseParked): Promise<void> {
+    await this.moves.complete(name);
+    await this.unparks.run(() => this.unparkNow(name, choose));
   }
 
   private async unparkNow(name: string, choose: ChooseParked): Promise<void> {

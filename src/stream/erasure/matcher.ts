@@ -7,6 +7,7 @@ import {
   type EventId,
   eventBehind,
   isDueNamespace,
+  moveOf,
   type NewEvent,
   originalOf,
   PARKED_ROOT,
@@ -55,6 +56,7 @@ export class ErasureMatcher {
   }
 
   private leadsToSelected(event: Event): boolean {
+    if (this.ids !== undefined && moveOf(event)?.formerIds.some((id) => this.selects({ ...event, id }))) return true;
     const original = copiedEvent(event) ?? this.recovered(event);
     if (original === undefined) return false;
     return this.parked.has(original.id.counter) || this.selects(original) || this.leadsToSelected(original);
@@ -88,10 +90,12 @@ export function isBelow(root: string, namespace: string): boolean {
 
 /** Returns the event that a copy stands for, or undefined if this is not a copy. */
 export function copiedEvent(event: Event): Event | undefined {
-  const { namespace, metadata } = event;
+  const { namespace, metadata, tags } = event;
   if (metadata === undefined) return undefined;
   if (isDueNamespace(namespace)) return metadata.has('due-origin') ? originalOf(event) : undefined;
-  if (isBelow(PARKED_ROOT, namespace)) return metadata.has('parked-id') ? parkedEventOf(event).event : undefined;
+  // A parked copy also has the tags that were added to its event.
+  if (isBelow(PARKED_ROOT, namespace))
+    return metadata.has('parked-id') ? { ...parkedEventOf(event).event, ...(tags && { tags }) } : undefined;
   const sentTo = isBelow(DEAD_LETTERS, namespace) ? metadata.get('dead-namespace') : undefined;
   return sentTo === undefined ? undefined : { ...event, namespace: sentTo };
 }

@@ -165,7 +165,7 @@ test(
     const group = client.group('slow');
     await group.create();
     for (let at = 1; at <= 20; at++) await client.produce({ namespace: '/a', data: String(at) });
-    await client.setStream({ maxEvents: 3 });
+    await client.setStream({ keepUnfinished: false, maxEvents: 3 });
     await until('retention has deleted the older events', async () => (await client.stream()).events === 3);
     const stop = new AbortController();
     const seen: string[] = [];

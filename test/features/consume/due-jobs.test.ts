@@ -87,7 +87,7 @@ for (const [glob, matching, others] of [
       const group = client.group('mailer', { glob });
       await group.create();
       await fill(client, advanceTime);
-      await client.setStream({ maxEvents: 1 });
+      await client.setStream({ keepUnfinished: false, maxEvents: 1 });
       await advanceTime(5000);
       await until('retention has run', async () => (await client.stream()).events === 1);
       assert.equal((await group.info()).skipped, matching.length);

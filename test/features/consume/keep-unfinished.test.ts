@@ -110,7 +110,7 @@ test(
     await client.append(jobs(10));
     await advanceTime(2000);
     const deletedBy = async (changes: object) => (await client.setStream(changes, { dryRun: true })).deletedEvents;
-    assert.deepEqual([await deletedBy({ maxEvents: 1 }), await deletedBy({ maxBytes: 1 })], [0, 10]);
+    assert.deepEqual([await deletedBy({ maxEvents: 1 }), await deletedBy({ maxBytes: 1 })], [0, 0]);
     assert.equal(await deletedBy({ keepUnfinished: false }), 2);
     assert.equal((await client.setStream({ maxEvents: 3 })).settings.keepUnfinished, true);
     await client.setStream({ keepUnfinished: false });
@@ -123,7 +123,7 @@ test(
   'the loss of a parked job and of its hold on a key is reported after a failover',
   withTestCluster({ nodes: 3 }, async (cluster) => {
     const { client } = cluster;
-    await client.setStream({ maxAgeMs: 7 * 24 * HOUR });
+    await client.setStream({ maxAgeMs: 7 * 24 * HOUR, keepUnfinished: false });
     await client.append(jobs(1));
     await parkFirst(client, { holdOnPark: true });
     await cluster.advanceTime(8 * 24 * HOUR);

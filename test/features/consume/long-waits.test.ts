@@ -45,7 +45,7 @@ for (const [cause, { options, handler, key, lost }] of Object.entries(WAITS))
     const warnings = captureCodedWarnings(context);
     await using cluster = await startTestCluster();
     const group = cluster.client.group('g', options);
-    await cluster.client.setStream({ maxAgeMs: 20 * HOUR_MS });
+    await cluster.client.setStream({ keepUnfinished: false, maxAgeMs: 20 * HOUR_MS });
     await group.create();
     if (cause === 'a pause') await group.pause();
     work(group, handler ?? (() => undefined));
@@ -68,7 +68,7 @@ test('a worker that starts after a loss warns, but not for a later consumer grou
   const warnings = captureCodedWarnings(context);
   await using cluster = await startTestCluster();
   const { client } = cluster;
-  await client.setStream({ maxEvents: 1 });
+  await client.setStream({ keepUnfinished: false, maxEvents: 1 });
   await client.group('old').create();
   await client.append(jobs(3));
   await cluster.advanceTime(DAY_MS);
@@ -84,7 +84,7 @@ test('other events that expire before a waiting job are no loss after a restart'
   await cluster.client.append([...jobs(3, '/other'), ...jobs(1)]);
   work(group, postponing(DAY_MS));
   await cluster.advanceTime(HOUR_MS);
-  await cluster.client.setStream({ maxEvents: 1 });
+  await cluster.client.setStream({ keepUnfinished: false, maxEvents: 1 });
   await cluster.advanceTime(HOUR_MS);
   await cluster.restart(1);
   const { skipped, backlog } = await group.info();
@@ -95,7 +95,7 @@ test('the retention of a replayed job starts when it was parked', async (context
   const warnings = captureCodedWarnings(context);
   await using cluster = await startTestCluster();
   const group = cluster.client.group('g');
-  await cluster.client.setStream({ maxAgeMs: DAY_MS });
+  await cluster.client.setStream({ keepUnfinished: false, maxAgeMs: DAY_MS });
   const steps: Handler[] = [postponing(15 * HOUR_MS), (job) => job.park('later'), postponing(15 * HOUR_MS)];
   work(group, (job) => steps.shift()?.(job));
   await cluster.client.append(jobs(1));
@@ -111,7 +111,7 @@ for (const leader of ['has loaded them', 'has not loaded them', 'has restarted']
     await using cluster = await startTestCluster();
     const { client } = cluster;
     const group = client.group('g');
-    await client.setStream({ maxAgeMs: DAY_MS });
+    await client.setStream({ keepUnfinished: false, maxAgeMs: DAY_MS });
     const stop = new AbortController();
     const worker = group.run((job) => job.park('later'), { signal: stop.signal });
     for (const count of [3, 2]) {

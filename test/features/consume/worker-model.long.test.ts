@@ -85,7 +85,7 @@ for (let seed = 1; seed <= scaled(2, 20); seed++)
     await using cluster = await startTestCluster({ nodes: seed % 2 === 0 ? 3 : 1 });
     const { client } = cluster;
     const model = new Model(seed, () => cluster.now());
-    await client.setStream({ maxAgeMs: MAX_AGE_MS });
+    await client.setStream({ keepUnfinished: false, maxAgeMs: MAX_AGE_MS });
     const rateLimit = { max: DAILY_LIMIT, perMs: DAY_MS };
     const group = client.group('g', { glob: '/*', rateLimit, backoffMs: 5 * HOUR_MS, backoffMaxMs: DAY_MS });
     await group.create();

@@ -52,7 +52,7 @@ test('the backlog of a group without consumers counts only matching events, afte
 
 test('in a stream with maxBytes, events lost to retention are counted without writing to the log', async () => {
   const group = await TestGroup.create(MAILS);
-  await group.run(group.stream.changeSettings({ maxBytes: 1e9 }));
+  await group.run(group.stream.changeSettings({ keepUnfinished: false, maxBytes: 1e9 }));
   await group.append([...jobs(100), ...jobs(10, '/mails')]);
   await group.retain(7);
   await group.retain(4);

@@ -20,7 +20,7 @@ async function crowded(): Promise<TestGroup> {
 /** Leaves the backlog in the log, and no runner. With `maxBytes`, skips are not committed at once. */
 async function stuck(maxBytes?: number): Promise<TestGroup> {
   const group = await crowded();
-  if (maxBytes !== undefined) await group.run(group.stream.changeSettings({ maxBytes }));
+  if (maxBytes !== undefined) await group.run(group.stream.changeSettings({ keepUnfinished: false, maxBytes }));
   await group.work(await group.join(), isStuck);
   assert.deepEqual(group.state.deferred, [['/stuck', 2]]);
   await group.failOver();

@@ -6,7 +6,7 @@ import { jobs, type TestConsumer, TestGroup } from './test-group.js';
 /** Returns a consumer group with five replays and no runner. With `maxBytes`, skips are not committed at once. */
 async function replaying(): Promise<TestGroup> {
   const group = await TestGroup.create({ ackTimeoutMs: 600_000 });
-  await group.run(group.stream.changeSettings({ maxBytes: 2 ** 30 }));
+  await group.run(group.stream.changeSettings({ keepUnfinished: false, maxBytes: 2 ** 30 }));
   await group.append(jobs(5));
   const member = await group.join();
   await group.settle(member, { refused: member.inbox.splice(0).map(({ id }) => ({ id, parkedFor: 'later' })) });

@@ -19,7 +19,7 @@ test('a postponed job is no stall, and does not hide that of another key', async
 
 test('a throttled backlog is no stall, unless the rate cannot clear it within max-age', async () => {
   const group = await TestGroup.create({ ackTimeoutMs: 1000, rateLimit: { max: 2, perMs: 60_000 } });
-  await group.run(group.stream.changeSettings({ maxAgeMs: 150_000 }));
+  await group.run(group.stream.changeSettings({ keepUnfinished: false, maxAgeMs: 150_000 }));
   await group.append(jobs(6));
   await group.work(await group.join());
   await group.cluster.advance(3000);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { parseEventId } from '../../../src/event/index.js';
-import type { GroupSettings, SettingsChanges } from '../../../src/state-machines/stream/index.js';
+import { type GroupSettings, type SettingsChanges, settingsCommand } from '../../../src/state-machines/stream/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { jobs, type TestConsumer, TestGroup } from './test-group.js';
 
@@ -160,8 +160,10 @@ test('an erased event is finished', async () => {
   assert.deepEqual(await outcomeOf(group), [9, undefined]);
 });
 
-test('max-bytes deletes unfinished jobs, and counts them', async () => {
-  const group = await holding({}, { maxBytes: 45_000 });
+test('max-bytes from before cluster version 9 deletes unfinished jobs, and counts them', async () => {
+  const group = await TestGroup.create({ ackTimeoutMs: 600_000 });
+  const changes = { maxEvents: 2, maxBytes: 45_000, keepUnfinished: true };
+  await group.run(group.stream.group.execute(settingsCommand(group.stream.group.self, { changes, onlyFirst: false })));
   for (const namespace of jobs(10)) await group.append([namespace], 10_000);
   assert.deepEqual(await outcomeOf(group), [7, '7 unsettled']);
   await group.failOver();
@@ -178,7 +180,7 @@ test('a hold is reported from half of max-bytes on, before any limit is reached'
 });
 
 for (const pressure of ['low', 'full'] as const)
-  for (const remedy of ['lowering max-bytes', 'deleting the consumer group'])
+  for (const remedy of ['turning the setting off', 'deleting the consumer group'])
     test(`${remedy} frees space on disks that are ${pressure}`, async () => {
       const group = await holding();
       const other = { action: 'create', name: 'b', settings: { ...GROUP_SETTINGS, ...filterOf('/b') }, position: 0 };
@@ -196,7 +198,7 @@ for (const pressure of ['low', 'full'] as const)
       await group.finish(
         isDeleted
           ? stream.consumers.change({ action: 'delete', name: 'a' })
-          : stream.changeSettings({ maxBytes: 25_000 }),
+          : stream.changeSettings({ keepUnfinished: false, maxBytes: 25_000 }),
       );
       assert.equal((await outcomeOf(group))[0], 10);
       if (!isDeleted) assert.equal(group.state.parkedLoss?.count, 1);

@@ -154,7 +154,9 @@ export class TestGroup {
   }
 
   async retain(maxEvents: number): Promise<void> {
-    await this.run(this.stream.changeSettings({ maxEvents }));
+    await this.run(
+      this.stream.changeSettings({ maxEvents, keepUnfinished: this.stream.state.settings?.keepUnfinished ?? false }),
+    );
     await this.cluster.advance(1500);
   }
 

@@ -87,6 +87,11 @@ export class ConsumerGroups {
     return names;
   }
 
+  /** Increases when a consumer group is created or reset. */
+  get latestGeneration(): number {
+    return this.generation;
+  }
+
   get isUntouched(): boolean {
     return this.generation === 0;
   }
@@ -192,7 +197,8 @@ export class ConsumerGroups {
       const { start: _, ledger: __, cancelled: ___, ...kept } = withExpiring(withCursors(group, []), []);
       const { position, start } = change;
       const rest = withoutScheduledCancelled(kept, [[position + 1, ALL_COUNTERS[1]]]);
-      this.groups.set(key, { ...rest, ...this.newGenerationAt(position), ...(start && { start }) });
+      const reparked = change.parksReplays && replaysParked(group);
+      this.groups.set(key, { ...rest, ...reparked, ...this.newGenerationAt(position), ...(start && { start }) });
     } else {
       this.groups.delete(key);
       this.#progressed.delete(group.name);
@@ -232,7 +238,7 @@ export class ConsumerGroups {
     next.failed = failedAfter(group, next, progress, this.uncheckedThrough.get(key));
     this.uncheckedThrough.set(key, 0);
     const ended = withoutEndedReplays(withScheduledCancelled(next, progress.cancelledScheduled), progress);
-    this.groups.set(key, withCompactLedger(withCancellations(ended, progress)));
+    this.groups.set(key, withCompactLedger(withCancellations(afterMove(ended, progress), progress)));
   }
 
   /** Returns a lookup of the generations in which a scheduled job is cancelled. */
@@ -265,8 +271,9 @@ export class ConsumerGroups {
   }
 
   /** Settles a range without unfinished events in every consumer group, so that its removal is not a loss. */
-  settleAll([first, last]: CounterRange): void {
+  settleAll([first, last]: CounterRange, skipsWebhooks = false): void {
     for (const [key, group] of this.groups) {
+      if (skipsWebhooks && group.webhook !== undefined) continue;
       const ranges = withRange(group.settled, [first, last]);
       const position = rangeAt(ranges, group.position + 1)?.[1] ?? group.position;
       const next = { ...group, position, settled: withoutEntries(ranges, [0, position]) };
@@ -285,7 +292,10 @@ export class ConsumerGroups {
     const before: CounterRange[] = [[0, firstCounter - 1]];
     for (const [key, stored] of this.groups) {
       const ledger = stored.ledger && retainedFrom(stored.ledger, firstCounter);
-      const group = withLedger(afterPlannedLoss(stored, firstCounter), ledger);
+      const group = withMoved(
+        withLedger(afterPlannedLoss(stored, firstCounter), ledger),
+        without(stored.moved ?? [], before),
+      );
       this.groups.set(key, group);
       if (group.unparked.length === 0 && group.replays.length === 0) continue;
       const unchecked = this.uncheckedThrough.get(key);
@@ -501,6 +511,31 @@ function parkedAfter(
     // Retention may have removed some copies, so reset the count once no range is left.
     replaying: replays.length === 0 ? 0 : group.replaying + (isReplay ? count : 0) - replayed.length,
   };
+}
+
+/** The original of a replayed event may be gone, so its copy must outlast a reset. */
+function replaysParked({ parked, unparked, replays, replaying, cancelled = [] }: StoredGroup): Partial<StoredGroup> {
+  const copies = without(replays, cancelled);
+  if (copies.length === 0) return {};
+  // Ranges do not reveal how many of their counters are copies.
+  const isExact = replaying > 0 && without(replays, copies).length === 0;
+  return {
+    parked: parked + Math.max(1, replaying),
+    unparked: without(unparked, copies),
+    ...(!isExact && { isParkedEstimated: true }),
+  };
+}
+
+function afterMove(stored: StoredGroup, { movingThrough, moved = [] }: GroupProgress): StoredGroup {
+  if (movingThrough === undefined) return stored;
+  const { movingThrough: _, ...group } = withMoved(stored, mergeRanges([...(stored.moved ?? []), ...moved]));
+  return movingThrough === 0 ? group : { ...group, movingThrough };
+}
+
+function withMoved(stored: StoredGroup, moved: readonly CounterRange[]): StoredGroup {
+  if (stored.moved === undefined && moved.length === 0) return stored;
+  const { moved: _, ...group } = stored;
+  return moved.length === 0 ? group : { ...group, moved };
 }
 
 const NO_UNPARKING: Unparking = { copies: [], count: 0, lost: 0, isReplay: false };

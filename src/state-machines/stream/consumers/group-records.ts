@@ -46,6 +46,9 @@ export interface GroupProgress {
   readonly countedBefore?: number;
   readonly rateUsage?: RateUsage;
   readonly unparking?: Unparking;
+  /** Replaces the state's field of this name, or removes it if 0. `moved` then adds to the state's. */
+  readonly movingThrough?: number;
+  readonly moved?: readonly CounterRange[];
   /** Adds to the state's field of this name. */
   readonly cancelled?: readonly CounterRange[];
   /** Adds to the state's field of this name. */
@@ -108,6 +111,8 @@ export type GroupChange =
       readonly name: string;
       readonly position: number;
       readonly start?: number;
+      /** Parks the events that are being replayed again. Without it, the reset drops them. */
+      readonly parksReplays?: true;
     }
   | { readonly action: 'delete'; readonly name: string };
 

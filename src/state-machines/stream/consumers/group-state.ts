@@ -84,6 +84,12 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly parked: number;
   /** Counter ranges whose copies are no longer parked, because they were replayed or dropped. Sorted and disjoint. */
   readonly unparked: readonly CounterRange[];
+  /** Set once `parked` may be too high, because a reset has parked replays again. */
+  readonly isParkedEstimated?: true;
+  /** The counters of the retained copies that replaced earlier ones. They do not count toward max-events. */
+  readonly moved?: readonly CounterRange[];
+  /** During a move, the parked copies up to this counter have yet to follow the moved ones. */
+  readonly movingThrough?: number;
   /** The counters of the parked copies whose events are being replayed. */
   readonly replays: readonly CounterRange[];
   /** The number of events being replayed. */

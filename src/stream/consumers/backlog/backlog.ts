@@ -94,7 +94,8 @@ export class Backlog {
     // The replicated number of parked events includes copies that were erased, or that retention has removed. A
     // restored stream has no record of an erasure that was made only in its backup.
     const recountsParked =
-      group.parked > 0 && (firstCounter > 1 || erasureIndex > 0 || ancestry.counterGaps.length > 0);
+      group.parked > 0 &&
+      (firstCounter > 1 || erasureIndex > 0 || ancestry.counterGaps.length > 0 || group.isParkedEstimated === true);
     const sets = {
       unsettled: EventSet.unsettled(group, firstCounter, end),
       missed: missedEvents(group, firstCounter, end),

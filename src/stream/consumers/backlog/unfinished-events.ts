@@ -1,7 +1,7 @@
 import { LIMITS, type UnfinishedState } from '../../../base/index.js';
 import { type Event, type EventId, parkedEventOf } from '../../../event/index.js';
 import type { Clock } from '../../../raft-group/index.js';
-import { type ConsumerGroup, groupKey } from '../../../state-machines/stream/index.js';
+import { type ConsumerGroup, groupKey, isWebhook, without } from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
 import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
 import { missedFilter, openFilter } from '../base/group-filters.js';
@@ -25,6 +25,13 @@ export interface UnfinishedResult {
   readonly oldest?: UnfinishedEvent | undefined;
 }
 
+export interface UnfinishedSearch {
+  readonly skipsWebhooks?: boolean;
+  /** A replay can invalidate such a result at any time, so it must not justify a removal. */
+  readonly skipsParked?: boolean;
+  readonly limitMs?: number | undefined;
+}
+
 /** After a search without a result, the next one covers this many times as many counters. */
 const WINDOW_GROWTH = 8;
 
@@ -36,7 +43,7 @@ const WINDOW_GROWTH = 8;
 export class UnfinishedEvents {
   private readonly log: CountedLog;
   private readonly clock: Clock;
-  private searches = new Map<string, GroupSearch>();
+  private readonly searches = { all: new Map<string, GroupSearch>(), unparked: new Map<string, GroupSearch>() };
 
   constructor(log: CountedLog, clock: Clock) {
     this.log = log;
@@ -44,12 +51,13 @@ export class UnfinishedEvents {
   }
 
   /** Searches the events before `before`, which must be applied. Rejects if the log cannot be searched. */
-  async find(before: number, limitMs: number = LIMITS.unfinishedSearchMs): Promise<UnfinishedResult> {
+  async find(before: number, terms: UnfinishedSearch = {}): Promise<UnfinishedResult> {
+    const { limitMs = LIMITS.unfinishedSearchMs } = terms;
     const untilMs = this.clock.nowMs() + limitMs;
     const hasTime = (): boolean => this.clock.nowMs() < untilMs && this.log.group.role === 'leader';
     let end = before;
     let oldest: UnfinishedEvent | undefined;
-    let open = this.currentSearches().filter(({ next }) => next < end);
+    let open = this.currentSearches(terms).filter(({ next }) => next < end);
     do {
       for (const search of open) {
         oldest = (await search.step(end, hasTime)) ?? oldest;
@@ -62,12 +70,17 @@ export class UnfinishedEvents {
   }
 
   /** The search that found the last result comes first, because it usually ends all others. */
-  private currentSearches(): GroupSearch[] {
-    const searches = this.log.group.state.machine.groups.all().map((state) => {
-      const known = this.searches.get(groupKey(state.name));
-      return known?.isValidFor(state) ? known : new GroupSearch(this.log, state);
-    });
-    this.searches = new Map(searches.map((search) => [groupKey(search.name), search]));
+  private currentSearches({ skipsWebhooks = false, skipsParked = false }: UnfinishedSearch): GroupSearch[] {
+    const kind = skipsParked ? 'unparked' : 'all';
+    const earlier = this.searches[kind];
+    this.searches[kind] = new Map();
+    const searches: GroupSearch[] = [];
+    for (const state of this.log.group.state.machine.groups.all()) {
+      const known = earlier.get(groupKey(state.name));
+      const search = known?.isValidFor(state) ? known : new GroupSearch(this.log, state, skipsParked);
+      this.searches[kind].set(groupKey(state.name), search);
+      if (!skipsWebhooks || !isWebhook(state)) searches.push(search);
+    }
     return searches.sort((one, other) => one.next - other.next || one.window - other.window);
   }
 }
@@ -79,21 +92,23 @@ class GroupSearch {
   next: number;
   window = 1;
   private readonly log: CountedLog;
-  private readonly selection: Pick<ConsumerGroup, 'generation' | 'settings'> & { readonly ledger: unknown };
+  private readonly selection: Pick<ConsumerGroup, 'generation' | 'settings' | 'replays'> & { readonly ledger: unknown };
+  private readonly skipsParked: boolean;
   private readonly filters: Readonly<Record<UnfinishedState, GroupFilter>>;
 
-  constructor(log: CountedLog, state: ConsumerGroup) {
-    const { name, generation, ledger, settings } = state;
+  constructor(log: CountedLog, state: ConsumerGroup, skipsParked: boolean) {
+    const { name, generation, ledger, settings, replays } = state;
+    this.skipsParked = skipsParked;
     this.name = name;
     this.next = firstOf(log.group).firstCounter;
     this.log = log;
-    this.selection = { generation, ledger, settings };
-    const copies = { namespaces: parkedNamespaces(name) };
-    this.filters = { unsettled: openFilter(state), parked: copies, replaying: copies, missed: missedFilter(state) };
+    this.selection = { generation, ledger, settings, replays };
+    this.filters = unfinishedFilters(state);
   }
 
-  isValidFor({ generation, ledger, settings }: ConsumerGroup): boolean {
+  isValidFor({ generation, ledger, settings, replays }: ConsumerGroup): boolean {
     const { selection } = this;
+    if (this.skipsParked && without(replays, selection.replays).length > 0) return false;
     return generation === selection.generation && ledger === selection.ledger && settings === selection.settings;
   }
 
@@ -106,7 +121,7 @@ class GroupSearch {
       this.next = Math.max(first, end);
       return undefined;
     }
-    const sets = unfinishedSets(state, first, end - 1);
+    const sets = unfinishedSets(state, first, end - 1).filter(([kind]) => kind !== 'parked' || !this.skipsParked);
     const start = Math.min(end, ...sets.map(([, { extent }]) => overlap(extent, [first, end - 1])?.[0] ?? end));
     let last = Math.min(end, ancestry.firstFrom(start) + this.window) - 1;
     let found: UnfinishedEvent | undefined;
@@ -142,7 +157,12 @@ class GroupSearch {
   }
 }
 
-function unfinishedSets(state: ConsumerGroup, first: number, last: number): [UnfinishedState, EventSet][] {
+export function unfinishedFilters(state: ConsumerGroup): Record<UnfinishedState, GroupFilter> {
+  const copies = { namespaces: parkedNamespaces(state.name) };
+  return { unsettled: openFilter(state), parked: copies, replaying: copies, missed: missedFilter(state) };
+}
+
+export function unfinishedSets(state: ConsumerGroup, first: number, last: number): [UnfinishedState, EventSet][] {
   return [
     ['unsettled', EventSet.unsettled(state, first, last)],
     ['parked', parkedEvents(state, first, last)],

@@ -49,6 +49,8 @@ export interface SessionWorker {
 export interface ConsumerPort {
   /** IP:PORT, for display. */
   readonly address: string;
+  /** Whether the consumer belongs to a client. See `clientOf`. */
+  isOf?(client: string): boolean;
   /** The name that the consumer gave itself, for display. */
   readonly name?: string | undefined;
   /**

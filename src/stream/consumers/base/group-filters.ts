@@ -3,6 +3,7 @@ import {
   ANY_NAMESPACE,
   canonicalTags,
   type Event,
+  moveOf,
   NAME_END,
   type NamespaceFilter,
   narrowed,
@@ -19,8 +20,15 @@ export function groupFilter(terms: FilterTerms): GroupFilter {
 }
 
 /** The events that a consumer group delivers, unless its progress has settled them. */
-export function openFilter({ settings, ledger }: ConsumerGroup): GroupFilter {
-  return withOutcome(groupFilter(settings.filter), ledger, 'open');
+export function openFilter({ settings, ledger, start }: ConsumerGroup): GroupFilter {
+  return withOutcome(withoutRepeats(groupFilter(settings.filter), start), ledger, 'open');
+}
+
+/** A consumer group that reads parked copies skips a moved one, unless it started after the predecessor. */
+function withoutRepeats(filter: GroupFilter, start = 0): GroupFilter {
+  const view = (stored: Event): QueuedEvent | undefined =>
+    (moveOf(stored)?.formerIds[0].counter ?? 0) > start ? undefined : viewed(stored, filter);
+  return { ...filter, view };
 }
 
 /** The events that a consumer group passed before its filter matched them. */
@@ -29,7 +37,7 @@ export function missedFilter({ settings, ledger }: ConsumerGroup): GroupFilter {
 }
 
 /** Narrows a consumer group's filter to the events of one ordering key. */
-export function keyFilter({ settings, ledger }: ConsumerGroup, ordering: Ordering, key: string): GroupFilter {
+export function keyFilter({ settings, ledger, start }: ConsumerGroup, ordering: Ordering, key: string): GroupFilter {
   const filter = compileStoredFilter(settings.filter);
   const tag = tagOfKey(key);
   const { items = [{ namespaces: ANY_NAMESPACE, types: [], tags: [] }] } = filter;
@@ -42,7 +50,7 @@ export function keyFilter({ settings, ledger }: ConsumerGroup, ordering: Orderin
     const event = viewed(stored, candidates);
     return event !== undefined && ordering.keyOf(event) === key ? event : undefined;
   };
-  return withOutcome({ ...candidates, view }, ledger, 'open');
+  return withOutcome(withoutRepeats({ ...candidates, view }, start), ledger, 'open');
 }
 
 function namespacesOfKey(key: string, { hasRules }: Ordering): NamespaceFilter {

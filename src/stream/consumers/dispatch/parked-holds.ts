@@ -31,13 +31,16 @@ export class ParkedHolds {
   private group: ConsumerGroup;
   /** The ranges that may contain further copies. While there are any, every key is held. */
   private unread: readonly CounterRange[];
+  /** The last counter that `unread` has covered. */
+  private readEnd: number;
   private erasedDuringRead = CounterSet.EMPTY;
 
   constructor(log: ScannedLog, group: ConsumerGroup, keyOf: (event: Event) => string) {
     this.log = log;
     this.group = group;
     this.keyOf = keyOf;
-    const parked = group.parked > 0 ? without(rangeOf(1, log.group.state.machine.lastCounter), group.unparked) : [];
+    this.readEnd = log.group.state.machine.lastCounter;
+    const parked = group.parked > 0 ? without(rangeOf(1, this.readEnd), group.unparked) : [];
     this.unread = mergeRanges([...parked, ...group.replays]);
   }
 
@@ -95,6 +98,12 @@ export class ParkedHolds {
     const { unparked, replays } = this.group;
     this.group = group;
     if (group.unparked === unparked && (group.replays === replays || replays.length === 0)) return false;
+    // The copies may have moved, in which case their successors hold the keys.
+    if (group.parked > 0 && without(group.unparked, unparked).length > 0) {
+      const { lastCounter } = this.log.group.state.machine;
+      this.unread = mergeRanges([...this.unread, ...rangeOf(this.readEnd + 1, lastCounter)]);
+      this.readEnd = lastCounter;
+    }
     return this.remove((copy) => this.isResolved(copy));
   }
 

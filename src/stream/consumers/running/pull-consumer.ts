@@ -7,6 +7,8 @@ export interface PullLimits {
   readonly limit: number;
   /** How long to wait if no events are available. */
   readonly waitMs: number;
+  /** See `clientOf`. */
+  readonly client?: string;
 }
 
 interface Pull {
@@ -33,6 +35,8 @@ export class PullConsumer {
   private readonly handle: Promise<ConsumerHandle>;
   /** Pending pulls in arrival order. */
   private readonly pulls = new Set<Pull>();
+  /** The clients that have most recently received events. They share this consumer's leases. */
+  private readonly clients = new Set<string>();
   /** The number of events requested from the consumer group. */
   private credit = 0;
   private waitMsMin: number;
@@ -47,6 +51,7 @@ export class PullConsumer {
     this.handle = options.join({
       address: 'HTTP',
       kind: 'pool',
+      isOf: (client) => this.clients.has(client),
       changed: (ackTimeoutMs) => {
         this.leaseMs = Math.max(this.leaseMs, ackTimeoutMs);
       },
@@ -61,7 +66,7 @@ export class PullConsumer {
    * Resolves as soon as events are available. Resolves with no events if the wait times out or `signal` is aborted.
    * Rejects if the consumer group stops.
    */
-  async pull({ limit, waitMs }: PullLimits, signal?: AbortSignal): Promise<readonly Delivery[]> {
+  async pull({ limit, waitMs, client }: PullLimits, signal?: AbortSignal): Promise<readonly Delivery[]> {
     const handle = await this.use();
     if (signal?.aborted === true) return [];
     return await new Promise((resolve, reject) => {
@@ -73,6 +78,7 @@ export class PullConsumer {
           signal?.removeEventListener('abort', giveUp);
           // The leases of these deliveries start now, so the consumer must not leave before they have expired.
           if (deliveries.length > 0) this.resetIdleTimer(handle);
+          if (deliveries.length > 0 && client !== undefined) this.remember(client);
           if (error === undefined) resolve(deliveries);
           else reject(error);
         },
@@ -111,6 +117,14 @@ export class PullConsumer {
       pull.end(part);
     }
     void this.handle.then((handle) => this.updateCredit(handle));
+  }
+
+  private remember(client: string): void {
+    const { clients } = this;
+    clients.delete(client);
+    clients.add(client);
+    const [oldest = client] = clients;
+    if (clients.size > LIMITS.groupMemberEvents) clients.delete(oldest);
   }
 
   private updateCredit(handle: ConsumerHandle): void {

@@ -207,6 +207,15 @@ export class Runner {
     return [...this.dispatcher.members].some(({ load }) => load > 0);
   }
 
+  /** Whether a consumer of this client holds an event that it has not finished. */
+  isHeldBy(client: string): boolean {
+    return [...this.dispatcher.members].some(({ port, load }) => load > 0 && port.isOf?.(client) === true);
+  }
+
+  runsAny(jobCounters: ReadonlySet<number>): boolean {
+    return this.leases.all().some(({ jobCounter }) => jobCounters.has(jobCounter));
+  }
+
   /** Whether any deferred acknowledgement is still uncommitted. */
   get hasDeferred(): boolean {
     return [...this.dispatcher.members].some(({ deferred }) => deferred > 0);

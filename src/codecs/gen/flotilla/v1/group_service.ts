@@ -103,6 +103,7 @@ export interface SetGroupRequest {
   stream: string;
   name: string;
   settings: GroupSettings | undefined;
+  dropUnfinished: boolean;
 }
 
 export interface SetGroupResponse {
@@ -133,6 +134,7 @@ export interface ResetGroupRequest {
   stream: string;
   name: string;
   start: GroupStart | undefined;
+  dropUnfinished: boolean;
 }
 
 export interface ResetGroupResponse {
@@ -160,6 +162,7 @@ export interface ResumeGroupResponse {
 export interface DeleteGroupRequest {
   stream: string;
   name: string;
+  dropUnfinished: boolean;
 }
 
 export interface DeleteGroupResponse {
@@ -1060,7 +1063,7 @@ export const GroupStart: MessageFns<GroupStart> = {
 };
 
 function createBaseSetGroupRequest(): SetGroupRequest {
-  return { stream: "", name: "", settings: undefined };
+  return { stream: "", name: "", settings: undefined, dropUnfinished: false };
 }
 
 export const SetGroupRequest: MessageFns<SetGroupRequest> = {
@@ -1073,6 +1076,9 @@ export const SetGroupRequest: MessageFns<SetGroupRequest> = {
     }
     if (message.settings !== undefined) {
       GroupSettings.encode(message.settings, writer.uint32(26).fork()).join();
+    }
+    if (message.dropUnfinished !== false) {
+      writer.uint32(32).bool(message.dropUnfinished);
     }
     return writer;
   },
@@ -1112,6 +1118,14 @@ export const SetGroupRequest: MessageFns<SetGroupRequest> = {
             }
 
             message.settings = GroupSettings.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.dropUnfinished = reader.bool();
             continue;
           }
         }
@@ -1402,7 +1416,7 @@ export const ListGroupsResponse: MessageFns<ListGroupsResponse> = {
 };
 
 function createBaseResetGroupRequest(): ResetGroupRequest {
-  return { stream: "", name: "", start: undefined };
+  return { stream: "", name: "", start: undefined, dropUnfinished: false };
 }
 
 export const ResetGroupRequest: MessageFns<ResetGroupRequest> = {
@@ -1415,6 +1429,9 @@ export const ResetGroupRequest: MessageFns<ResetGroupRequest> = {
     }
     if (message.start !== undefined) {
       GroupStart.encode(message.start, writer.uint32(26).fork()).join();
+    }
+    if (message.dropUnfinished !== false) {
+      writer.uint32(32).bool(message.dropUnfinished);
     }
     return writer;
   },
@@ -1454,6 +1471,14 @@ export const ResetGroupRequest: MessageFns<ResetGroupRequest> = {
             }
 
             message.start = GroupStart.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.dropUnfinished = reader.bool();
             continue;
           }
         }
@@ -1722,7 +1747,7 @@ export const ResumeGroupResponse: MessageFns<ResumeGroupResponse> = {
 };
 
 function createBaseDeleteGroupRequest(): DeleteGroupRequest {
-  return { stream: "", name: "" };
+  return { stream: "", name: "", dropUnfinished: false };
 }
 
 export const DeleteGroupRequest: MessageFns<DeleteGroupRequest> = {
@@ -1732,6 +1757,9 @@ export const DeleteGroupRequest: MessageFns<DeleteGroupRequest> = {
     }
     if (message.name !== "") {
       writer.uint32(18).string(message.name);
+    }
+    if (message.dropUnfinished !== false) {
+      writer.uint32(24).bool(message.dropUnfinished);
     }
     return writer;
   },
@@ -1763,6 +1791,14 @@ export const DeleteGroupRequest: MessageFns<DeleteGroupRequest> = {
             }
 
             message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.dropUnfinished = reader.bool();
             continue;
           }
         }

@@ -189,6 +189,7 @@ export interface ForwardRequest {
   proof: Proof | undefined;
   conditions: AppendCondition[];
   key: ForwardRequest_Key | undefined;
+  client: string;
 }
 
 export interface ForwardRequest_Key {
@@ -236,6 +237,7 @@ export interface RelayedCall {
   permissions: Permission[];
   request: Uint8Array;
   accountRef: string;
+  clientId: string;
 }
 
 export interface RelayResponse {
@@ -2149,6 +2151,7 @@ function createBaseForwardRequest(): ForwardRequest {
     proof: undefined,
     conditions: [],
     key: undefined,
+    client: "",
   };
 }
 
@@ -2174,6 +2177,9 @@ export const ForwardRequest: MessageFns<ForwardRequest> = {
     }
     if (message.key !== undefined) {
       ForwardRequest_Key.encode(message.key, writer.uint32(58).fork()).join();
+    }
+    if (message.client !== "") {
+      writer.uint32(66).string(message.client);
     }
     return writer;
   },
@@ -2245,6 +2251,14 @@ export const ForwardRequest: MessageFns<ForwardRequest> = {
             }
 
             message.key = ForwardRequest_Key.decode(reader, reader.uint32());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.client = reader.string();
             continue;
           }
         }
@@ -2680,7 +2694,7 @@ export const RelayRequest: MessageFns<RelayRequest> = {
 };
 
 function createBaseRelayedCall(): RelayedCall {
-  return { name: "", principal: "", permissions: [], request: new Uint8Array(0), accountRef: "" };
+  return { name: "", principal: "", permissions: [], request: new Uint8Array(0), accountRef: "", clientId: "" };
 }
 
 export const RelayedCall: MessageFns<RelayedCall> = {
@@ -2699,6 +2713,9 @@ export const RelayedCall: MessageFns<RelayedCall> = {
     }
     if (message.accountRef !== "") {
       writer.uint32(42).string(message.accountRef);
+    }
+    if (message.clientId !== "") {
+      writer.uint32(50).string(message.clientId);
     }
     return writer;
   },
@@ -2754,6 +2771,14 @@ export const RelayedCall: MessageFns<RelayedCall> = {
             }
 
             message.accountRef = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.clientId = reader.string();
             continue;
           }
         }

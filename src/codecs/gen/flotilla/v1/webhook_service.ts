@@ -127,6 +127,7 @@ export interface ResumeWebhookResponse {
 export interface DeleteWebhookRequest {
   stream: string;
   name: string;
+  dropUnfinished: boolean;
 }
 
 export interface DeleteWebhookResponse {
@@ -1291,7 +1292,7 @@ export const ResumeWebhookResponse: MessageFns<ResumeWebhookResponse> = {
 };
 
 function createBaseDeleteWebhookRequest(): DeleteWebhookRequest {
-  return { stream: "", name: "" };
+  return { stream: "", name: "", dropUnfinished: false };
 }
 
 export const DeleteWebhookRequest: MessageFns<DeleteWebhookRequest> = {
@@ -1301,6 +1302,9 @@ export const DeleteWebhookRequest: MessageFns<DeleteWebhookRequest> = {
     }
     if (message.name !== "") {
       writer.uint32(18).string(message.name);
+    }
+    if (message.dropUnfinished !== false) {
+      writer.uint32(24).bool(message.dropUnfinished);
     }
     return writer;
   },
@@ -1332,6 +1336,14 @@ export const DeleteWebhookRequest: MessageFns<DeleteWebhookRequest> = {
             }
 
             message.name = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.dropUnfinished = reader.bool();
             continue;
           }
         }

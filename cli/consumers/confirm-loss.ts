@@ -1,0 +1,25 @@
+import { FlotillaError } from '../../src/base/index.js';
+import type { ReleaseOptions } from '../../src/client/index.js';
+import { confirm } from '../io/confirm.js';
+import type { Settings } from '../io/options.js';
+
+export const LOSS_FLAG = [
+  '-y, --yes',
+  "confirm the loss of unfinished jobs that are past the stream's limits",
+] as const;
+
+/** Runs a change. If it would lose unfinished jobs, asks on a terminal, and otherwise requires --yes. */
+export async function confirmingLoss<Result>(
+  settings: Settings,
+  change: (options: ReleaseOptions) => Promise<Result>,
+): Promise<Result> {
+  try {
+    return await change({ dropUnfinished: settings.flag('yes') });
+  } catch (error) {
+    const isLoss = error instanceof FlotillaError && error.reason === 'UNFINISHED_JOBS';
+    if (!isLoss || !process.stdin.isTTY || !process.stderr.isTTY) throw error;
+    const [loss] = error.message.split('; nothing was changed');
+    if (!(await confirm(`The ${loss}. Continue?`))) throw new FlotillaError('CANCELLED', 'nothing was changed');
+    return await change({ dropUnfinished: true });
+  }
+}

@@ -1,0 +1,38 @@
+import type { JobWait } from '../../base/index.js';
+import type { StreamGroup } from '../base/stream-group.js';
+import type { UnfinishedEvent } from './backlog/unfinished-events.js';
+import type { LocalGroup } from './running/local-group.js';
+
+/** Who holds the jobs of a stream on its leader, which decides whether a full stream accepts an append. */
+export class LeaseHolders {
+  private readonly group: StreamGroup;
+  private readonly locals: ReadonlyMap<string, LocalGroup>;
+
+  constructor(group: StreamGroup, locals: ReadonlyMap<string, LocalGroup>) {
+    this.group = group;
+    this.locals = locals;
+  }
+
+  /** A new leader does not know the clients of recorded workers until they have returned. */
+  mayInclude(client: string | undefined): boolean {
+    for (const { runner, workers } of this.locals.values())
+      if (workers.isIncomplete || (client !== undefined && runner?.isHeldBy(client) === true)) return true;
+    return false;
+  }
+
+  runsAny(jobCounters: ReadonlySet<number>): boolean {
+    return [...this.locals.values()].some(({ runner }) => runner?.runsAny(jobCounters));
+  }
+
+  /** Why a job that awaits its delivery has not finished. */
+  waitOf({ group: name, id, counter, state: kind }: UnfinishedEvent): JobWait | undefined {
+    const state = this.group.state.machine.groups.byCounter(name)?.(counter);
+    if (state === undefined || kind === 'parked' || kind === 'missed') return undefined;
+    const known = this.locals.get(name)?.runner?.statusOf(state, id.counter)?.state;
+    if (known === 'running' || known === 'declined') return known;
+    if (state.isPaused === true) return 'paused';
+    const [failure] = state.failed;
+    if (failure !== undefined) return failure[1] > 0 ? 'retrying' : 'postponed';
+    return state.settings.holdOnPark && state.parked > 0 ? 'held' : 'waiting';
+  }
+}
