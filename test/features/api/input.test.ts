@@ -154,9 +154,8 @@ test('an aggregate reports that retention has removed events', async (context) =
   await trimmed.setStream({ maxEvents: 3 });
   await until('retention has been applied', async () => (await count('partial')) === 3);
   await assert.rejects(count('complete'), { code: 'POSITION_REMOVED' });
+  await assert.rejects(count(), { code: 'POSITION_REMOVED' });
   assert.equal(warnings.length, 0);
-  assert.deepEqual([await count(), await count(), warnings.length], [3, 3, 1]);
-  assert.match(String(warnings), /retention/);
 });
 
 test('filter variables for consume stop an erasure, and do not change an import', async () => {

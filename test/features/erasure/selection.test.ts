@@ -123,10 +123,11 @@ test(
       assert.equal((await client.erase({ types }, { maxEvents: 3 })).events, 3);
     });
 
-    await context.test("includes a subtree's root, and the CLI warns if a glob leaves it out", async () => {
+    await context.test("includes a subtree's root, and the CLI refuses a glob that leaves it out", async () => {
       const { directory, run, left } = await customers('subtrees');
       for (const target of [[], ['--backup', directory]]) {
-        assert.match((await run('-n', '/customers/7/**', ...target)).stderr, /1 event in \/customers\/7 .*--subtree/);
+        assert.match((await run('-n', '/customers/7/**', ...target)).stderr, /nothing was erased.*--subtree/);
+        assert.match((await run('-n', '/customers/7/**', '--exclude', '/customers/7', ...target)).stdout, / 1 event/);
         const whole = await run('--subtree', '/customers/8', ...target);
         assert.deepEqual([/ 2 events/.test(whole.stdout), whole.stderr.includes('--subtree')], [true, false]);
       }
