@@ -111,7 +111,7 @@ const OWNERS = {
   '@peculiar/asn1-schema': 'src/security',
   '@peculiar/asn1-x509': 'src/security',
   jsonwebtoken: 'src/security',
-  ajv: 'src/schema',
+  ajv: '(src/schema|src/http)',
   '@eslint-community/regexpp': 'src/schema',
   re2js: 'src/schema',
   '@aws-sdk/client-s3': 'src/object-store',

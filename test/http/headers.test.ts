@@ -1,9 +1,11 @@
 /** Property tests for the header and URL parsers. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError } from '../../src/base/index.js';
 import { newEventFromHeaders } from '../../src/codecs/index.js';
 import { conditionsIn } from '../../src/http/events/append.js';
+import { routerOf } from '../../src/http/routes/router.js';
 import { forwardedPrefix, preferredType } from '../../src/http/server/headers.js';
 import { decodeTarget } from '../../src/http/server/request-target.js';
 import { credentialIn } from '../../src/http/websocket/json-socket.js';
@@ -86,10 +88,16 @@ test('the WebSocket credential is found on either side of the subprotocol', () =
 });
 
 test('path parameters and query strings are decoded without loss', () => {
+  const find = routerOf([{ method: 'GET', path: '/a/{name}/b', run: async () => undefined }]);
+  assert.equal(find('/a/%E4/b'), 'undecodable');
   fc.assert(
     fc.property(text, fc.array(fc.tuple(text, text)), (name, pairs) => {
-      const target = decodeTarget(['/', String(new URLSearchParams(pairs))], { name: encodeURIComponent(name) }, {});
-      assert.deepEqual([target.names, [...target.query]], [{ name }, pairs]);
+      const target = decodeTarget(['/', String(new URLSearchParams(pairs))], {});
+      const names = name === '' ? undefined : { name };
+      assert.deepEqual(
+        [find(`/a/${encodeURIComponent(name)}/b`)?.names?.name, [...target.query]],
+        [names?.name, pairs],
+      );
     }),
   );
 });
@@ -103,7 +111,7 @@ test('malformed values are rejected instead of being dropped or altered', () => 
         [],
       );
       assert.doesNotMatch(unlessRefused(() => extensionOf(header)) ?? '', /\uFFFD/);
-      assert.doesNotMatch(String(unlessRefused(() => [...decodeTarget(['/', header], {}, {}).query])), /\uFFFD/);
+      assert.doesNotMatch(String(unlessRefused(() => [...decodeTarget(['/', header], {}).query])), /\uFFFD/);
       assert.notEqual(
         unlessRefused(() => credentialIn(header)),
         'flotilla',

@@ -41,6 +41,7 @@ async function readLog(cluster: TestCluster, actor: number, request: Partial<Log
     streams,
     dispatcher: singleNodeDispatcher(streams),
     clusterId: () => CLUSTER_ID,
+    activeVersion: () => 9,
     storage,
     readResources: new ReadResources(),
   });
@@ -82,6 +83,7 @@ test('readLog on any node returns the whole log up to the confirmed commit index
     assert.deepEqual(started, {
       kind: 'started',
       clusterId: CLUSTER_ID,
+      activeVersion: 9,
       incarnation,
       throughIndex: commitIndex,
       confirmed: true,

@@ -21,8 +21,8 @@ import {
 import { ANY_OF, checkSelecting, SUBTREES, TAGS } from '../openapi/query-schemas.js';
 import { PUBLISHED, RECEIPT } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { ValueOf } from '../openapi/schema.js';
-import { checkValue, type Schema } from '../openapi/schema.js';
+import type { Schema, ValueOf } from '../openapi/schema.js';
+import { checkValue } from '../openapi/validation.js';
 import type { Request } from '../routes/route.js';
 import { created, type TypedResponse } from '../routes/typed-response.js';
 import { appendEach } from './append-each.js';

@@ -1,6 +1,7 @@
+import { parseQuery } from '../openapi/query.js';
 import type { NOTHING } from '../openapi/response-schemas.js';
 import type { OnlyDeclared, ShapeOf } from '../openapi/response-types.js';
-import { type Parameters, parseQuery, type QueryOf, type Schema } from '../openapi/schema.js';
+import type { Parameters, QueryOf, Schema } from '../openapi/schema.js';
 import { json, type Method, type Operation, type Request, type Route, type RpcName } from './route.js';
 import { TypedResponse } from './typed-response.js';
 

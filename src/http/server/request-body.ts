@@ -11,7 +11,8 @@ import {
   PendingText,
   ValueSplitter,
 } from '../events/json-texts.js';
-import { BODY, checkValue, type Schema, type ValueOf } from '../openapi/schema.js';
+import type { Schema, ValueOf } from '../openapi/schema.js';
+import { BODY, checkValue } from '../openapi/validation.js';
 import type { BodyMemory, BodyShare } from './body-memory.js';
 import { decoded, isEncodingError } from './compression.js';
 

@@ -15,7 +15,8 @@ import { type OnConnected, type TrustedProxies, UnsentResponses, whenExpired } f
 import type { Logger } from '../../raft-group/index.js';
 import type { Service } from '../../service/index.js';
 import { acceptsEventStream } from '../events/read.js';
-import { type CallName, type Request, type Route, Router, type Upgrade } from '../routes/route.js';
+import type { CallName, Request, Route, Upgrade } from '../routes/route.js';
+import { routerOf } from '../routes/router.js';
 import { credentialIn, type JsonSocket } from '../websocket/json-socket.js';
 import { BodyMemory } from './body-memory.js';
 import { checkHeaders } from './headers.js';
@@ -84,7 +85,7 @@ interface RoutedRequest {
 /** Routes a request and sends the response or the error. */
 export class RequestHandler {
   private readonly options: RequestHandlerOptions;
-  private readonly router: Router;
+  private readonly routesOf: ReturnType<typeof routerOf>;
   private readonly origins: Origins;
   private readonly slices = new TimeSlicer();
   private readonly memory = new BodyMemory();
@@ -98,7 +99,7 @@ export class RequestHandler {
 
   constructor(options: RequestHandlerOptions) {
     this.options = options;
-    this.router = new Router(options.routes);
+    this.routesOf = routerOf(options.routes);
     this.origins = new Origins(options.origins, options.proxies !== undefined);
   }
 
@@ -127,9 +128,10 @@ export class RequestHandler {
     response.once('close', () => this.connected(socket));
     if (this.origins.applyCors(request, response)) return;
     const target = splitTarget(url);
-    const found = this.router.find(target[0]);
+    const found = this.routesOf(target[0]);
     if (found === undefined && headers['content-type']?.startsWith('application/grpc')) this.warn(DOWNGRADED, response);
     if (found === undefined) return reply.sendProblem({ status: 404, code: 'NOT_FOUND', detail: PATH_NOT_FOUND });
+    if (found === 'undecodable') return reply.sendProblem({ status: 400, code: 'INVALID_ARGUMENT', detail: BAD_PATH });
     const { names, routes } = found;
     const route = routes.get(method === 'HEAD' ? 'GET' : method);
     if (route === undefined) {
@@ -153,7 +155,7 @@ export class RequestHandler {
     let decoded: ReturnType<typeof decodeTarget>;
     try {
       checkHeaders(request, Object.keys(route.operation?.headers ?? {}));
-      decoded = decodeTarget(target, names, headers);
+      decoded = decodeTarget(target, headers);
     } catch (error) {
       this.fail(error, reply, route.path);
       return;
@@ -162,7 +164,7 @@ export class RequestHandler {
     warn(cloudEventWarning(headers));
     const { signal } = reply;
     const body = new RequestBody({ request, response, signal, memory: this.memory, slices: this.slices });
-    const parts = { warn, headers, address, body, signal, sentAfterMs, ...decoded };
+    const parts = { warn, headers, address, body, signal, sentAfterMs, names, ...decoded };
     if (route.operation === undefined)
       await this.options.connections.probe(socket, () =>
         this.run(route, { ...parts, caller: UNAUTHENTICATED_CALLER, upgrade: undefined }, reply),
@@ -366,4 +368,5 @@ function authorizationIn({ authorization, ...headers }: Request['headers']): str
 
 const DOWNGRADED = 'a gRPC call arrived as HTTP/1.1; have the proxy forward it as HTTP/2, or use the gRPC port';
 
+const BAD_PATH = 'path: is not percent-encoded UTF-8';
 const PATH_NOT_FOUND = 'path not found; see /livez, /readyz, /metrics and the API reference at /v1/docs';

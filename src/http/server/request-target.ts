@@ -12,14 +12,12 @@ export function splitTarget(url: string): readonly [path: string, query: string]
 /** Decodes the names in the path, and the query. Throws INVALID_ARGUMENT if they are not UTF-8. */
 export function decodeTarget(
   [path, query]: ReturnType<typeof splitTarget>,
-  names: Request['names'],
   headers: IncomingHttpHeaders,
-): Pick<Request, 'names' | 'query' | 'publicPath'> {
+): Pick<Request, 'query' | 'publicPath'> {
   // URLSearchParams would turn invalid bytes into U+FFFD, and a filter would silently match something else.
   const decode = (text = ''): string => decodePercent(decodeHeader(text).replaceAll('+', ' '), 'query');
   const pairs = query.split('&').flatMap((pair) => (pair === '' ? [] : [pair.split(/=(.*)/s, 2)]));
   return {
-    names: Object.fromEntries(Object.entries(names).map(([name, text]) => [name, decodePercent(text, name)])),
     query: new URLSearchParams(pairs.map(([name, value]): [string, string] => [decode(name), decode(value)])),
     publicPath: forwardedPrefix(headers) + path,
   };

@@ -3,6 +3,7 @@ import {
   actorId,
   COUNT_UNITS,
   DURATION_UNITS,
+  exactQuantity,
   findWord,
   isUnlimited,
   LIMITS,
@@ -159,7 +160,7 @@ export function size(min: number, max: number): Reader<number> {
     what: 'a size, such as 512KiB, 64MiB, 1GiB or a number of bytes',
     min,
     max,
-    show: formatSize,
+    show: (bytes) => exactQuantity(bytes, SIZE_UNITS),
   });
 }
 
@@ -227,9 +228,4 @@ function quantity({ units, what, min, max, show, zero }: Quantity): Reader<numbe
       throw new Error(`${JSON.stringify(value)} is out of range; it must be from ${show(min)} to ${show(max)}`);
     return amount;
   });
-}
-
-function formatSize(bytes: number): string {
-  const [unit, factor] = SIZE_UNITS.printed.findLast(([, each]) => bytes >= each && bytes % each === 0) ?? ['', 1];
-  return unit === '' ? String(bytes) : `${bytes / factor}${unit}`;
 }

@@ -55,7 +55,7 @@ async function sendStart(
 ): Promise<void> {
   const checkpoint = after === undefined ? encodeCheckpoint(log.checkpoint) : Buffer.alloc(0);
   const { incarnation } = log.checkpoint;
-  const started = { clusterId: 'c'.repeat(32), incarnation, throughIndex: through, confirmed: true };
+  const started = { clusterId: 'c'.repeat(32), incarnation, throughIndex: through, confirmed: true, activeVersion: 9 };
   await sink.send({ content: { $case: 'started', value: { ...started, checkpointBytes: checkpoint.byteLength } } });
   for (let at = 0; at < checkpoint.byteLength; at += 100)
     await sink.send({ content: { $case: 'checkpoint', value: checkpoint.subarray(at, at + 100) } });
@@ -176,6 +176,7 @@ test('readLog does not retry permanent errors, and rejects an oversized checkpoi
     incarnation: '',
     throughIndex: 9,
     confirmed: true,
+    activeVersion: 9,
     checkpointBytes: LIMITS.snapshotBytes + 1,
   };
   const greedy = await nodeWith(t, log, {

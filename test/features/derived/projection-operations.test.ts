@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
 import type { Event } from '../../../src/client/index.js';
 import { PROJECTION } from '../../../src/http/openapi/response-schemas.js';
-import { checkValue } from '../../../src/http/openapi/schema.js';
+import { checkValue } from '../../../src/http/openapi/validation.js';
 import { ordinalOf } from '../../support/ids.js';
 import { runCli } from '../../support/processes/cli.js';
 import { Cluster } from '../../support/processes/cluster.js';

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { CONDITION } from '../../../src/http/events/append.js';
-import { checkValue } from '../../../src/http/openapi/schema.js';
+import { checkValue } from '../../../src/http/openapi/validation.js';
 import { MESSAGES } from '../../../src/http/websocket/socket-session.js';
 import { HttpApis } from '../../support/clients/http-api.js';
 import { documentedRoutes, minimalBody, samplePath } from '../../support/clients/http-operations.js';
