@@ -16,6 +16,8 @@ export interface DuplexCall<Request> {
   readonly connection: Pick<RpcClient<RpcService>, 'address' | 'unaryOf'>;
   /** `written` runs when the response timeout should start. The caller limits the number of requests in flight. */
   send(request: Request, written?: () => void): void;
+  /** Writes what was sent in this turn of the event loop, if the call would otherwise batch it. */
+  flush?(): void;
   /** Half-closes the call. Responses continue to arrive. */
   end(): void;
   /** Abandons the call. Nothing is reported afterwards. */

@@ -202,7 +202,9 @@ export class ConsumerSession {
   /** Sends a renewal at once, because a handler may block each further turn of the event loop. Never rejects. */
   async renew(verb: 'hold' | 'extend', ids: readonly number[], wantsClaims: boolean): Promise<Failures> {
     const answers = answersFor(ids, { $case: verb, value: true });
-    return this.failuresOf(ids, await this.request({ answers, wantsClaims }));
+    const outcome = this.request({ answers, wantsClaims });
+    this.call?.flush?.();
+    return this.failuresOf(ids, await outcome);
   }
 
   decline(id: number, reason: string): Promise<Failures> {

@@ -185,7 +185,8 @@ export class LongJobs implements LongJobOwner {
     this.expiring.add(job);
     const end = (): void => {
       this.expiring.delete(job);
-      if (job.isHeld && this.clock.nowMs() >= job.leaseEndsMs) this.end(job, notRenewed(leaseMs, job.blockedMs));
+      // A handler may have blocked again since the check, and the next confirmation may be unread in turn.
+      if (job.isHeld && job.checkedMs >= job.leaseEndsMs) this.end(job, notRenewed(leaseMs, job.blockedMs));
     };
     // Timers run before I/O, so a confirmation that arrived while the event loop was blocked is still unread.
     if (job.blockedMs > 2 * intervalOf(job.session) && job.blockedMs < leaseMs) setImmediate(end);

@@ -149,6 +149,10 @@ export class ClientSession implements Carrier {
     return call.next() as Promise<ResponseOf<Service, Name>>;
   }
 
+  flush(): void {
+    if (this.state === 'open') this.outbox.flush();
+  }
+
   send(call: SessionCall, frame: proto.SessionFrame): void {
     if (call.state === 'ended') return;
     this.outbox.add(call.queue, frame);

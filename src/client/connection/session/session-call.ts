@@ -26,6 +26,8 @@ export interface CallTerms {
 export interface Carrier {
   nextCallId(): number;
   send(call: SessionCall, frame: proto.SessionFrame): void;
+  /** Writes the queued frames without waiting for more. */
+  flush(): void;
   cancel(call: SessionCall, failure: FlotillaError | undefined): void;
 }
 

@@ -31,6 +31,10 @@ export class SessionDuplex<Request, Response> extends SessionCall implements Dup
     else this.unsent.push({ request, written });
   }
 
+  flush(): void {
+    this.carrier.flush();
+  }
+
   end(): void {
     this.isEnding = this.unsent.length > 0;
     if (!this.isEnding) this.carrier.send(this, frameOf(this.id, proto.FrameKind.END));
