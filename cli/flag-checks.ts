@@ -138,6 +138,8 @@ async function checkVariables(command: Command, allCommands: () => Promise<Comma
   for (const [variable, value] of Object.entries(process.env)) {
     // Kubernetes sets FLOTILLA_PORT to a tcp:// URL for a service named flotilla.
     if (!variable.startsWith('FLOTILLA_') || own.includes(variable) || !value || value.startsWith('tcp://')) continue;
+    // This one selects the cluster. It is not a misspelled variable of a webhook's --url.
+    if (variable === 'FLOTILLA_URL') continue;
     const similar = similarName(suffixOf(variable), own.map(suffixOf))?.replaceAll('_', '-');
     const option = command.options.find((each) => each.name() === similar);
     if (option === undefined || command.getOptionValue(option.attributeName()) !== undefined) continue;

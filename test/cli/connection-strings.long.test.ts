@@ -117,6 +117,14 @@ test('the CLI exits before it connects if FLOTILLA_URL leaves the cluster unclea
   }
 });
 
+test('a webhook command does not claim that FLOTILLA_URL has no effect', async () => {
+  // The invalid stream ends the command after the variables are checked, and before it connects.
+  const env = { FLOTILLA_URL: url };
+  const { code, stderr } = await runCli(['webhook', 'set', 'shop', '--timeout', '5s', '--stream', '/'], { env });
+  assert.equal(code, 2, stderr);
+  assert.doesNotMatch(stderr, /FLOTILLA_URL/);
+});
+
 test('a printed client shows no secret while it is connected', async () => {
   await using client = new FlotillaClient({ url });
   await client.stream();
