@@ -156,7 +156,7 @@ const SETTINGS = {
   deadLetters: 'boolean',
   writer: 'any',
 } as const;
-const checkChanges = optionsCheck<StreamChanges>({ ...SETTINGS });
+const checkChanges = optionsCheck<StreamChanges>(SETTINGS, { echoed: ['name'] });
 
 const checkNewStream = optionsCheck<NewStreamOptions & CallOptions>({ ...SETTINGS, replicas: 'any', signal: 'signal' });
 
