@@ -32,7 +32,7 @@ const COMMANDS = [
   'projection rebuild a',
   'projection missed drop a',
   'group missed replay a',
-  'produce -n /a',
+  'produce -n /a -d one',
   'produce -n /a --stdin',
   'import',
   'stream set --max-events 1',

@@ -126,6 +126,7 @@ export class FakeNode {
           nodes: this.nodes.map((node) => ({ ...NO_STATUS, ...node })),
         }),
     });
+    server.add(proto.ImportServiceDefinition, NO_IMPORTS);
     this.port = await server.listen('127.0.0.1', port || (await freePort()));
     server.setServing(true);
     this.server = server;
@@ -334,6 +335,20 @@ function contentsOf(
   }
   return contents;
 }
+
+const refuseImport = () => Promise.reject(new FlotillaError('INTERNAL', 'the fake has no named imports'));
+
+const NO_IMPORTS: Handlers<typeof proto.ImportServiceDefinition> = {
+  listImports: async () => ({
+    imports: [],
+    incarnation: '',
+    receiverCount: 0,
+    outlook: { receivers: [], hasDefinitions: false },
+  }),
+  appendToImport: refuseImport,
+  listImportRanges: refuseImport,
+  deleteImport: refuseImport,
+};
 
 const NO_STATUS: proto.NodeStatus = {
   actorId: 0,
