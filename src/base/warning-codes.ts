@@ -43,10 +43,6 @@ export const WARNINGS = {
     cause: 'A projection replays a new kind of event automatically, after later events of other entities.',
     remedy: 'Rebuild it if the order across entities matters.',
   },
-  FLOTILLA_LONG_DELAY: {
-    cause: "A job was postponed or will be retried at a time after the stream's max-age deletes its event.",
-    remedy: 'Use a shorter delay and call `retryNow()`, raise max-age, or set `keepUnfinished`.',
-  },
   FLOTILLA_MISSED_EVENTS: {
     cause: 'The filter of a consumer group or projection grew after it had passed events that now match.',
     remedy: 'Call `replayMissed()` to handle them, or `dropMissed()` to skip them.',

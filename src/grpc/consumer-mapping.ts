@@ -77,10 +77,9 @@ function isPackable({ attempt, event, claim }: Delivery): boolean {
 export function settledToProto({
   requestId,
   outcome,
-  hasLongDelay,
 }: Extract<MemberAnswer, { kind: 'settled' }>): proto.ConsumeResponse {
   const expiredIds = outcome instanceof ExpiredDeliveries ? [...outcome.ids] : [];
-  const value = { requestId, outcome: outcomeToProto(outcome), expiredIds, longDelay: hasLongDelay === true };
+  const value = { requestId, outcome: outcomeToProto(outcome), expiredIds };
   return responseOf({ $case: 'settled', value });
 }
 

@@ -25,7 +25,8 @@ const ENUMERATIONS = /\.(kind|code|order|format|onUndeliverable|onViolation|cons
 const TRANSIENT = /^webhooks\..*\.members\[\]/;
 
 /** Nodes of the last release treat the absence of these as their default. */
-const OMITTED = /^(events\.read request\.consistency: default|recurring\.change response\.answer\.previousTimeZone)/;
+const OMITTED =
+  /^(events\.read request\.consistency: default|recurring\..*\.previousTimeZone|groups\..*\.returnsLongDelay)/;
 
 function read(path: string): RecordedCall[] {
   return readFileSync(path, 'utf8')

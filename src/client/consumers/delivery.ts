@@ -102,8 +102,7 @@ export class Delivery<Out = Event, In = EventInput> {
 
   /**
    * Returns the event for later redelivery without using an attempt, so that it is never parked for waiting. Later
-   * events of its key wait too. The default delay is the consumer group's `backoffMs`. Retention still applies,
-   * and a delay beyond the stream's max-age causes the warning FLOTILLA_LONG_DELAY.
+   * events of its key wait too. The default delay is the consumer group's `backoffMs`.
    *
    * @example
    * if (response.status === 429) await delivery.postpone({ afterMs: 5000 });

@@ -25,12 +25,6 @@ export function emitGroupWarnings(
       `retention has deleted events that ${describe(stream, group)} had not handled, ${skipped} in total; ` +
         "set the stream's keepUnfinished, raise its limits, or handle events sooner",
     );
-  if (response?.$case === 'settled' && response.value.longDelay)
-    warnOnce(
-      'FLOTILLA_LONG_DELAY',
-      `a job of ${describe(stream, group)} is not due until after the stream's max-age, so retention will delete it ` +
-        'first; use a shorter delay, raise max-age or set keepUnfinished',
-    );
 }
 
 function describe(stream: string, group: string): string {

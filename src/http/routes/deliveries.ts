@@ -11,10 +11,6 @@ import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema, ValueOf } from '../openapi/schema.js';
 import type { RequestBody } from '../server/request-body.js';
 
-export const LONG_DELAY_WARNING =
-  "the stream's max-age will delete a retried or postponed event before it is due; shorten the delay, raise " +
-  'max-age or set keepUnfinished';
-
 const DELIVERY_ID = { type: 'integer', minimum: 1, description: 'delivery id returned by pull' } as const;
 export const ANSWERS = {
   type: 'object',

@@ -15,7 +15,7 @@ import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
 import { apiRoute } from './api-route.js';
-import { ANSWERS, answersIn, deliveryToJson, LONG_DELAY_WARNING, responseOf, settlementOf } from './deliveries.js';
+import { ANSWERS, answersIn, deliveryToJson, responseOf, settlementOf } from './deliveries.js';
 import type { Request, Route } from './route.js';
 import { linkedPage, listResponse, nextPath, PAGE_QUERY } from './stream-routes.js';
 import { created } from './typed-response.js';
@@ -308,7 +308,6 @@ function consumerRoutes(groups: Service['groups']): Route[] {
           await groups.settle(caller, {
             ...names,
             ...settlementOf(value),
-            onLongDelay: () => warn(LONG_DELAY_WARNING),
           });
           return {};
         }

@@ -7,7 +7,7 @@ import { receiptToJson } from '../events/append.js';
 import { warningsIn } from '../events/definition-warnings.js';
 import { type TailSink, tailAcrossGaps } from '../events/gaps.js';
 import { caughtUpPosition } from '../events/latest-position.js';
-import { deliveryToJson, LONG_DELAY_WARNING } from '../routes/deliveries.js';
+import { deliveryToJson } from '../routes/deliveries.js';
 import type { JsonSocket } from './json-socket.js';
 
 /** The content of an `ack` message. */
@@ -192,7 +192,7 @@ export class GroupSubscription implements Subscription {
 
   private onSettled(answer: Extract<MemberAnswer, { kind: 'settled' }>): Promise<void> | undefined {
     const { id, socket } = this.options;
-    const { requestId, outcome, hasLongDelay } = answer;
+    const { requestId, outcome } = answer;
     const ref = requestId.slice(1);
     // A rejected response leaves its delivery open, so the credit of a response waits for the outcome.
     const isOpen = outcome instanceof FlotillaError && outcome.code !== 'DELIVERY_EXPIRED';
@@ -203,7 +203,6 @@ export class GroupSubscription implements Subscription {
       id,
       ref,
       ...(outcome && receiptMessage(outcome)),
-      ...(hasLongDelay && { warning: LONG_DELAY_WARNING }),
     });
   }
 }

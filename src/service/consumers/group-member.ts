@@ -79,7 +79,6 @@ type RelayedResponse =
       readonly requestId: string;
       readonly outcome: Receipt | ErrorRecord | undefined;
       readonly expired?: readonly number[];
-      readonly hasLongDelay?: true;
     };
 
 /** Sent on behalf of a worker, which ignores the response because it has no request with this id. */
@@ -232,10 +231,7 @@ export class MemberSession {
     const target = { stream, name, handle };
     this.joined = {
       submit: ({ settlement, credit }) => {
-        if (settlement !== undefined)
-          void this.settled(settlement, (onLongDelay) =>
-            this.settleHere(target, settlement.refused.length === 0 ? settlement : { ...settlement, onLongDelay }),
-          );
+        if (settlement !== undefined) void this.settled(settlement, () => this.settleHere(target, settlement));
         if (credit > 0) handle.grant(credit);
         return undefined;
       },
@@ -392,20 +388,17 @@ export class MemberSession {
 
   /** Runs a settlement and sends its result or error to the consumer. Never rejects. */
   private async settled(
-    { requestId, hasLongDelay }: { readonly requestId: string; readonly hasLongDelay?: true },
-    settle: (onLongDelay: () => void) => Promise<Receipt | undefined>,
+    { requestId }: { readonly requestId: string },
+    settle: () => Promise<Receipt | undefined>,
   ): Promise<void> {
     let outcome: Receipt | FlotillaError | undefined;
-    let warns = hasLongDelay;
     try {
-      outcome = await settle(() => {
-        warns = true;
-      });
+      outcome = await settle();
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
       outcome = error;
     }
-    await this.send({ kind: 'settled', requestId, outcome, ...(warns && { hasLongDelay: true }) });
+    await this.send({ kind: 'settled', requestId, outcome });
   }
 
   /** Never rejects, because a disconnected consumer needs no response. */

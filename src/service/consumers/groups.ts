@@ -61,13 +61,12 @@ export interface GroupUseCasesOptions {
 }
 
 interface SettleRequest extends GroupName, Omit<Settlement, 'batch'> {
-  /** Without these two, a leader of 0.7.0 reports neither expired ids nor a long delay in its result. */
+  /** Without this, a leader of 0.7.0 does not report expired ids in its result. */
   readonly returnsExpired: true;
-  readonly returnsLongDelay: true;
 }
 
 /** A list holds the ids of expired deliveries. */
-type SettleResult = readonly number[] | { readonly hasLongDelay: true } | undefined;
+type SettleResult = readonly number[] | undefined;
 
 /** Consumer group operations for consumers and operators. Most run on the stream's leader. */
 export class GroupUseCases {
@@ -117,11 +116,9 @@ export class GroupUseCases {
     this.delete = dispatcher.register(OPERATIONS.deleteGroup, remove);
     this.pull = dispatcher.register(OPERATIONS.pull, pull);
     const settleOnLeader = dispatcher.register(OPERATIONS.settle, settle);
-    this.settle = async (caller, { onLongDelay, ...request }, signal) => {
-      const result = await settleOnLeader(caller, { returnsExpired: true, returnsLongDelay: true, ...request }, signal);
-      if (result === undefined) return;
-      if (!('hasLongDelay' in result)) throw new ExpiredDeliveries(result);
-      onLongDelay?.();
+    this.settle = async (caller, request, signal) => {
+      const result = await settleOnLeader(caller, { returnsExpired: true, ...request }, signal);
+      if (result !== undefined) throw new ExpiredDeliveries(result);
     };
     this.respond = dispatcher.register(OPERATIONS.respond, (context, { name, response }) =>
       options.admission.track(respondToPull(options.admission, context, name, response)),
@@ -262,13 +259,9 @@ async function settle(
   const { stream } = context;
   requireAccess(stream, name, context);
   requireOpenGroup(stream, name);
-  let result: SettleResult;
-  const onLongDelay = (): void => {
-    result = { hasLongDelay: true };
-  };
   try {
-    await (await stream.consumers.pulled(name)).settle({ acknowledged, refused, extended, onLongDelay });
-    return result;
+    await (await stream.consumers.pulled(name)).settle({ acknowledged, refused, extended });
+    return undefined;
   } catch (error) {
     if (error instanceof ExpiredDeliveries) return error.ids;
     throw error;

@@ -69,6 +69,4 @@ export type MemberAnswer =
       readonly kind: 'settled';
       readonly requestId: string;
       readonly outcome: Receipt | FlotillaError | undefined;
-      /** See `Settlement.onLongDelay`. */
-      readonly hasLongDelay?: true;
     };

@@ -54,7 +54,7 @@ for (const [cause, { options, handler, key, lost }] of Object.entries(WAITS))
     assert.match(await findingsOf(cluster), /may lose events to the stream's max-age/);
     assert.deepEqual(
       warnings.splice(0).map((text) => text.split(':')[0]),
-      handler ? ['FLOTILLA_LONG_DELAY'] : [],
+      [],
     );
     await cluster.advanceTime(2 * DAY_MS);
     assert.match(warnings.join(), new RegExp(`^FLOTILLA_SKIPPED_EVENTS: .*"g".* ${lost} in total`));

@@ -127,5 +127,5 @@ for (let seed = 1; seed <= scaled(2, 20); seed++)
     assert.ok(
       acknowledged > 0 && expired > 0 && model.plans.some(({ isReplay, outcome }) => isReplay && outcome === 'handled'),
     );
-    assert.match(warnings.join(), /FLOTILLA_LONG_DELAY.*FLOTILLA_SKIPPED_EVENTS/s);
+    assert.match(warnings.join(), /FLOTILLA_SKIPPED_EVENTS/s);
   });

@@ -123,8 +123,6 @@ export interface Settlement {
   readonly batch?: SubmittedBatch | undefined;
   /** The outcome of a webhook attempt. Webhooks settle one event at a time. */
   readonly report?: AttemptReport | undefined;
-  /** Called if the stream's max-age will delete a refused event before it is due. */
-  readonly onLongDelay?: (() => void) | undefined;
 }
 
 /** Some deliveries were settled after their leases had expired. The rest of the settlement is committed. */

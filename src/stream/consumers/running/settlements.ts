@@ -267,13 +267,11 @@ export class Settlements {
     this.scheduleExpiry();
   }
 
-  private refuse(member: ConsumerState, refusal: Nack, { report, onLongDelay }: Settlement): Promise<void> | undefined {
+  private refuse(member: ConsumerState, refusal: Nack, { report }: Settlement): Promise<void> | undefined {
     const open = this.leases.heldBy(member, refusal.id);
     if (open === undefined) return undefined;
     if (refusal.isReleased === true) this.dispatcher.limiter?.returned(open, refusal.isDeclined === true);
-    const committed = this.nack(open, refusal, report);
-    if (this.workingSet.expiresInBackoff(open)) onLongDelay?.();
-    return committed;
+    return this.nack(open, refusal, report);
   }
 
   /** Handles a negative acknowledgement. Resolves when the outcome is committed. */

@@ -450,7 +450,6 @@ export interface Settled {
   requestId: string;
   outcome: { $case: "receipt"; value: Receipt } | { $case: "failure"; value: Failure } | undefined;
   expiredIds: number[];
-  longDelay: boolean;
 }
 
 function createBaseGroupSettings(): GroupSettings {
@@ -5078,7 +5077,7 @@ export const Delivery: MessageFns<Delivery> = {
 };
 
 function createBaseSettled(): Settled {
-  return { requestId: "0", outcome: undefined, expiredIds: [], longDelay: false };
+  return { requestId: "0", outcome: undefined, expiredIds: [] };
 }
 
 export const Settled: MessageFns<Settled> = {
@@ -5100,9 +5099,6 @@ export const Settled: MessageFns<Settled> = {
         writer.uint64(v);
       }
       writer.join();
-    }
-    if (message.longDelay !== false) {
-      writer.uint32(40).bool(message.longDelay);
     }
     return writer;
   },
@@ -5161,14 +5157,6 @@ export const Settled: MessageFns<Settled> = {
             }
 
             break;
-          }
-          case 5: {
-            if (tag !== 40) {
-              break;
-            }
-
-            message.longDelay = reader.bool();
-            continue;
           }
         }
         if ((tag & 7) === 4 || tag === 0) {
