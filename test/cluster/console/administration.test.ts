@@ -59,7 +59,7 @@ describe('the console on a secured cluster', () => {
     await jobs.produce({ namespace: '/d' });
     await tab.sees(/Consumer group ocr keeps 4 events .* 1\.1 is parked/, tab.card('Retention'));
     await tab.checkAccessibility();
-    await jobs.setStream({ maxBytes: 1 });
+    await jobs.setStream({ maxBytes: 1, keepUnfinished: false });
     await tab.go('#/streams/jobs/groups/ocr');
     await tab.sees('Retention has deleted 1 parked event');
     await clientOf().deleteStream('jobs');
