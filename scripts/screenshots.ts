@@ -1,6 +1,6 @@
 /**
  * Updates the console's screenshots in docs/images from a local cluster with sample traffic. With `--all DIR`, it
- * instead saves every page in both themes and at 400 px, for review.
+ * instead saves every page in both themes and at 390 px, for review.
  */
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -3,6 +3,7 @@ import type { paths } from '../gen/openapi.js';
 import { loadItem, saveItem } from '../state/storage.js';
 import { Store } from '../state/store.js';
 import { ApiError, type Problem } from './error.js';
+import { addNotice, clearNotices, warningsIn } from './notices.js';
 
 /** The URL that /v1 is relative to, including any proxy prefix. */
 export const BASE_URL = new URL('.', location.href).href.slice(0, -1);
@@ -17,6 +18,7 @@ export const connected = new Store(true);
 async function send(request: Request): Promise<Response> {
   const sentToken = token.value;
   if (sentToken !== undefined) request.headers.set('Authorization', `Bearer ${sentToken}`);
+  if (request.method !== 'GET') clearNotices();
   const response = await fetch(request).catch(() => undefined);
   const problem: Problem = response?.ok === false ? await response.json().catch(() => ({})) : {};
   if (request.signal.aborted && request.signal.reason?.name !== 'TimeoutError') throw request.signal.reason;
@@ -27,6 +29,7 @@ async function send(request: Request): Promise<Response> {
     throw new ApiError(0, { detail: `The node did not respond.${outcome}` });
   }
   connected.set(true);
+  for (const warning of warningsIn(response.headers)) addNotice('warning', warning);
   if (response.ok) return response;
   if (response.status === 401 && sentToken !== undefined && sentToken === token.value) {
     sessionExpired.set(true);

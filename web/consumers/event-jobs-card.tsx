@@ -3,6 +3,7 @@ import { useRights } from '../access/session.js';
 import { api, dataOf } from '../api/client.js';
 import { POLL_MS, useQuery } from '../state/query.js';
 import { href } from '../state/route.js';
+import { Banner } from '../ui/feedback.js';
 import { Card, Facts } from '../ui/layout.js';
 import { ATTEMPT_COLUMN, ERROR_COLUMN, JobActions, STATE_COLUMN } from './job-parts.js';
 
@@ -10,13 +11,22 @@ import { ATTEMPT_COLUMN, ERROR_COLUMN, JobActions, STATE_COLUMN } from './job-pa
 export function EventJobsCard({ path }: { path: { stream: string; id: string } }): VNode | null {
   const { stream } = path;
   const rights = useRights();
-  const { data } = useQuery(
+  const { data, error } = useQuery(
     [path],
     (signal) => dataOf(api.GET('/v1/streams/{stream}/events/{id}/jobs', { params: { path }, signal })),
     POLL_MS,
   );
   return (
     <>
+      {data === undefined && error === undefined && <div class="loading" role="status" aria-label="Loading jobs" />}
+      {error && (
+        <Card title="Jobs">
+          <Banner tone="bad">
+            <strong>The {data && 'current '}state of this event's jobs is unavailable:</strong> {error.message}
+            {error.isTransient && ' (retrying)'}
+          </Banner>
+        </Card>
+      )}
       {data?.jobs.map(({ group: name, ...job }) => (
         <Card
           key={name}
@@ -27,8 +37,9 @@ export function EventJobsCard({ path }: { path: { stream: string; id: string } }
             facts={{
               'Consumer group': <a href={href(['streams', stream, 'groups', name])}>{name}</a>,
               State: STATE_COLUMN.cell(job),
-              Attempt: job.attempt > 0 && ATTEMPT_COLUMN.cell(job),
-              'Last error': job.lastError !== '' && ERROR_COLUMN.cell(job),
+              Attempt:
+                job.attempt > 0 && job.state !== 'finished' && job.state !== 'cancelled' && ATTEMPT_COLUMN.cell(job),
+              'Last error': ERROR_COLUMN.cell(job),
             }}
           />
         </Card>

@@ -1,11 +1,13 @@
 /** The columns and actions that all tables of jobs share. */
+
 import type { VNode } from 'preact';
 import { api, dataOf } from '../api/client.js';
 import type { JobInfo, Named } from '../api/types.js';
-import { ActionButton, FormButton } from '../ui/dialog.js';
-import { formatDuration, NO_VALUE, plural, shortId } from '../ui/format.js';
+import { ActionButton, ConfirmButton } from '../ui/dialog.js';
+import { formatDuration, NO_VALUE, shortId } from '../ui/format.js';
 import { Status } from '../ui/layout.js';
 import type { Column } from '../ui/table.js';
+import { outcomeOf } from './job-outcomes.js';
 
 const JOBS = '/v1/streams/{stream}/groups/{name}/jobs';
 
@@ -43,7 +45,7 @@ export const ATTEMPT_COLUMN: Column<JobInfo> = {
 export const ERROR_COLUMN: Column<JobInfo> = {
   title: 'Last error',
   class: 'fill',
-  cell: ({ lastError }) => <span class="error-text">{lastError}</span>,
+  cell: ({ lastError }) => lastError && <span class="error-text">{lastError}</span>,
 };
 
 function detailOf({ state, reason, consumer, nextTry }: JobInfo): string {
@@ -64,15 +66,17 @@ export function JobActions({ path, job, holds }: { path: Named; job: JobInfo; ho
   const params = { path, query: { id: [id] } };
   const retry = async (): Promise<string> => {
     const { count } = await dataOf(api.POST(`${JOBS}/retry`, { params }));
-    return `Retrying ${plural(count, 'event')}`;
+    return outcomeOf('Retrying', count, path, [id]);
   };
   const park = async (): Promise<string> => {
     const { count } = await dataOf(api.POST(`${JOBS}/park`, { params }));
-    return count > 0 ? `Parked event ${shortId(id)}` : `Event ${shortId(id)} was not parked, because it ran again`;
+    return count > 0 ? `Parked event ${shortId(id)}` : outcomeOf('Parked', count, path, [id]);
   };
   const cancel = async (): Promise<string> => {
     const result = await dataOf(api.POST(`${JOBS}/{id}/cancel`, { params: { path: { ...path, id } } }));
-    return result.state === 'cancelled' ? `Cancelled job ${shortId(id)}` : `Job ${shortId(id)} is ${result.state}`;
+    return result.state === 'cancelled'
+      ? `Cancelled job ${shortId(id)}`
+      : `Nothing was changed, because job ${shortId(id)} is ${result.state}`;
   };
   const isOpen = state !== 'cancelled' && state !== 'finished';
   const isDelayed = isOpen && state !== 'scheduled' && nextTry !== undefined;
@@ -80,27 +84,33 @@ export function JobActions({ path, job, holds }: { path: Named; job: JobInfo; ho
   return (
     <>
       {(isDelayed || state === 'declined') && <ActionButton label="Retry now" run={retry} />}
-      {job.copyId !== undefined && <ActionButton label="Replay" run={() => replay(path, job.copyId ?? '')} />}
+      {job.copyId !== undefined && <ActionButton label="Replay" run={() => replay(path, id, job.copyId ?? '')} />}
       {(state === 'retrying' || (reason !== undefined && reason !== 'parked')) && (
-        <FormButton label="Park" title={`Park event ${shortId(id)}`} variant="danger" run={park}>
+        <ConfirmButton label="Park" title={`Park event ${shortId(id)}`} variant="danger" run={park}>
           <p>
             {path.name} stops retrying this event{later}. You can replay it from the parked events.
           </p>
-        </FormButton>
+        </ConfirmButton>
       )}
       {isOpen && (
-        <FormButton label="Cancel job" title={`Cancel job ${shortId(id)}`} variant="danger" run={cancel}>
+        <ConfirmButton
+          label="Cancel job"
+          dismiss="Keep job"
+          title={`Cancel job ${shortId(id)}`}
+          variant="danger"
+          run={cancel}
+        >
           <p>
             {path.name} does not deliver this event again. A running handler is aborted, and its result is not stored.
           </p>
-        </FormButton>
+        </ConfirmButton>
       )}
     </>
   );
 }
 
-async function replay(path: Named, copyId: string): Promise<string> {
+async function replay(path: Named, id: string, copyId: string): Promise<string> {
   const params = { path, query: { copyId: [copyId] } };
   const { count } = await dataOf(api.POST('/v1/streams/{stream}/groups/{name}/parked/replay', { params }));
-  return `Replayed ${plural(count, 'event')}`;
+  return outcomeOf('Replayed', count, path, [id]);
 }

@@ -61,7 +61,7 @@ export function JobsCard({ path, order, holdOnPark = false }: JobsProps): VNode 
   const query = useQuery([path], async (signal) => (await dataOf(api.GET(JOBS, { params, signal }))).jobs, POLL_MS);
   const retry = async (): Promise<string> => {
     const { count } = await dataOf(api.POST(`${JOBS}/retry`, { params: { path } }));
-    return `Retrying ${plural(count, 'event')}`;
+    return count === 0 ? 'No event is waiting for a retry any more' : `Retrying ${plural(count, 'event')}`;
   };
   const actions: Column<Job> = {
     title: 'Actions',

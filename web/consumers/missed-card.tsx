@@ -2,7 +2,7 @@ import type { VNode } from 'preact';
 import { useRights } from '../access/session.js';
 import { api, dataOf } from '../api/client.js';
 import type { Group, Named } from '../api/types.js';
-import { FormButton } from '../ui/dialog.js';
+import { ConfirmButton } from '../ui/dialog.js';
 import { plural } from '../ui/format.js';
 import { Card } from '../ui/layout.js';
 
@@ -14,16 +14,23 @@ export function MissedCard({ path, group }: { path: Named; group: Group }): VNod
   const events = plural(group.missed, 'missed event');
   const resolve = async (action: 'replay' | 'drop', done: string): Promise<string> => {
     const { count } = await dataOf(api.POST(`${MISSED}/${action}`, { params: { path } }));
+    if (count === 0)
+      return 'Nothing was changed, because the missed events were replayed, dropped or deleted meanwhile';
     return `${done} ${plural(count, 'missed event')}`;
   };
   const actions = (
     <>
-      <FormButton label="Replay missed" title={`Replay ${events}`} run={() => resolve('replay', 'Replaying')}>
+      <ConfirmButton label="Replay missed" title={`Replay ${events}`} run={() => resolve('replay', 'Replaying')}>
         <p>Consumers receive these events now, after any later events that they have handled. No job is repeated.</p>
-      </FormButton>
-      <FormButton label="Drop missed" title={`Drop ${events}`} variant="danger" run={() => resolve('drop', 'Dropped')}>
+      </ConfirmButton>
+      <ConfirmButton
+        label="Drop missed"
+        title={`Drop ${events}`}
+        variant="danger"
+        run={() => resolve('drop', 'Dropped')}
+      >
         <p>{path.name} will not deliver these events. They stay in the stream.</p>
-      </FormButton>
+      </ConfirmButton>
     </>
   );
   return (

@@ -5,23 +5,27 @@ import { api, dataOf } from '../api/client.js';
 import type { Named } from '../api/types.js';
 import { EventLink } from '../events/event-table.js';
 import { Namespace } from '../events/namespace.js';
-import { useQuery } from '../state/query.js';
+import { POLL_MS, SLOW_POLL_MS, useQuery } from '../state/query.js';
 import { useRoute, withQuery } from '../state/route.js';
-import { ActionButton, FormButton } from '../ui/dialog.js';
+import { ActionButton, ConfirmButton } from '../ui/dialog.js';
 import { Empty, Loaded } from '../ui/feedback.js';
 import { plural, shortId } from '../ui/format.js';
 import { Card, Time } from '../ui/layout.js';
 import { type Column, Pager, Table } from '../ui/table.js';
+import { outcomeOf } from './job-outcomes.js';
 
 const PARKED = '/v1/streams/{stream}/groups/{name}/parked';
 const PAGE_SIZE = 25;
+/** The response contains whole events, so a page with more characters of data is polled less often. */
+const LARGE_PAGE = 256 * 1024;
 
 async function loadPage(path: Named, after: string | undefined, signal: AbortSignal) {
   const { parked } = await dataOf(
     api.GET(PARKED, { params: { path, query: { after, limit: PAGE_SIZE + 1 } }, signal }),
   );
   const rows = parked.slice(0, PAGE_SIZE).map(({ event: { id, namespace }, ...rest }) => ({ id, namespace, ...rest }));
-  return { rows, nextAfter: parked.length > PAGE_SIZE ? rows.at(-1)?.copyId : undefined };
+  const size = parked.reduce((sum, { event }) => sum + (event.data ?? event.dataBase64 ?? '').length, 0);
+  return { rows, isLarge: size > LARGE_PAGE, nextAfter: parked.length > PAGE_SIZE ? rows.at(-1)?.copyId : undefined };
 }
 
 type ParkedPage = Awaited<ReturnType<typeof loadPage>>;
@@ -40,11 +44,17 @@ const COLUMNS: readonly Column<Row>[] = [
 export function ParkedCard({ path, count }: { path: Named; count: number }): VNode {
   const mayManage = useRights().group('manage', path.stream, path.name);
   const after = useRoute().query.get('parkedAfter') ?? undefined;
-  // The response contains whole events, so it is reloaded when the count changes instead of being polled.
-  const query = useQuery([path, after], (signal) => loadPage(path, after, signal), undefined, count);
+  const [isLarge, setLarge] = useState(false);
+  const load = async (signal: AbortSignal): Promise<ParkedPage> => {
+    const page = await loadPage(path, after, signal);
+    setLarge(page.isLarge);
+    return page;
+  };
+  const query = useQuery([path, after], load, isLarge ? SLOW_POLL_MS : POLL_MS, count);
   const [checked, setChecked] = useState<readonly string[]>([]);
   const shown = query.data?.rows.map(({ copyId }) => copyId) ?? [];
   const selected = shown.filter((id) => checked.includes(id));
+  const selectedRows = query.data?.rows.filter(({ copyId }) => selected.includes(copyId)) ?? [];
   const checkbox = (label: string, ids: readonly string[]): VNode => {
     const isOn = ids.every((id) => selected.includes(id));
     return (
@@ -63,7 +73,10 @@ export function ParkedCard({ path, count }: { path: Named; count: number }): VNo
     cell: ({ id, copyId }) => checkbox(`Select event ${shortId(id)}`, [copyId]),
   };
   return (
-    <Card title="Parked events" actions={mayManage && count > 0 && <ParkedActions path={path} selected={selected} />}>
+    <Card
+      title="Parked events"
+      actions={mayManage && count > 0 && <ParkedActions path={path} selected={selectedRows} />}
+    >
       <Loaded query={query}>
         {({ rows, nextAfter }) => (
           <>
@@ -90,35 +103,30 @@ export function ParkedCard({ path, count }: { path: Named; count: number }): VNo
   );
 }
 
-function ParkedActions({ path, selected }: { path: Named; selected: string[] }): VNode {
+function ParkedActions({ path, selected }: { path: Named; selected: readonly Row[] }): VNode {
   // The API treats an empty list of ids as all events, so an empty selection must never be sent.
   const isEmpty = selected.length === 0;
-  const replay = async (copyId?: string[]): Promise<string> => {
-    const { count } = await dataOf(api.POST(`${PARKED}/replay`, { params: { path, query: { copyId } } }));
-    return `Replayed ${plural(count, 'event')}`;
-  };
-  const drop = async (): Promise<string> => {
-    const { count } = await dataOf(api.DELETE(PARKED, { params: { path, query: { copyId: selected } } }));
-    return `Dropped ${plural(count, 'event')}`;
+  const params = { path, query: { copyId: selected.map(({ copyId }) => copyId) } };
+  const ids = selected.map(({ id }) => id);
+  const replay = async (): Promise<string> =>
+    outcomeOf('Replayed', (await dataOf(api.POST(`${PARKED}/replay`, { params }))).count, path, ids);
+  const drop = async (): Promise<string> =>
+    outcomeOf('Dropped', (await dataOf(api.DELETE(PARKED, { params }))).count, path, ids);
+  const replayAll = async (): Promise<string> => {
+    const { count } = await dataOf(api.POST(`${PARKED}/replay`, { params: { path } }));
+    return count === 0 ? 'No event is parked any more' : `Replayed ${plural(count, 'event')}`;
   };
   return (
     <>
-      <ActionButton label="Replay selected" icon="replay" disabled={isEmpty} run={() => replay(selected)} />
-      <FormButton
-        label="Drop selected"
-        submit="Drop"
-        variant="danger"
-        disabled={isEmpty}
-        canSubmit={!isEmpty}
-        run={drop}
-      >
+      <ActionButton label="Replay selected" icon="replay" disabled={isEmpty} run={replay} />
+      <ConfirmButton label="Drop selected" submit="Drop" variant="danger" disabled={isEmpty} run={drop}>
         <p>
           {plural(selected.length, 'event')} will not be delivered to {path.name} again.
         </p>
-      </FormButton>
-      <FormButton label="Replay all" submit="Replay" run={() => replay()}>
+      </ConfirmButton>
+      <ConfirmButton label="Replay all" submit="Replay" run={replayAll}>
         <p>Every parked event will be delivered to {path.name} again.</p>
-      </FormButton>
+      </ConfirmButton>
     </>
   );
 }

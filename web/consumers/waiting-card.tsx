@@ -14,6 +14,7 @@ import type { Values } from '../ui/form.js';
 import { shortId } from '../ui/format.js';
 import { Card } from '../ui/layout.js';
 import { type Column, Table } from '../ui/table.js';
+import { loadJob } from './job-outcomes.js';
 import { ATTEMPT_COLUMN, ERROR_COLUMN, JobActions, STATE_COLUMN } from './job-parts.js';
 
 const GROUP = '/v1/streams/{stream}/groups/{name}';
@@ -31,13 +32,9 @@ function useActions(path: Named): Column<JobInfo> | false {
   return useRights().group('manage', path.stream, path.name) && { title: 'Actions', class: 'row-actions', cell };
 }
 
-function loadJob(path: Named, id: string, signal?: AbortSignal): Promise<JobInfo> {
-  return dataOf(api.GET(`${GROUP}/jobs/{id}`, { params: { path: { ...path, id } }, signal }));
-}
-
 export function FindJobButton({ path }: { path: Named }): VNode {
   const find = async (values: Values): Promise<string> => {
-    const { id, state } = await loadJob(path, values.text('id').trim());
+    const { id, state } = await loadJob(path, values.id('id'));
     navigate(withQuery({ job: shortId(id) }));
     return `Job ${shortId(id)} is ${state}`;
   };
@@ -50,8 +47,8 @@ export function FindJobButton({ path }: { path: Named }): VNode {
 
 /** Shows the job named by the `job` parameter. */
 export function FoundJobCard({ path }: { path: Named }): VNode | null {
-  const id = useRoute().query.get('job');
-  return id === null || !/^\d/.test(id) ? null : <JobCard key={id} path={path} id={id} />;
+  const id = useRoute().query.get('job')?.trim() ?? '';
+  return /^\d/.test(id) ? <JobCard key={id} path={path} id={id} /> : null;
 }
 
 function JobCard({ path, id }: { path: Named; id: string }): VNode {

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { api, dataOf } from '../api/client.js';
 import type { TracedEvent } from '../api/types.js';
-import { useQuery } from '../state/query.js';
+import { POLL_MS, useQuery } from '../state/query.js';
 import { Empty, Loaded } from '../ui/feedback.js';
 import { Card } from '../ui/layout.js';
 import { EventLink, TypeBadge } from './event-table.js';
@@ -11,18 +11,22 @@ const ANCESTORS = 20;
 const DESCENDANTS = 200;
 
 export function CausationTree({ stream, id }: { stream: string; id: string }): VNode {
-  const tree = useQuery([stream, id], async (signal) => {
-    const trace = (query: { up?: boolean; limit: number }) =>
-      dataOf(api.GET('/v1/streams/{stream}/events/{id}/trace', { params: { path: { stream, id }, query }, signal }));
-    const [up, down] = await Promise.all([trace({ up: true, limit: ANCESTORS }), trace({ limit: DESCENDANTS })]);
-    const byId = new Map([...up.events, ...down.events].map((event) => [event.id, event]));
-    const events = [...byId.values()];
-    return {
-      events,
-      roots: events.filter(({ parentId = '' }) => !byId.has(parentId)),
-      truncated: up.truncated || down.truncated,
-    };
-  });
+  const tree = useQuery(
+    [stream, id],
+    async (signal) => {
+      const trace = (query: { up?: boolean; limit: number }) =>
+        dataOf(api.GET('/v1/streams/{stream}/events/{id}/trace', { params: { path: { stream, id }, query }, signal }));
+      const [up, down] = await Promise.all([trace({ up: true, limit: ANCESTORS }), trace({ limit: DESCENDANTS })]);
+      const byId = new Map([...up.events, ...down.events].map((event) => [event.id, event]));
+      const events = [...byId.values()];
+      return {
+        events,
+        roots: events.filter(({ parentId = '' }) => !byId.has(parentId)),
+        truncated: up.truncated || down.truncated,
+      };
+    },
+    POLL_MS,
+  );
   return (
     <Card
       title="Causation"

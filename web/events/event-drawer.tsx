@@ -3,7 +3,7 @@ import { api, dataOf } from '../api/client.js';
 import { curl } from '../api/curl.js';
 import type { StoredEvent } from '../api/types.js';
 import { EventJobsCard } from '../consumers/event-jobs-card.js';
-import { useQuery } from '../state/query.js';
+import { POLL_MS, SLOW_POLL_MS, useQuery } from '../state/query.js';
 import { navigate, useRoute, withQuery } from '../state/route.js';
 import { Button } from '../ui/button.js';
 import { CopyButton } from '../ui/copy.js';
@@ -22,8 +22,8 @@ import { Payload } from './payload.js';
 export function EventDrawer(): VNode | null {
   const { segments, query } = useRoute();
   const [, stream] = segments;
-  const id = query.get('event');
-  if (stream === undefined || id === null || !/^\d/.test(id)) return null;
+  const id = query.get('event')?.trim() ?? '';
+  if (stream === undefined || !/^\d/.test(id)) return null;
   return (
     <Dialog title={`Event ${shortId(id)}`} isDrawer onClose={() => navigate(withQuery({ event: '', view: '' }))}>
       <EventDetail key={id} path={{ stream, id }} />
@@ -32,8 +32,10 @@ export function EventDrawer(): VNode | null {
 }
 
 function EventDetail({ path }: { path: { stream: string; id: string } }): VNode {
-  const query = useQuery([path], (signal) =>
-    dataOf(api.GET('/v1/streams/{stream}/events/{id}', { params: { path }, signal })),
+  const query = useQuery(
+    [path],
+    (signal) => dataOf(api.GET('/v1/streams/{stream}/events/{id}', { params: { path }, signal })),
+    SLOW_POLL_MS,
   );
   return (
     <Loaded query={query}>
@@ -44,7 +46,9 @@ function EventDetail({ path }: { path: { stream: string; id: string } }): VNode 
           <Payload event={event} />
           {event.metadata && (
             <Card title="Metadata">
-              <Facts facts={event.metadata} />
+              <Facts
+                facts={Object.fromEntries(Object.entries(event.metadata).map(([key, text]) => [key, text || '""']))}
+              />
             </Card>
           )}
           <CausationTree stream={path.stream} id={event.id} />
@@ -55,7 +59,7 @@ function EventDetail({ path }: { path: { stream: string; id: string } }): VNode 
 }
 
 function CurrentDelivery({ stream, id, deliverAt }: { stream: string; id: string; deliverAt: string }): VNode {
-  const { data = 'unknown' } = useQuery([stream, id], (signal) => deliveryStateOf(stream, id, signal));
+  const { data = 'unknown' } = useQuery([stream, id], (signal) => deliveryStateOf(stream, id, signal), POLL_MS);
   return <Delivery state={data} deliverAt={deliverAt} />;
 }
 
@@ -80,7 +84,7 @@ function Summary({ stream, event }: { stream: string; event: StoredEvent }): VNo
     <Card title="Details" actions={actions}>
       <Facts
         facts={{
-          Namespace: <code>{event.namespace}</code>,
+          Namespace: event.namespace && <code>{event.namespace}</code>,
           Type: event.type && <TypeBadge type={event.type} />,
           Tags: event.tags && (
             <span class="chips">

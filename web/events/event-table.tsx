@@ -3,6 +3,7 @@ import { href, useRoute, withQuery } from '../state/route.js';
 import { shortId } from '../ui/format.js';
 import { Time } from '../ui/layout.js';
 import { type Column, Table } from '../ui/table.js';
+import { EventAnchor } from './event-anchor.js';
 import type { EventRow } from './event-row.js';
 import { Namespace } from './namespace.js';
 
@@ -36,9 +37,9 @@ export function EventTable({ rows, empty }: { rows: readonly EventRow[]; empty: 
 /** Opens an event of the current stream in the drawer. */
 export function EventLink({ id }: { id: string }): VNode {
   return (
-    <a class="mono event-link" href={withQuery({ event: shortId(id), view: '' })}>
+    <EventAnchor class="mono event-link" href={withQuery({ event: shortId(id), view: '' })}>
       {shortId(id)}
-    </a>
+    </EventAnchor>
   );
 }
 
@@ -46,13 +47,13 @@ export function EventLink({ id }: { id: string }): VNode {
 export function TagLink({ tag }: { tag: string }): VNode {
   const [, stream = ''] = useRoute().segments;
   return (
-    <a
+    <EventAnchor
       class="badge neutral tag"
       href={href(['streams', stream, 'events'], { tag })}
       title={`Events with the tag ${tag}`}
     >
       {tag}
-    </a>
+    </EventAnchor>
   );
 }
 

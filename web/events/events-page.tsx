@@ -6,6 +6,7 @@ import { Segments } from '../ui/button.js';
 import { Empty } from '../ui/feedback.js';
 import { Page } from '../ui/layout.js';
 import { FilterBar } from './filter-bar.js';
+import { FindEventButton } from './find-event-button.js';
 import { LiveEvents } from './live-events.js';
 import { NamespaceTree } from './namespace-tree.js';
 import { ProduceButton } from './produce-button.js';
@@ -36,6 +37,7 @@ export function EventsPage({ stream }: { stream: string }): VNode {
           onChange={setMode}
         />
       )}
+      {mayRead && <FindEventButton stream={stream} />}
       {rights.some('append', stream) && <ProduceButton stream={stream} />}
     </>
   );

@@ -1,6 +1,7 @@
 import type { VNode } from 'preact';
 import { href, useRoute } from '../state/route.js';
 import { entityOf } from './entity.js';
+import { EventAnchor } from './event-anchor.js';
 
 /** Namespaces longer than this may need to be shortened. */
 const SHORT_LENGTH = 20;
@@ -11,10 +12,10 @@ export function Namespace({ name }: { name: string }): VNode | null {
   if (name === '') return null;
   const cut = name.length > SHORT_LENGTH ? name.lastIndexOf('/') : -1;
   return (
-    <a class="namespace-link" href={timelineHref(stream, entityOf(name))} title={name}>
+    <EventAnchor class="namespace-link" href={timelineHref(stream, entityOf(name))} title={name}>
       {cut > 0 && <span class="clip">{name.slice(0, cut)}</span>}
       <span class="clip">{cut > 0 ? name.slice(cut) : name}</span>
-    </a>
+    </EventAnchor>
   );
 }
 

@@ -3,7 +3,7 @@ import { useRights } from '../access/session.js';
 import { api, dataOf } from '../api/client.js';
 import { SLOW_POLL_MS, useQuery } from '../state/query.js';
 import { useRoute, withQuery } from '../state/route.js';
-import { FormButton } from '../ui/dialog.js';
+import { ConfirmButton } from '../ui/dialog.js';
 import { Empty, Loaded } from '../ui/feedback.js';
 import { formatDuration, plural, shortId } from '../ui/format.js';
 import { Card, Page, Time } from '../ui/layout.js';
@@ -111,8 +111,8 @@ function CancelButton({ path }: { path: { stream: string; id: string } }): VNode
     return `Cancelled the delivery of event ${shortId(path.id)}`;
   };
   return (
-    <FormButton label="Cancel delivery" variant="danger" run={cancel} footer={false}>
+    <ConfirmButton label="Cancel delivery" variant="danger" run={cancel} dismiss="Keep delivery">
       <p>Event {shortId(path.id)} stays in the stream, but consumer groups and webhooks will never receive it.</p>
-    </FormButton>
+    </ConfirmButton>
   );
 }

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import type { ReadQuery } from '../api/types.js';
-import { refresh, useQuery } from '../state/query.js';
+import { refresh, SLOW_POLL_MS, useQuery } from '../state/query.js';
 import { href, navigate, useRoute, withQuery } from '../state/route.js';
 import { Button } from '../ui/button.js';
 import { Empty, Loaded } from '../ui/feedback.js';
@@ -30,7 +30,11 @@ async function loadPage(stream: string, query: ReadQuery, signal: AbortSignal) {
 export function TimelinePage({ stream, entity }: { stream: string; entity: string }): VNode {
   const startAfter = useRoute().query.get('after') ?? undefined;
   const glob = [literalGlob(entity), `${literalGlob(entity)}/**`];
-  const query = useQuery([stream, entity, startAfter], (signal) => loadPage(stream, { glob, startAfter }, signal));
+  const query = useQuery(
+    [stream, entity, startAfter],
+    (signal) => loadPage(stream, { glob, startAfter }, signal),
+    SLOW_POLL_MS,
+  );
   const parent = entity.slice(0, Math.max(0, entity.lastIndexOf('/')));
   const actions = (
     <>

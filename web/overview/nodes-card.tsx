@@ -22,8 +22,7 @@ const COLUMNS: readonly Column<ClusterNode>[] = [
   { title: 'Health', cell: (node) => <Status {...healthOf(node)} /> },
   {
     title: 'Leads',
-    cell: (node) =>
-      node.reachable ? `${formatCount(node.ledStreams)} of ${plural(node.streams, 'stream')}` : NO_VALUE,
+    cell: (node) => (node.reachable ? <LedStreams node={node} /> : NO_VALUE),
   },
   {
     title: 'Replica lag',
@@ -49,6 +48,21 @@ export function NodesCard({ nodes }: { nodes: readonly ClusterNode[] }): VNode {
         <Table columns={COLUMNS} rows={nodes} />
       </div>
     </Card>
+  );
+}
+
+function LedStreams({ node: { ledStreams, streams, activity } }: { node: ClusterNode }): VNode {
+  const names = activity?.ledStreamNames ?? [];
+  return (
+    <>
+      {formatCount(ledStreams)} of {plural(streams, 'stream')}
+      {names.length > 0 && (
+        <small class="led-streams">
+          {names.join(', ')}
+          {ledStreams > names.length && ' and others'}
+        </small>
+      )}
+    </>
   );
 }
 

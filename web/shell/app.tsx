@@ -4,6 +4,7 @@ import { LoginPage } from '../access/login-page.js';
 import { Session } from '../access/session.js';
 import { api, connected, dataOf, token } from '../api/client.js';
 import { toApiError } from '../api/error.js';
+import { clearNotices } from '../api/notices.js';
 import type { Identity } from '../api/types.js';
 import { EventDrawer } from '../events/event-drawer.js';
 import { useCluster } from '../overview/cluster.js';
@@ -12,7 +13,8 @@ import { useQuery } from '../state/query.js';
 import { useRoute } from '../state/route.js';
 import { useStore } from '../state/store.js';
 import { useStreams } from '../streams/queries.js';
-import { Banner, Loaded, Toast } from '../ui/feedback.js';
+import { ConfirmDialog } from '../ui/dialog.js';
+import { Banner, Loaded, Messages } from '../ui/feedback.js';
 import { CurrentPage } from './current-page.js';
 import { Sidebar } from './sidebar.js';
 
@@ -62,6 +64,7 @@ function Shell(): VNode {
   useEffect(() => {
     if (shownPath.current === path) return;
     shownPath.current = path;
+    clearNotices();
     scrollTo(0, 0);
     // Arrow keys in the stream selector navigate, and must not lose the focus.
     if (!document.activeElement?.matches('select, main *')) main.current?.focus({ preventScroll: true });
@@ -73,11 +76,12 @@ function Shell(): VNode {
       </button>
       <Sidebar streams={streams.data ?? []} />
       <main ref={main} tabIndex={-1}>
+        <Messages />
         <ConnectionBanner />
         {cluster.data && !cluster.error && <HealthBanners cluster={cluster.data} />}
         <CurrentPage key={path} cluster={cluster} streams={streams} />
         <EventDrawer />
-        <Toast />
+        <ConfirmDialog key={`confirm ${path}`} />
       </main>
     </div>
   );

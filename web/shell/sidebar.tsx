@@ -5,6 +5,7 @@ import { token } from '../api/client.js';
 import type { StreamSummary } from '../api/types.js';
 import { href, navigate, type Route, useRoute } from '../state/route.js';
 import { Icon, type IconName } from '../ui/icon.js';
+import { streamHref, streamPages } from './stream-pages.js';
 import { toggleTheme } from './theme.js';
 
 /** The maximum number of streams in the selector. The others can be found on the Streams page. */
@@ -66,9 +67,6 @@ function StreamItems({ listed }: { listed: readonly string[] }): VNode {
   const recent = useRef('default');
   recent.current = routed ?? recent.current;
   const stream = routed ?? [recent.current, 'default'].find((name) => names.includes(name)) ?? names[0] ?? 'default';
-  const item = (page: string, icon: IconName, label: string): VNode => (
-    <Item to={['streams', stream, page]} icon={icon} label={label} />
-  );
   return (
     <>
       <label class="nav-heading" for="stream">
@@ -77,7 +75,7 @@ function StreamItems({ listed }: { listed: readonly string[] }): VNode {
       <select
         id="stream"
         value={stream}
-        onChange={(event) => navigate(href(['streams', event.currentTarget.value, section]))}
+        onChange={(event) => navigate(streamHref(rights, event.currentTarget.value, section))}
       >
         {[...new Set([...names.slice(0, SELECTABLE_STREAMS), stream])].map((name) => (
           <option key={name} value={name}>
@@ -85,13 +83,9 @@ function StreamItems({ listed }: { listed: readonly string[] }): VNode {
           </option>
         ))}
       </select>
-      {(rights.some('read', stream) || rights.some('append', stream)) && item('events', 'events', 'Events')}
-      {rights.some('read', stream) && item('scheduled', 'clock', 'Scheduled')}
-      {rights.some('read', stream) && item('recurring', 'replay', 'Recurring')}
-      {rights.group('read', stream) && item('groups', 'groups', 'Consumer groups')}
-      {rights.some('read', stream) && item('projections', 'table', 'Projections')}
-      {rights.all('manage', stream) && item('webhooks', 'webhooks', 'Webhooks')}
-      {rights.all('read', stream) && item('settings', 'settings', 'Settings')}
+      {streamPages(rights, stream).map(({ section: page, ...item }) => (
+        <Item key={page} to={['streams', stream, page]} {...item} />
+      ))}
     </>
   );
 }

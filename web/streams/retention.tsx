@@ -3,7 +3,6 @@ import { useState } from 'preact/hooks';
 import { api, dataOf } from '../api/client.js';
 import type { Stream } from '../api/types.js';
 import { refresh } from '../state/query.js';
-import { href } from '../state/route.js';
 import { Button } from '../ui/button.js';
 import { Dialog } from '../ui/dialog.js';
 import { Banner, notify } from '../ui/feedback.js';
@@ -12,6 +11,7 @@ import { Form, type Values } from '../ui/form.js';
 import { BYTE_UNITS, formatBytes, formatCount, formatDuration, plural, shortId, TIME_UNITS } from '../ui/format.js';
 import { Card, Facts } from '../ui/layout.js';
 import { Confirmation } from './confirmation.js';
+import { HoldBanner } from './hold-banner.js';
 
 type Retention = Pick<Stream['settings'], 'maxAgeMs' | 'maxBytes' | 'maxEvents'> & { keepUnfinished?: boolean | null };
 
@@ -115,19 +115,6 @@ export function RetentionCard({
       />
       {retentionHold && <HoldBanner stream={stream} hold={retentionHold} />}
     </Card>
-  );
-}
-
-function HoldBanner({ stream, hold }: { stream: string; hold: NonNullable<Stream['retentionHold']> }): VNode {
-  const { group, eventId, state, events, bytes } = hold;
-  const kept = `${plural(events, 'event')} (${formatBytes(bytes)})`;
-  if (group === null)
-    return <Banner tone="warning">The stream keeps all {kept}, because it has no consumer group.</Banner>;
-  return (
-    <Banner tone="warning">
-      Consumer group <a href={href(['streams', stream, 'groups', group])}>{group}</a> keeps {kept}, because event{' '}
-      {shortId(eventId ?? '')} is {state}. Finish or drop that job, or delete the consumer group.
-    </Banner>
   );
 }
 

@@ -43,7 +43,7 @@ export function SettingsPage({ stream }: { stream: string }): VNode {
         {(info) => (
           <>
             <div class="stats">
-              <Stat label="Events" value={formatCount(info.events)} />
+              <Stat label="Events" value={formatCount(info.events)} note="including erased events" />
               <Stat label="Size" value={formatBytes(info.storedBytes)} />
               <Stat label="First id" value={shortId(info.firstId ?? NO_VALUE)} />
               <Stat label="Last id" value={shortId(info.lastId ?? NO_VALUE)} />

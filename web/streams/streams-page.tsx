@@ -3,6 +3,7 @@ import { useContext } from 'preact/hooks';
 import { Session, useRights } from '../access/session.js';
 import { api } from '../api/client.js';
 import type { Stream, StreamSummary } from '../api/types.js';
+import { streamHref } from '../shell/stream-pages.js';
 import { type Query, SLOW_POLL_MS, useQuery } from '../state/query.js';
 import { href, navigate, useRoute, withQuery } from '../state/route.js';
 import { FormButton } from '../ui/dialog.js';
@@ -21,7 +22,7 @@ const PAGE_SIZE = 20;
 type Row = StreamSummary & { readonly info?: Stream | null };
 
 const COLUMNS: readonly Column<Row>[] = [
-  { title: 'Name', class: 'lead', cell: ({ name }) => <a href={href(['streams', name, 'events'])}>{name}</a> },
+  { title: 'Name', class: 'lead', cell: ({ name }) => <StreamLink name={name} /> },
   { title: 'Leader', cell: ({ info }) => (info === undefined ? NO_VALUE : <Leader info={info} />) },
   { title: 'Replicas', cell: ({ actorIds }) => `${actorIds.length === 1 ? 'Node' : 'Nodes'} ${actorIds.join(', ')}` },
   { title: 'Retention', cell: ({ info }) => (info ? describeRetention(info.settings) : NO_VALUE) },
@@ -68,6 +69,7 @@ function StreamList({ all }: { all: readonly StreamSummary[] }): VNode {
   return (
     <Card
       title={plural(matching.length, 'stream')}
+      subtitle="The numbers of events include erased ones."
       actions={
         <input
           type="search"
@@ -91,6 +93,10 @@ function StreamList({ all }: { all: readonly StreamSummary[] }): VNode {
       />
     </Card>
   );
+}
+
+function StreamLink({ name }: { name: string }): VNode {
+  return <a href={streamHref(useRights(), name)}>{name}</a>;
 }
 
 function Leader({ info }: { info: Stream | null }): VNode {

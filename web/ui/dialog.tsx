@@ -1,9 +1,11 @@
 import type { ComponentChildren, VNode } from 'preact';
-import { useLayoutEffect, useRef, useState } from 'preact/hooks';
+import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { toApiError } from '../api/error.js';
+import { addNotice, clearNotices } from '../api/notices.js';
 import { refresh } from '../state/query.js';
+import { Store, useStore } from '../state/store.js';
 import { Button, type ButtonProps } from './button.js';
-import { notify } from './feedback.js';
+import { Messages, notify, openDialogs } from './feedback.js';
 import { Form, type Values } from './form.js';
 
 interface DialogProps {
@@ -16,12 +18,17 @@ interface DialogProps {
 /** The native element traps the focus, restores it, and closes on Escape. */
 export function Dialog({ title, isDrawer, onClose, children }: DialogProps): VNode {
   const ref = useRef<HTMLDialogElement>(null);
+  const id = useId();
   useLayoutEffect(() => {
     const dialog = ref.current;
     dialog?.showModal();
     dialog?.querySelector<HTMLElement>('input:not([readonly]), select, textarea')?.focus();
-    return () => dialog?.close();
-  }, []);
+    openDialogs.set([...openDialogs.value, id]);
+    return () => {
+      dialog?.close();
+      openDialogs.set(openDialogs.value.filter((each) => each !== id));
+    };
+  }, [id]);
   return (
     <dialog
       ref={ref}
@@ -34,7 +41,10 @@ export function Dialog({ title, isDrawer, onClose, children }: DialogProps): VNo
         <h2>{title}</h2>
         <Button label="Close" icon="close" variant="icon-only" onClick={onClose} />
       </header>
-      <div class="dialog-body">{children}</div>
+      <div class="dialog-body">
+        <Messages dialog={id} />
+        {children}
+      </div>
     </dialog>
   );
 }
@@ -47,46 +57,83 @@ interface FormButtonProps extends ButtonProps {
    * Submits the form. A string result closes the dialog and appears as a notification. An element replaces the form.
    */
   readonly run: (values: Values) => Promise<string | VNode>;
+  /** The label of the button that closes the dialog. */
+  readonly dismiss?: string;
+  /** Replaces that button. */
   readonly footer?: ComponentChildren;
   readonly children: ComponentChildren;
 }
 
-/** A button that opens a form in a dialog. */
-export function FormButton({ title, submit, canSubmit, run, footer, children, ...button }: FormButtonProps): VNode {
-  const [state, setState] = useState<'closed' | 'form' | VNode>('closed');
-  const close = (): void => setState('closed');
+function FormDialog({ form, onClose }: { form: FormButtonProps; onClose: () => void }): VNode {
+  const { label, variant, title = label, submit = label, dismiss = 'Cancel', canSubmit, run, footer, children } = form;
+  const [outcome, setOutcome] = useState<VNode>();
   const onSubmit = async (values: Values): Promise<void> => {
     const result = await run(values).finally(refresh);
-    if (typeof result === 'string') notify(result);
-    setState(typeof result === 'string' ? 'closed' : result);
+    if (typeof result !== 'string') return setOutcome(result);
+    notify(result);
+    onClose();
   };
   return (
-    <>
-      <Button {...button} onClick={() => setState('form')} />
-      {state !== 'closed' && (
-        <Dialog title={title ?? button.label} onClose={close}>
-          {state === 'form' ? (
-            <Form
-              submit={submit ?? button.label}
-              canSubmit={canSubmit}
-              isDangerous={button.variant === 'danger'}
-              onSubmit={onSubmit}
-              footer={footer ?? <Button label="Cancel" onClick={close} />}
-            >
-              {children}
-            </Form>
-          ) : (
-            <>
-              {state}
-              <footer class="actions">
-                <Button label="Done" variant="primary" onClick={close} />
-              </footer>
-            </>
-          )}
-        </Dialog>
+    <Dialog title={title} onClose={onClose}>
+      {outcome === undefined ? (
+        <Form
+          submit={submit}
+          canSubmit={canSubmit}
+          isDangerous={variant === 'danger'}
+          onSubmit={onSubmit}
+          footer={footer ?? <Button label={dismiss} onClick={onClose} />}
+        >
+          {children}
+        </Form>
+      ) : (
+        <>
+          {outcome}
+          <footer class="actions">
+            <Button label="Done" variant="primary" onClick={onClose} />
+          </footer>
+        </>
       )}
+    </Dialog>
+  );
+}
+
+function Opener({ form: { label, icon, variant, disabled }, open }: { form: ButtonProps; open: () => void }): VNode {
+  const onClick = (): void => {
+    clearNotices();
+    open();
+  };
+  return <Button {...{ label, icon, variant, disabled, onClick }} />;
+}
+
+/** A button that opens a form in a dialog. */
+export function FormButton(form: FormButtonProps): VNode {
+  const [isOpen, setOpen] = useState(false);
+  return (
+    <>
+      <Opener form={form} open={() => setOpen(true)} />
+      {isOpen && <FormDialog form={form} onClose={() => setOpen(false)} />}
     </>
   );
+}
+
+const confirmation = new Store<FormButtonProps | undefined>(undefined);
+
+/**
+ * A {@link FormButton} for something that can change while the user reads the dialog, such as a job. The dialog keeps
+ * the subject that it was opened for, even if the button leaves the page.
+ */
+export function ConfirmButton(form: Omit<FormButtonProps, 'canSubmit'>): VNode {
+  return <Opener form={form} open={() => confirmation.set(form)} />;
+}
+
+/** Shows the dialog of a {@link ConfirmButton}. It closes when this element leaves the page. */
+export function ConfirmDialog(): VNode | null {
+  const form = useStore(confirmation);
+  useLayoutEffect(() => () => confirmation.set(undefined), []);
+  const close = (): void => {
+    if (confirmation.value === form) confirmation.set(undefined);
+  };
+  return form ? <FormDialog form={form} onClose={close} /> : null;
 }
 
 /** A button for a change that needs no confirmation. `run` resolves with the notification. */
@@ -95,7 +142,7 @@ export function ActionButton({ run, ...button }: ButtonProps & { run: () => Prom
   const act = async (): Promise<void> => {
     if (isBusy.current) return;
     isBusy.current = true;
-    await run().then(notify, (error) => notify(toApiError(error).message, 'warning'));
+    await run().then(notify, (error) => addNotice('bad', toApiError(error).message));
     isBusy.current = false;
     refresh();
   };

@@ -1,8 +1,9 @@
 import type { ComponentChildren, VNode } from 'preact';
-import { useEffect } from 'preact/hooks';
 import { connected } from '../api/client.js';
+import { clearNotices, notices } from '../api/notices.js';
 import type { Query } from '../state/query.js';
 import { Store, useStore } from '../state/store.js';
+import { Button } from './button.js';
 import { Icon, type IconName } from './icon.js';
 import type { Tone } from './layout.js';
 
@@ -59,26 +60,46 @@ export function Loaded<Data>({
 }
 
 const TOAST_MS = 6000;
-const toast = new Store<{ readonly text: string; readonly icon: IconName } | undefined>(undefined);
+const toast = new Store<{ readonly text: string } | undefined>(undefined);
+let toastTimer: number | undefined;
 
-export function notify(text: string, icon: IconName = 'check'): void {
-  toast.set({ text, icon });
+/** Confirms an action. */
+export function notify(text: string): void {
+  toast.set({ text });
+  clearTimeout(toastTimer);
+  toastTimer = setTimeout(() => toast.set(undefined), TOAST_MS);
 }
 
-export function Toast(): VNode {
-  const shown = useStore(toast);
-  useEffect(() => {
-    const timer = shown && setTimeout(() => toast.set(undefined), TOAST_MS);
-    return () => clearTimeout(timer);
-  }, [shown]);
+/** The ids of the open dialogs. The last one is on top, and makes the rest of the page inert. */
+export const openDialogs = new Store<readonly string[]>([]);
+
+/** The results of actions. The page and every dialog have this element, and only the one on top shows them. */
+export function Messages({ dialog }: { dialog?: string }): VNode {
+  const isOnTop = useStore(openDialogs).at(-1) === dialog;
+  const confirmation = useStore(toast);
+  const shown = useStore(notices);
   return (
-    <div role="status">
-      {shown && (
-        <p class="toast">
-          <Icon name={shown.icon} />
-          {shown.text}
-        </p>
+    <>
+      {isOnTop && shown.length > 0 && (
+        <div class="notices">
+          <div>
+            {shown.map(({ tone, text }) => (
+              <Banner key={text} tone={tone}>
+                {text}
+              </Banner>
+            ))}
+          </div>
+          <Button label="Dismiss" icon="close" variant="icon-only" onClick={clearNotices} />
+        </div>
       )}
-    </div>
+      <div class="toast-region" role="status">
+        {isOnTop && confirmation && (
+          <p class="toast">
+            <Icon name="check" />
+            {confirmation.text}
+          </p>
+        )}
+      </div>
+    </>
   );
 }

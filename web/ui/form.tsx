@@ -1,6 +1,7 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { toApiError } from '../api/error.js';
+import { addNotice } from '../api/notices.js';
 import { Banner } from './feedback.js';
 
 /** The values of a form, by field name. */
@@ -17,6 +18,13 @@ export class Values {
 
   optional(name: string): string | undefined {
     return this.text(name).trim() || undefined;
+  }
+
+  /** An event id, without the spaces that pasting adds. It becomes part of a path, so it cannot be empty or dots. */
+  id(name: string): string {
+    const id = this.text(name).trim();
+    if (!/^\d/.test(id)) throw new Error(`"${id}" is not an event id. Enter one such as 12345.1.`);
+    return id;
   }
 
   all(name: string): string[] {
@@ -78,9 +86,11 @@ export function Form({ submit, canSubmit = true, isDangerous, onSubmit, footer, 
         event.preventDefault();
         if (state === 'busy') return;
         setState('busy');
-        onSubmit(new Values(event.currentTarget)).then(
+        const form = event.currentTarget;
+        onSubmit(new Values(form)).then(
           () => setState('idle'),
-          (error) => setState(toApiError(error)),
+          // The user may have closed the dialog meanwhile.
+          (error) => (form.isConnected ? setState(toApiError(error)) : addNotice('bad', toApiError(error).message)),
         );
       }}
     >

@@ -55,9 +55,9 @@ export function Stat({ label, value, note }: { label: string; value: ComponentCh
   );
 }
 
-/** A list of labelled values. Undefined values are omitted. */
+/** A list of labelled values. Rows without a value are omitted. */
 export function Facts({ facts }: { facts: Readonly<Record<string, ComponentChildren>> }): VNode {
-  const shown = Object.entries(facts).filter(([, value]) => value !== undefined);
+  const shown = Object.entries(facts).filter(([, value]) => Boolean(value) || value === 0);
   return (
     <dl class="facts">
       {shown.map(([label, value]) => (

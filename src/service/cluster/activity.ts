@@ -32,9 +32,16 @@ interface Sample {
   readonly followerLag: ReadonlyMap<ActorId, number>;
 }
 
+interface NodeActivity extends NodeCounters {
+  readonly actorId: ActorId;
+  readonly replicaLag: number;
+  /** The first few of the streams that the node leads. */
+  readonly ledStreamNames: readonly string[];
+}
+
 export interface ClusterActivity {
   /** The members that responded. */
-  readonly nodes: readonly (NodeCounters & { readonly actorId: ActorId; readonly replicaLag: number })[];
+  readonly nodes: readonly NodeActivity[];
   /** Streams without a leader or a reachable majority, and the names of the first few. */
   readonly unavailableStreams: { readonly count: number; readonly names: readonly string[] };
 }
@@ -68,8 +75,10 @@ export class ActivityUseCases {
     await Promise.all(view.members.map(({ actor }) => ask(actor)));
     const led = new Set([...samples.values()].flatMap(({ ledGroups }) => ledGroups));
     const unavailable = streams.filter((entry) => entry.restoredBy === undefined && !led.has(entry.group));
-    const nodes = [...samples].map(([actorId, { counters }]) => ({
+    const names = new Map(streams.map(({ group, name }) => [group, name]));
+    const nodes = [...samples].map(([actorId, { counters, ledGroups }]) => ({
       actorId,
+      ledStreamNames: ledGroups.flatMap((group) => names.get(group) ?? []).slice(0, LIMITS.activityStreamNames),
       replicaLag: [...samples.values()].reduce((sum, { followerLag }) => sum + (followerLag.get(actorId) ?? 0), 0),
       ...counters,
     }));

@@ -15,7 +15,7 @@ const SERIOUS_VIOLATIONS = `async (options) =>
   .flatMap(({ id, nodes }) => nodes.map(({ html, failureSummary }) => id + ': ' + html + ' ' + failureSummary))`;
 
 export const DESKTOP = { width: 1440, height: 900 };
-export const PHONE = { width: 400, height: 800 };
+export const PHONE = { width: 390, height: 800 };
 
 export function consoleUrl({ port, keys }: ClusterNode): string {
   return `${keys.length > 0 ? 'https' : 'http'}://127.0.0.1:${port + 1000}/`;
@@ -133,7 +133,7 @@ export class Tab {
     );
   }
 
-  /** Runs axe-core on the light theme at full width and on the dark theme at 400 px, where nothing may overflow. */
+  /** Runs axe-core on the light theme at full width and on the dark theme on a phone, which needs large buttons. */
   async checkAccessibility(): Promise<void> {
     const { page } = this;
     if (!(await page.evaluate('"axe" in window'))) await page.evaluate(`${AXE};0`);

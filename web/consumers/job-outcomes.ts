@@ -1,0 +1,29 @@
+import { api, dataOf } from '../api/client.js';
+import { toApiError } from '../api/error.js';
+import type { JobInfo, Named } from '../api/types.js';
+import { plural, shortId } from '../ui/format.js';
+
+const DESCRIBED_JOBS = 5;
+
+export function loadJob(path: Named, id: string, signal?: AbortSignal): Promise<JobInfo> {
+  return dataOf(api.GET('/v1/streams/{stream}/groups/{name}/jobs/{id}', { params: { path: { ...path, id } }, signal }));
+}
+
+/** Reports an action that affected `count` of the jobs `ids`. The others changed after they were shown. */
+export async function outcomeOf(verb: string, count: number, path: Named, ids: readonly string[]): Promise<string> {
+  if (count >= ids.length) return `${verb} ${plural(count, 'event')}`;
+  const states = await Promise.all(ids.slice(0, DESCRIBED_JOBS).map((id) => stateText(path, id)));
+  const done = count === 0 ? 'Nothing was changed' : `${verb} ${count} of ${plural(ids.length, 'event')}`;
+  const changed = ids.length === 1 ? 'the job' : plural(ids.length - count, 'job');
+  return `${done}, because ${changed} changed meanwhile. ${states.join(' ')}`;
+}
+
+async function stateText(path: Named, id: string): Promise<string> {
+  try {
+    const { state } = await loadJob(path, id);
+    return `Job ${shortId(id)} is ${state === 'parked' ? 'parked again' : state}.`;
+  } catch (cause) {
+    const { code, message } = toApiError(cause);
+    return code === 'NOT_FOUND' ? `Job ${shortId(id)} no longer exists.` : `Job ${shortId(id)}: ${message}.`;
+  }
+}

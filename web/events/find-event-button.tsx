@@ -1,0 +1,21 @@
+import type { VNode } from 'preact';
+import { api, dataOf } from '../api/client.js';
+import { navigate, withQuery } from '../state/route.js';
+import { FormButton } from '../ui/dialog.js';
+import { TextField } from '../ui/fields.js';
+import type { Values } from '../ui/form.js';
+import { shortId } from '../ui/format.js';
+
+export function FindEventButton({ stream }: { stream: string }): VNode {
+  const find = async (values: Values): Promise<string> => {
+    const params = { path: { stream, id: values.id('id') } };
+    const id = shortId((await dataOf(api.GET('/v1/streams/{stream}/events/{id}', { params }))).id);
+    navigate(withQuery({ event: id, view: '' }));
+    return `Found event ${id}`;
+  };
+  return (
+    <FormButton label="Find event" submit="Find" icon="search" run={find}>
+      <TextField label="Event id" name="id" placeholder="12345.1" required />
+    </FormButton>
+  );
+}

@@ -1,0 +1,31 @@
+import type { Rights } from '../access/session.js';
+import { href } from '../state/route.js';
+import type { IconName } from '../ui/icon.js';
+
+interface StreamPage {
+  readonly section: string;
+  readonly icon: IconName;
+  readonly label: string;
+}
+
+/** The pages of a stream that the user may open, in the order of the menu. */
+export function streamPages(rights: Rights, stream: string): StreamPage[] {
+  const mayRead = rights.some('read', stream);
+  const pages: (StreamPage | false)[] = [
+    (mayRead || rights.some('append', stream)) && { section: 'events', icon: 'events', label: 'Events' },
+    mayRead && { section: 'scheduled', icon: 'clock', label: 'Scheduled' },
+    mayRead && { section: 'recurring', icon: 'replay', label: 'Recurring' },
+    rights.group('read', stream) && { section: 'groups', icon: 'groups', label: 'Consumer groups' },
+    mayRead && { section: 'projections', icon: 'table', label: 'Projections' },
+    rights.all('manage', stream) && { section: 'webhooks', icon: 'webhooks', label: 'Webhooks' },
+    rights.all('read', stream) && { section: 'settings', icon: 'settings', label: 'Settings' },
+  ];
+  return pages.filter((page) => page !== false);
+}
+
+/** Links to the preferred page if the user may open it, and otherwise to the first one that they may. */
+export function streamHref(rights: Rights, stream: string, preferred = 'events'): string {
+  const pages = streamPages(rights, stream);
+  const page = pages.find(({ section }) => section === preferred) ?? pages[0];
+  return href(['streams', stream, page?.section ?? preferred]);
+}

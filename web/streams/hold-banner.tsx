@@ -1,0 +1,53 @@
+import type { VNode } from 'preact';
+import type { JobInfo, Stream } from '../api/types.js';
+import { loadJob } from '../consumers/job-outcomes.js';
+import { POLL_MS, useQuery } from '../state/query.js';
+import { href } from '../state/route.js';
+import { Banner } from '../ui/feedback.js';
+import { formatBytes, plural, shortId } from '../ui/format.js';
+
+type Hold = NonNullable<Stream['retentionHold']>;
+
+const CAUSES: Readonly<Record<string, string>> = {
+  waiting: 'is waiting for a consumer. Start one, or cancel the job.',
+  running: 'is running. Let its handler finish, or cancel the job.',
+  retrying: 'keeps failing. Fix its handler, or park or cancel the job.',
+  declined: 'was declined. Start a consumer that knows it, or park or cancel the job.',
+  postponed: 'is postponed. Retry it now, or park or cancel it.',
+  paused: 'is waiting while the consumer group is paused. Resume the consumer group.',
+  'rate-limit': "is waiting for the consumer group's rate limit. Raise the limit, or cancel the job.",
+  parked: 'is parked. Replay or drop it.',
+  missed: 'was missed. Replay or drop the missed events.',
+  unsettled: 'is unfinished. Let a consumer finish it, or cancel it.',
+  replaying: 'is being replayed. Let a consumer finish it, or cancel it.',
+};
+
+/** The job's own state is more exact than the hold's, but it can be loading or unavailable. */
+function causeOf(state: string, job: JobInfo | undefined): string {
+  return CAUSES[job?.reason ?? ''] ?? CAUSES[job?.state ?? ''] ?? CAUSES[state] ?? `is ${state}.`;
+}
+
+/** Explains why retention keeps events beyond the stream's limits. */
+export function HoldBanner({ stream, hold }: { stream: string; hold: Hold }): VNode {
+  const { group: name, eventId: id, state, events, bytes } = hold;
+  const { data: job } = useQuery(
+    [stream, name, id],
+    async (signal) => (name === null || id === null ? undefined : loadJob({ stream, name }, id, signal)),
+    POLL_MS,
+  );
+  const kept = `${plural(events, 'event')} (${formatBytes(bytes)})`;
+  if (name === null || id === null || state === null)
+    return (
+      <Banner tone="warning">
+        The stream keeps all {kept} for its first consumer group.{' '}
+        <a href={href(['streams', stream, 'groups'])}>Create one</a>, or change how unfinished jobs are kept.
+      </Banner>
+    );
+  const page = ['streams', stream, 'groups', name];
+  return (
+    <Banner tone="warning">
+      Consumer group <a href={href(page)}>{name}</a> keeps {kept}, because{' '}
+      <a href={href(page, { job: shortId(id) })}>job {shortId(id)}</a> {causeOf(state, job)}
+    </Banner>
+  );
+}
