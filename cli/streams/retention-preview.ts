@@ -15,8 +15,13 @@ export function previewText(stream: string, preview: RetentionPreview): string {
       ? `1 event (${firstDeletedId})`
       : `${deletedEvents} events (${firstDeletedId} to ${lastDeletedId})`;
   const deferred = deferredEvents === 0 ? '' : `. A pending scheduled event delays the deletion of ${deferredEvents}`;
+  const losses = preview.lostJobs.map(({ group, count, isComplete, ids }) => {
+    const jobs = `${isComplete ? '' : 'at least '}${count} unfinished ${count === 1 ? 'job' : 'jobs'}`;
+    return `Consumer group ${group} would lose ${jobs}: ${ids.join(', ')}${count > ids.length ? ', ...' : ''}\n`;
+  });
   return (
     `Would permanently delete ${deleted} from stream ${stream}, and keep ${retainedEvents}${deferred}\n` +
+    losses.join('') +
     'Aggregates, conditions and new projections then fail, unless they or the stream have --history partial'
   );
 }

@@ -20,6 +20,7 @@ import {
 import { type Applied, LogSizes } from './base/log-sizes.js';
 import { DEFAULT_GROUP, firstOf, indexFrom } from './base/stream-group.js';
 import { Capacity } from './capacity.js';
+import type { LostJobs } from './consumers/backlog/lost-jobs.js';
 import type { Release } from './consumers/backlog/released-jobs.js';
 import type { Consumers } from './consumers/consumers.js';
 import type { BackupHold, StreamOptions } from './context/stream-options.js';
@@ -30,7 +31,7 @@ interface Removal {
   firstToKeep(wanted: number): Promise<number>;
   /** The oldest pending scheduled event before `wanted`, if any. It does not report that retention is held. */
   oldestPendingBelow(wanted: number): Promise<number | undefined>;
-  readonly consumers: Pick<Consumers, 'unfinished' | 'moves' | 'holders' | 'requireNoLoss'>;
+  readonly consumers: Pick<Consumers, 'unfinished' | 'moves' | 'holders' | 'requireNoLoss' | 'lostJobs'>;
   removeBefore(begin: LogBeginContent, basis: RemovalBasis): Promise<void>;
 }
 
@@ -42,6 +43,7 @@ interface PlannedRemoval {
   /** How many of the deleted events a pending scheduled event holds back for now. */
   readonly deferredEvents: number;
   readonly retainedEvents: number;
+  readonly lostJobs: LostJobs[];
 }
 
 /**
@@ -130,10 +132,13 @@ export class Retention {
     const unchanged = LIMIT_NAMES.filter((name) => !endsHold && after[name] === before?.[name]);
     const settings = { ...after, ...Object.fromEntries(unchanged.map((name) => [name, undefined])) };
     let wanted = await this.firstWithinLimits(settings, applied);
+    let moved: readonly string[] = [];
     if (waitsForJobs(after) && wanted > firstCounter) {
       const check = { settings, wanted, applied, limitMs: Number.POSITIVE_INFINITY };
       const { firstToKeep } = await this.holds.allowance(check, rethrow);
-      wanted = (await this.holds.planMove(check, firstToKeep))?.firstToKeep ?? firstToKeep;
+      const move = await this.holds.planMove(check, firstToKeep);
+      wanted = move?.firstToKeep ?? firstToKeep;
+      moved = move?.groups ?? [];
     }
     const firstKept = Math.max(firstCounter, wanted);
     return {
@@ -142,6 +147,7 @@ export class Retention {
       deletedEvents: ancestry.count(firstCounter, firstKept - 1),
       deferredEvents: ancestry.count((await this.removal.oldestPendingBelow(firstKept)) ?? firstKept, firstKept - 1),
       retainedEvents: ancestry.count(firstKept, nextCounter - 1),
+      lostJobs: firstKept > firstCounter ? await this.removal.consumers.lostJobs(firstKept, moved) : [],
     };
   }
 

@@ -14,6 +14,7 @@ import { Card, Facts, Page } from '../ui/layout.js';
 import { type Column, Table } from '../ui/table.js';
 import { JobsCard } from './jobs-card.js';
 import { LimitFields, limitsOf } from './limit-fields.js';
+import { LossCheckbox, lossOf } from './loss-checkbox.js';
 import { MissedCard } from './missed-card.js';
 import { ParkedCard } from './parked-card.js';
 import { GroupStatus, orderOf, ProgressStats } from './progress.js';
@@ -143,11 +144,11 @@ function GroupActions({ path, paused }: { path: Named; paused: boolean }): VNode
     return `${paused ? 'Resumed' : 'Paused'} ${path.name}`;
   };
   const reset = async (values: Values): Promise<string> => {
-    await api.POST(`${GROUP}/reset`, { params, body: startOf(values) });
+    await api.POST(`${GROUP}/reset`, { params: { path, query: lossOf(values) }, body: startOf(values) });
     return `Reset ${path.name}`;
   };
-  const remove = async (): Promise<string> => {
-    await api.DELETE(GROUP, { params });
+  const remove = async (values: Values): Promise<string> => {
+    await api.DELETE(GROUP, { params: { path, query: lossOf(values) } });
     navigate(href(['streams', path.stream, 'groups']));
     return `Deleted consumer group ${path.name}`;
   };
@@ -157,12 +158,14 @@ function GroupActions({ path, paused }: { path: Named; paused: boolean }): VNode
       <FormButton label="Reset" title={`Reset ${path.name}`} icon="replay" run={reset}>
         <p>Events after the new position are delivered again. Unprocessed events before it are skipped.</p>
         <StartFields />
+        <LossCheckbox />
       </FormButton>
       <FormButton label="Delete" title={`Delete ${path.name}`} variant="danger" run={remove}>
         <p>
           This permanently deletes the group, its position and any webhook of the same name. Its events stay in the
           stream.
         </p>
+        <LossCheckbox />
       </FormButton>
     </>
   );

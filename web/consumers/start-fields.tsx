@@ -27,7 +27,7 @@ export function StartFields({ prefersNow }: { prefersNow?: boolean }): VNode {
 export function startOf(values: Values): { fromNow?: boolean; since?: string; startAfter?: string } {
   return {
     fromNow: values.text('start') === 'now',
-    since: values.all('since')[0],
-    startAfter: values.all('startAfter')[0],
+    since: values.all('since')[0]?.trim(),
+    startAfter: values.all('startAfter')[0]?.trim(),
   };
 }

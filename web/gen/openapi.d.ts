@@ -1837,6 +1837,12 @@ export interface operations {
                         lastDeletedId: string | null;
                         deferredEvents: number;
                         retainedEvents: number;
+                        lostJobs: {
+                            group: string;
+                            count: number;
+                            isComplete: boolean;
+                            ids: string[];
+                        }[];
                     };
                 };
             };
@@ -6029,6 +6035,7 @@ export interface operations {
                                 count: number;
                             }[];
                             replicaLag: number;
+                            ledStreamNames: string[];
                             diskFreeBytes: number;
                             diskMinFreeBytes: number;
                         }[];

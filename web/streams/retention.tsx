@@ -119,18 +119,30 @@ export function RetentionCard({
 }
 
 /** Describes the events that new limits would delete. Undefined if there are none. */
-async function deletionWarning(stream: string, body: Retention): Promise<string | undefined> {
+async function deletionWarning(stream: string, body: Retention): Promise<VNode | undefined> {
   if ((body.maxAgeMs ?? body.maxBytes ?? body.maxEvents) === null) return undefined;
-  const { deletedEvents, lastDeletedId, deferredEvents, retainedEvents } = await dataOf(
+  const { deletedEvents, lastDeletedId, deferredEvents, retainedEvents, lostJobs } = await dataOf(
     api.POST('/v1/streams/{stream}/retention/preview', { params: { path: { stream } }, body }),
   );
   if (lastDeletedId === null) return undefined;
   const deferred =
     deferredEvents === 0 ? '' : ` A pending scheduled event delays the deletion of ${formatCount(deferredEvents)}.`;
   return (
-    `This permanently deletes ${plural(deletedEvents, 'event')} from stream ${stream}, ` +
-    `up to id ${shortId(lastDeletedId)}, and keeps ${plural(retainedEvents, 'event')}.${deferred} ` +
-    'Aggregates, conditions and new projections then fail, unless their history or that of the stream is "partial".'
+    <>
+      <Banner tone="warning">
+        This permanently deletes {plural(deletedEvents, 'event')} from stream {stream}, up to id{' '}
+        {shortId(lastDeletedId)}, and keeps {plural(retainedEvents, 'event')}. Both numbers include erased events.
+        {deferred} Aggregates, conditions and new projections then fail, unless their history or that of the stream is
+        "partial".
+      </Banner>
+      {lostJobs.map(({ group, count, isComplete, ids }) => (
+        <Banner key={group} tone="bad">
+          Consumer group <strong>{group}</strong> loses {!isComplete && 'at least '}
+          {plural(count, 'unfinished job')}: {ids.map(shortId).join(', ')}
+          {count > ids.length && ' and others'}.
+        </Banner>
+      ))}
+    </>
   );
 }
 
@@ -143,7 +155,7 @@ function RetentionDialog({
   current: Retention;
   onClose: () => void;
 }): VNode {
-  const [pending, setPending] = useState<{ readonly limits: Retention; readonly warning: string }>();
+  const [pending, setPending] = useState<{ readonly limits: Retention; readonly warning: VNode }>();
   const [typed, setTyped] = useState('');
   const save = async (body: Retention): Promise<void> => {
     await api.PATCH('/v1/streams/{stream}', { params: { path: { stream } }, body }).finally(refresh);
@@ -172,7 +184,7 @@ function RetentionDialog({
         onSubmit={() => save(pending.limits)}
         footer={cancel}
       >
-        <Banner tone="warning">{pending.warning}</Banner>
+        {pending.warning}
         <Facts
           facts={{ 'Current limits': describeRetention(current), 'New limits': describeRetention(pending.limits) }}
         />

@@ -2,6 +2,7 @@ import type { VNode } from 'preact';
 import { api, dataOf } from '../api/client.js';
 import type { Named, Webhook } from '../api/types.js';
 import { JobsCard } from '../consumers/jobs-card.js';
+import { LossCheckbox, lossOf } from '../consumers/loss-checkbox.js';
 import { ParkedCard } from '../consumers/parked-card.js';
 import { orderOf, ProgressStats } from '../consumers/progress.js';
 import { POLL_MS, useQuery } from '../state/query.js';
@@ -63,8 +64,8 @@ function WebhookActions({ path, webhook: { url, pausedFor } }: Props): VNode {
     await api.POST(pausedFor ? `${WEBHOOK}/resume` : `${WEBHOOK}/pause`, { params });
     return `${pausedFor ? 'Resumed' : 'Paused'} ${path.name}`;
   };
-  const remove = async (): Promise<string> => {
-    await api.DELETE(WEBHOOK, { params });
+  const remove = async (values: Values): Promise<string> => {
+    await api.DELETE(WEBHOOK, { params: { path, query: lossOf(values) } });
     navigate(href(['streams', path.stream, 'webhooks']));
     return `Deleted webhook ${path.name}`;
   };
@@ -78,6 +79,7 @@ function WebhookActions({ path, webhook: { url, pausedFor } }: Props): VNode {
       <ActionButton label={pausedFor ? 'Resume' : 'Pause'} icon={pausedFor ? 'play' : 'pause'} run={toggle} />
       <FormButton label="Delete" title={`Delete ${path.name}`} variant="danger" run={remove}>
         <p>This permanently deletes the webhook, its secret and its position.</p>
+        <LossCheckbox />
       </FormButton>
     </>
   );

@@ -81,7 +81,7 @@ export interface SetStreamOptions extends CallOptions {
 
 /** The effect that a change of retention limits would have on the stream's current events. */
 export interface RetentionPreview {
-  /** The number of events that the changed limits would delete. */
+  /** The number of events that the changed limits would delete. All counts of events include erased ones. */
   readonly deletedEvents: number;
   /** Null if no event would be deleted. */
   readonly firstDeletedId: string | null;
@@ -90,6 +90,15 @@ export interface RetentionPreview {
   readonly deferredEvents: number;
   /** The number of events that would remain afterwards. */
   readonly retainedEvents: number;
+  /** The consumer groups and webhooks that would lose unfinished jobs. */
+  readonly lostJobs: readonly {
+    readonly group: string;
+    readonly count: number;
+    /** If false, `count` is a lower bound. */
+    readonly isComplete: boolean;
+    /** The ids of the first few jobs. */
+    readonly ids: readonly string[];
+  }[];
 }
 
 /** A stream's state according to the responding node. */

@@ -197,11 +197,19 @@ export const STREAM = object(
 );
 
 export const RETENTION_PREVIEW = object({
-  deletedEvents: count('events that the changed limits would delete'),
+  deletedEvents: count('events that the changed limits would delete, including erased ones'),
   firstDeletedId: TEXT_OR_NONE,
   lastDeletedId: TEXT_OR_NONE,
   deferredEvents: count('how many of them stay until a pending scheduled event is due or cancelled'),
   retainedEvents: count('events that would remain afterwards'),
+  lostJobs: listOf(
+    object({
+      group: TEXT,
+      count: count('unfinished jobs; a lower bound unless isComplete'),
+      isComplete: FLAG,
+      ids: listOf(ID),
+    }),
+  ),
 });
 
 export const NAMESPACE = object({ namespace: TEXT, count: COUNT, firstId: ID, lastId: ID });

@@ -16,6 +16,7 @@ const NODE = object({
   eventsOut: { type: 'integer', description: 'events returned by reads since the start' },
   appendLatency: { ...listOf(BUCKET), description: 'cumulative histogram of the time to commit a batch' },
   replicaLag: { type: 'integer', description: 'committed log entries that the node lacks, across all streams' },
+  ledStreamNames: { ...listOf({ type: 'string' }), description: 'the first few of the streams that the node leads' },
   diskFreeBytes: { type: 'integer' },
   diskMinFreeBytes: { type: 'integer', description: 'free space below which new events are rejected' },
 });
@@ -41,6 +42,7 @@ export function activityRoutes({ activity }: Service): Route[] {
           nodes: nodes.map((node) => ({
             actorId: node.actorId,
             replicaLag: node.replicaLag,
+            ledStreamNames: node.ledStreamNames,
             uptimeMs: node.uptimeMs,
             eventsIn: node.eventsIn,
             eventsOut: node.eventsOut,

@@ -157,6 +157,7 @@ function retentionPreviewRoute(streams: Service['streams']): Route {
         lastDeletedId: preview.lastDeletedId || null,
         deferredEvents: preview.deferredEvents,
         retainedEvents: preview.retainedEvents,
+        lostJobs: preview.lostJobs.map(({ group, count, isComplete, ids }) => ({ group, count, isComplete, ids })),
       };
     },
   );

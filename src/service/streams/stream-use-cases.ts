@@ -200,7 +200,7 @@ async function previewOf(
   checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
   if (validation !== undefined) await stream.checkValidation(validation);
   return await retryIfOvertaken(stream.group, async () => {
-    const { firstCounter, lastCounter, deletedEvents, deferredEvents, retainedEvents } =
+    const { firstCounter, lastCounter, deletedEvents, deferredEvents, retainedEvents, lostJobs } =
       await stream.retention.preview(changes);
     const idOf = async (sought: number): Promise<string> => {
       if (deletedEvents === 0) return '';
@@ -209,6 +209,6 @@ async function previewOf(
       throw new FlotillaError('POSITION_REMOVED', 'retention removed events during the dry run; try again');
     };
     const [firstDeletedId, lastDeletedId] = [await idOf(firstCounter), await idOf(lastCounter)];
-    return { deletedEvents, firstDeletedId, lastDeletedId, deferredEvents, retainedEvents };
+    return { deletedEvents, firstDeletedId, lastDeletedId, deferredEvents, retainedEvents, lostJobs };
   });
 }

@@ -35,6 +35,7 @@ import type { EventLookup } from '../lookup/event-lookup.js';
 import type { CommitMatcher } from '../matching/commit-matcher.js';
 import type { CountedStats } from './backlog/backlog.js';
 import { limitExpiringJobs, recordExpiringParked, recordExpiringReplays } from './backlog/expiring-jobs.js';
+import { type LostJobs, lostJobs } from './backlog/lost-jobs.js';
 import { type NewKinds, PassedEvents } from './backlog/passed-events.js';
 import { type Release, requireNoLoss } from './backlog/released-jobs.js';
 import { UnfinishedEvents } from './backlog/unfinished-events.js';
@@ -272,6 +273,12 @@ export class Consumers {
     await group.execute(groupCommand(group.self, keepsReplays ? { ...change, parksReplays: true } : change));
     if (change.action === 'delete') this.prune();
     else if (isNew && change.action === 'create' && rateLimitOf(change)) this.localOf(change).created();
+  }
+
+  /** See {@link lostJobs}. */
+  async lostJobs(firstKept: number, moved: readonly string[]): Promise<LostJobs[]> {
+    for (const { name } of this.log.group.state.machine.groups.all()) await this.catchUp(name);
+    return await lostJobs(this.log, firstKept, moved);
   }
 
   /** See {@link requireNoLoss}. */

@@ -32,8 +32,13 @@ describe('the console during outages', () => {
     await tab.sees(`Node ${leader.actor} is down`);
     await onLeader.sees('Connection lost');
 
-    await tab.link('Overview').click();
+    await client.group('audit').create();
+    await tab.page.locator('.event-link').first().click();
+    await tab.sees('Waiting', tab.card('Job of audit'));
     await third.kill();
+    await tab.sees(/state of this event's jobs is unavailable: \S/, tab.card('Jobs'));
+    await tab.button('Close').click();
+    await tab.link('Overview').click();
     await tab.sees('No quorum for 1 stream: default');
     await tab.sees('Down', tab.row(`Node ${third.actor}`));
     await tab.sees(new RegExp(`Failure[^]*node ${third.actor}`), tab.card('Diagnostics'));

@@ -113,7 +113,7 @@ test('a retention preview changes nothing, and an update refuses to be a dry run
   const [first, second] = [await append(), await append(), await append()];
   assert.match(
     await send(`${path}/retention/preview`, {}, '{"maxEvents":1}'),
-    new RegExp(`^200 {"deletedEvents":2,"firstDeletedId":"${first}","lastDeletedId":"${second}",.*"retainedEvents":1}`),
+    new RegExp(`^200 {"deletedEvents":2,"firstDeletedId":"${first}","lastDeletedId":"${second}",.*"retainedEvents":1,`),
   );
   for (const [query, body] of [
     ['?dryRun=true', '{"maxEvents":1}'],

@@ -31,6 +31,7 @@ for (const [limits, deletedEvents] of [
         firstDeletedId: deletedEvents === 0 ? null : await idAt(client, 1),
         lastDeletedId: deletedEvents === 0 ? null : await idAt(client, deletedEvents),
         deferredEvents: 0,
+        lostJobs: [],
         retainedEvents,
       });
       await advanceTime(2000);

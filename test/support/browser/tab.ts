@@ -101,11 +101,13 @@ export class Tab {
     await until(`the page lists ${namespaces}`, matches, { state: () => `${shown}\n${this.problems}` });
   }
 
-  /** Fills fields by label. `true` ticks a checkbox. */
+  /** Fills fields by label. `true` ticks a checkbox, and a list takes the value of an option. */
   async fill(fields: Readonly<Record<string, string | true>>, within: Page | Locator = this.page): Promise<void> {
     for (const [label, value] of Object.entries(fields)) {
       const field = within.getByLabel(label, { exact: true });
-      await (value === true ? field.check() : field.fill(value));
+      if (value === true) await field.check();
+      else if (await field.evaluate((element) => element.tagName === 'SELECT')) await field.selectOption(value);
+      else await field.fill(value);
     }
   }
 

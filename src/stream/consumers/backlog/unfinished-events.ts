@@ -171,6 +171,6 @@ export function unfinishedSets(state: ConsumerGroup, first: number, last: number
   ];
 }
 
-function jobIdOf(kind: UnfinishedState, event: QueuedEvent): EventId {
+export function jobIdOf(kind: UnfinishedState, event: QueuedEvent): EventId {
   return kind === 'parked' || kind === 'replaying' ? parkedEventOf(event).event.id : (event.original ?? event).id;
 }

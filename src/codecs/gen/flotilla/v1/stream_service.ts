@@ -139,6 +139,14 @@ export interface PreviewRetentionResponse {
   lastDeletedId: string;
   deferredEvents: number;
   retainedEvents: number;
+  lostJobs: LostJobs[];
+}
+
+export interface LostJobs {
+  group: string;
+  count: number;
+  isComplete: boolean;
+  ids: string[];
 }
 
 function createBaseStreamSettings(): StreamSettings {
@@ -1450,7 +1458,14 @@ export const PreviewRetentionRequest: MessageFns<PreviewRetentionRequest> = {
 };
 
 function createBasePreviewRetentionResponse(): PreviewRetentionResponse {
-  return { deletedEvents: 0, firstDeletedId: "", lastDeletedId: "", deferredEvents: 0, retainedEvents: 0 };
+  return {
+    deletedEvents: 0,
+    firstDeletedId: "",
+    lastDeletedId: "",
+    deferredEvents: 0,
+    retainedEvents: 0,
+    lostJobs: [],
+  };
 }
 
 export const PreviewRetentionResponse: MessageFns<PreviewRetentionResponse> = {
@@ -1469,6 +1484,9 @@ export const PreviewRetentionResponse: MessageFns<PreviewRetentionResponse> = {
     }
     if (message.retainedEvents !== 0) {
       writer.uint32(40).uint64(message.retainedEvents);
+    }
+    for (const v of message.lostJobs) {
+      LostJobs.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -1524,6 +1542,93 @@ export const PreviewRetentionResponse: MessageFns<PreviewRetentionResponse> = {
             }
 
             message.retainedEvents = longToNumber(reader.uint64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.lostJobs.push(LostJobs.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLostJobs(): LostJobs {
+  return { group: "", count: 0, isComplete: false, ids: [] };
+}
+
+export const LostJobs: MessageFns<LostJobs> = {
+  encode(message: LostJobs, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.group !== "") {
+      writer.uint32(10).string(message.group);
+    }
+    if (message.count !== 0) {
+      writer.uint32(16).uint64(message.count);
+    }
+    if (message.isComplete !== false) {
+      writer.uint32(24).bool(message.isComplete);
+    }
+    for (const v of message.ids) {
+      writer.uint32(34).string(v!);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LostJobs {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLostJobs();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.group = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.count = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isComplete = reader.bool();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.ids.push(reader.string());
             continue;
           }
         }

@@ -1,0 +1,12 @@
+import type { VNode } from 'preact';
+import { Checkbox } from '../ui/fields.js';
+import type { Values } from '../ui/form.js';
+
+/** Without this confirmation, the server refuses a change after which retention would delete unfinished jobs. */
+export function LossCheckbox(): VNode {
+  return <Checkbox label="Let retention delete unfinished jobs (dropUnfinished)" name="dropUnfinished" />;
+}
+
+export function lossOf(values: Values): { dropUnfinished?: boolean } {
+  return values.checked('dropUnfinished') ? { dropUnfinished: true } : {};
+}
