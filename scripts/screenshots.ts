@@ -69,7 +69,7 @@ try {
   if (all) {
     await tab.button('Produce event').click();
     await capture(tab, 'produce');
-    for (const page of ['scheduled', 'groups', 'webhooks', 'settings'])
+    for (const page of ['scheduled', 'recurring', 'groups', 'webhooks', 'settings'])
       await capture(tab, page, `streams/shop/${page}`);
     await capture(tab, 'jobs', 'streams/shop/groups/mailer');
     await capture(tab, 'timeline', `streams/shop/events?timeline=${CART}`);

@@ -1,5 +1,6 @@
 import type { VNode } from 'preact';
-import type { JobInfo, Stream } from '../api/types.js';
+import { api, dataOf } from '../api/client.js';
+import type { Named, Stream } from '../api/types.js';
 import { loadJob } from '../consumers/job-outcomes.js';
 import { POLL_MS, useQuery } from '../state/query.js';
 import { href } from '../state/route.js';
@@ -22,17 +23,22 @@ const CAUSES: Readonly<Record<string, string>> = {
   replaying: 'is being replayed. Let a consumer finish it, or cancel it.',
 };
 
-/** The job's own state is more exact than the hold's, but it can be loading or unavailable. */
-function causeOf(state: string, job: JobInfo | undefined): string {
-  return CAUSES[job?.reason ?? ''] ?? CAUSES[job?.state ?? ''] ?? CAUSES[state] ?? `is ${state}.`;
+/** The states of the job and its consumer group are more exact than that of the hold. */
+async function loadCause(path: Named, id: string, signal: AbortSignal): Promise<string | undefined> {
+  const [{ state, reason }, { paused }] = await Promise.all([
+    loadJob(path, id, signal),
+    dataOf(api.GET('/v1/streams/{stream}/groups/{name}', { params: { path }, signal })),
+  ]);
+  const awaitsDelivery = state === 'waiting' || state === 'retrying' || state === 'declined';
+  return CAUSES[paused && awaitsDelivery ? 'paused' : (reason ?? state)] ?? CAUSES[state];
 }
 
 /** Explains why retention keeps events beyond the stream's limits. */
 export function HoldBanner({ stream, hold }: { stream: string; hold: Hold }): VNode {
   const { group: name, eventId: id, state, events, bytes } = hold;
-  const { data: job } = useQuery(
+  const { data: cause } = useQuery(
     [stream, name, id],
-    async (signal) => (name === null || id === null ? undefined : loadJob({ stream, name }, id, signal)),
+    async (signal) => (name === null || id === null ? undefined : loadCause({ stream, name }, id, signal)),
     POLL_MS,
   );
   const kept = `${plural(events, 'event')} (${formatBytes(bytes)})`;
@@ -47,7 +53,7 @@ export function HoldBanner({ stream, hold }: { stream: string; hold: Hold }): VN
   return (
     <Banner tone="warning">
       Consumer group <a href={href(page)}>{name}</a> keeps {kept}, because{' '}
-      <a href={href(page, { job: shortId(id) })}>job {shortId(id)}</a> {causeOf(state, job)}
+      <a href={href(page, { job: shortId(id) })}>job {shortId(id)}</a> {cause ?? CAUSES[state]}
     </Banner>
   );
 }
