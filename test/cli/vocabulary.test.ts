@@ -91,7 +91,8 @@ test('the overview starts with examples, and has one line for each command and m
 test('help shows one spelling of each verb and flag', async () => {
   const hidden = {
     group: /\|/,
-    'group rm': /\||--yes/,
+    'group rm': /\|/,
+    'channel rm': /--yes/,
     consume: /--glob|--after|START_AFTER|Not read/,
     export: /^ {2}--json/m,
     namespaces: /--namespace|--start-after/,

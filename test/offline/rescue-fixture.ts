@@ -54,6 +54,6 @@ export function flipNear(path: string, text: string | Uint8Array, offset = 10, f
 
 export async function linesOf(client: FlotillaClient, glob?: string): Promise<string[]> {
   const lines: string[] = [];
-  for await (const event of client.read({ glob })) lines.push(`${event.id} ${event.text()}`);
+  for await (const event of client.read(glob === undefined ? {} : { glob })) lines.push(`${event.id} ${event.text()}`);
   return lines;
 }

@@ -71,12 +71,12 @@ function forAjv(schema: Schema): Ajv.SchemaObject {
     ...(items && { items: forAjv(items) }),
     ...((properties ?? others) && { required, additionalProperties: others ? forAjv(others) : false }),
     properties: Object.fromEntries(inner),
-    hook: (schema.enum ?? properties) && ((value: unknown, field: string) => finished(schema, value, field)),
+    hook: (schema.enum ?? properties ?? others) && ((value: unknown, field: string) => finished(schema, value, field)),
   };
 }
 
 /** The checks that JSON Schema lacks. Unlike its `enum`, ours ignores case. */
-function finished({ enum: words, checkTogether }: Schema, value: unknown, field: string): unknown {
+function finished({ enum: words, properties, checkTogether }: Schema, value: unknown, field: string): unknown {
   if (words !== undefined) {
     const word = findWord(words, value);
     if (word !== undefined) return word;
@@ -85,7 +85,7 @@ function finished({ enum: words, checkTogether }: Schema, value: unknown, field:
   }
   if (!isRecord(value)) return value;
   checkTogether?.(value, field);
-  checkPatterns(value);
+  if (properties !== undefined) checkPatterns(value);
   return value;
 }
 

@@ -1,4 +1,4 @@
-/** A command that appends needs only the permission `append`, and its warnings cost the caller nothing. */
+/** A command that appends needs only the permission `append`, and its checks cost the caller nothing. */
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { after, test } from 'node:test';
@@ -22,33 +22,33 @@ const shop = admin.forStream('shop');
 await shop.typed(defineEvents({ '/paid/{id}': { version: 2, data: z.string(), upcast: [String] } })).migrate();
 await shop.group('mailer').create();
 
-const LINE = `${JSON.stringify({ namespace: '/paid/1', data: 'a' })}\n`;
-const VERSION = /flotilla-version=2/;
+const LINE = `${JSON.stringify({ namespace: '/paid/1', data: 'a', metadata: { 'flotilla-version': '2' } })}\n`;
+const VERSION = '--metadata flotilla-version=2';
 
-/** NAME is unique for each run. The patterns match the warnings of a caller that may read. */
-const COMMANDS: readonly (readonly [line: string, ...warnings: RegExp[]])[] = [
-  ['produce -n /paid/1 -d a', VERSION],
-  ['produce -n /paid/1 -d a --if-none /NAME', VERSION],
-  ['produce -n /paid/1 -d a --delay 1h', VERSION],
-  ['produce -n /paid/1 -d a --non-durable'],
-  ['produce -n /paid/1 --stdin', VERSION],
-  ['produce --ndjson', VERSION],
-  ['import - --accept-receivers', VERSION],
-  ['import - --accept-receivers --name NAME', VERSION],
-  ['import - --accept-receivers --json', VERSION],
-  ['import - --accept-receivers --json --name NAME-json', VERSION],
-  ['recurring set NAME --every 1d -n /paid/1', VERSION],
-  ['recurring trigger NAME'],
+/** NAME is unique for each run. */
+const COMMANDS = [
+  `produce -n /paid/1 -d a ${VERSION}`,
+  `produce -n /paid/1 -d a --if-none /NAME ${VERSION}`,
+  `produce -n /paid/1 -d a --delay 1h ${VERSION}`,
+  `produce -n /paid/1 -d a --non-durable ${VERSION}`,
+  `produce -n /paid/1 --stdin ${VERSION}`,
+  'produce --ndjson',
+  'import - --accept-receivers',
+  'import - --accept-receivers --name NAME',
+  'import - --accept-receivers --json',
+  'import - --accept-receivers --json --name NAME-json',
+  `recurring set NAME --every 1d -n /paid/1 ${VERSION}`,
+  'recurring trigger NAME',
 ];
 
 /** This also needs `manage`. */
-const KEEP_OWNER = ['recurring set NAME --every 2d -n /paid/1 --keep-owner', VERSION] as const;
+const KEEP_OWNER = `recurring set NAME --every 2d -n /paid/1 --keep-owner ${VERSION}`;
 
-async function run(line: string, name: string, secret: string): Promise<string> {
+async function run(line: string, name: string, secret: string, exitCode = 0): Promise<string> {
   const access = ['--stream', 'shop', '--api-key', secret, '--ca', `${keyPath}.ca`];
   const words = line.replace('NAME', name).split(' ');
   const { code, stderr } = await cluster.command(cluster.node(1), [...words, ...access], { input: LINE });
-  assert.equal(code, 0, `${line}: ${stderr}`);
+  assert.equal(code, exitCode, `${line}: ${stderr}`);
   return stderr;
 }
 
@@ -66,7 +66,8 @@ async function refusalsOf(name: string, secret: string): Promise<string[]> {
 
 test('a key that may only append causes no refusal', async () => {
   const { secret } = await admin.access.createKey('writer', [{ actions: ['append'] }]);
-  for (const [line] of COMMANDS) assert.doesNotMatch(await run(line, 'writer', secret), VERSION, line);
+  for (const line of COMMANDS) await run(line, 'writer', secret);
+  assert.match(await run('produce -n /paid/1 -d a', '', secret, 1), /flotilla-version=2/);
   assert.deepEqual(await refusalsOf('writer', secret), []);
 });
 
@@ -75,20 +76,17 @@ test('a key that may read only some namespaces causes no refusal', async () => {
     { actions: ['append'] },
     { actions: ['read', 'manage'], namespaces: ['/other/**'] },
   ]);
-  for (const [line] of COMMANDS) assert.doesNotMatch(await run(line, 'tenant', secret), VERSION, line);
+  for (const line of COMMANDS) await run(line, 'tenant', secret);
+  assert.match(await run('produce -n /paid/1 -d a', '', secret, 1), /flotilla-version=2/);
   assert.deepEqual(await refusalsOf('tenant', secret), []);
 });
 
-test('a key with rate limits gets its warnings, and spends no allowance but that of `append`', async () => {
+test('a key with rate limits spends no allowance but that of `append`', async () => {
   const actions = ACTIONS.filter((action) => action !== 'admin');
   const rateLimits = actions.filter((action) => action !== 'append').map((action) => `${action}=1/h`);
   const { secret } = await admin.access.createKey('limited', [{ actions }], { rateLimits });
   // Any counted call of a command would exhaust its allowance, and the next one would be refused.
-  for (const name of ['first', 'second'])
-    for (const [line, ...warnings] of [...COMMANDS, KEEP_OWNER]) {
-      const stderr = await run(line, name, secret);
-      for (const warning of warnings) assert.match(stderr, warning, line);
-    }
+  for (const name of ['first', 'second']) for (const line of [...COMMANDS, KEEP_OWNER]) await run(line, name, secret);
   await run('consume -n /paid/1 --limit 3', '', secret);
   assert.deepEqual(await refusalsOf('limited', secret), []);
 });
@@ -121,7 +119,6 @@ test('a dry run spends one read, on the definitions, and causes no refusal if it
   const { secret } = await admin.access.createKey('trial', grants, { rateLimits: ['read=2/h'] });
   const stderr = await run('import - --dry-run', '', secret);
   assert.match(stderr, /consumer group "mailer" would receive/);
-  assert.match(stderr, VERSION);
   await run('consume -n /paid/1 --limit 1', '', secret);
 
   const { secret: appender } = await admin.access.createKey('appender', [{ actions: ['append'] }]);
@@ -133,5 +130,4 @@ test('a dry run names the receivers to a key that may only read', async () => {
   const { secret } = await admin.access.createKey('reader', [{ actions: ['read'] }]);
   const stderr = await run('import - --dry-run', '', secret);
   assert.match(stderr, /consumer group "mailer" would receive/);
-  assert.match(stderr, VERSION);
 });

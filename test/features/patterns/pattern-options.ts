@@ -51,6 +51,7 @@ export function httpOptions({ type, properties = {}, items, description = '' }: 
   if (items?.type === 'object') return httpOptions(items, [...path, '[]']);
   if (Object.keys(properties).length > 0)
     return Object.entries(properties).flatMap(([key, schema]) => httpOptions(schema, [...path, key]));
+  if (type === 'boolean') return [];
   if (!PATTERN_NAME.test(path.at(-1) ?? '') && !/\bglobs?\b/.test(description)) return [];
   return [type === 'array' ? [...path, '[]'] : path];
 }
