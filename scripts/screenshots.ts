@@ -34,6 +34,8 @@ async function capture(tab: Tab, name: string, path?: string): Promise<void> {
     await page.locator('.loading').first().waitFor({ state: 'detached' });
     await page.screenshot({ path: all ? join(all, `${name}-${look}.png`) : join(IMAGES, `console-${name}.png`) });
   }
+  // The next steps need controls that a phone hides.
+  await page.setViewportSize(DESKTOP);
 }
 
 const cluster = await Cluster.plan({ isSecure: true, args: ['--webhook-allow', '127.0.0.0/8'] });
@@ -67,6 +69,7 @@ try {
   stop.abort();
   await Promise.all([traffic, failures]);
   if (all) {
+    await tab.go('#/streams/shop/events');
     await tab.button('Produce event').click();
     await capture(tab, 'produce');
     for (const page of ['scheduled', 'recurring', 'groups', 'webhooks', 'settings'])

@@ -39,7 +39,7 @@ export function EventJobsCard({ path }: { path: { stream: string; id: string } }
               State: STATE_COLUMN.cell(job),
               Attempt:
                 job.attempt > 0 && job.state !== 'finished' && job.state !== 'cancelled' && ATTEMPT_COLUMN.cell(job),
-              'Last error': ERROR_COLUMN.cell(job),
+              'Last error': job.lastError && ERROR_COLUMN.cell(job),
             }}
           />
         </Card>

@@ -45,7 +45,7 @@ export const ATTEMPT_COLUMN: Column<JobInfo> = {
 export const ERROR_COLUMN: Column<JobInfo> = {
   title: 'Last error',
   class: 'fill',
-  cell: ({ lastError }) => lastError && <span class="error-text">{lastError}</span>,
+  cell: ({ lastError }) => <span class="error-text">{lastError}</span>,
 };
 
 function detailOf({ state, reason, consumer, nextTry }: JobInfo): string {

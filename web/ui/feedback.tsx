@@ -29,7 +29,7 @@ export function Empty({
     <div class="empty">
       {icon && <Icon name={icon} />}
       <strong>{title}</strong>
-      {children}
+      {children && <div>{children}</div>}
     </div>
   );
 }

@@ -54,6 +54,8 @@ describe("an application's events in the console", () => {
     await tab.page.getByRole('button', { name: 'Produce event' }).first().click();
     await tab.sees('Could not check', tab.dialog);
     await tab.submit(undefined, { Namespace: '/tenants/a/visits/1/paid' });
+    await tab.sees('flotilla-version', tab.dialog.getByRole('alert'));
+    await tab.submit(undefined, { Metadata: 'flotilla-version: 2', Tags: 'tenant:a\nvisit:1' });
     await tab.lists(['/tenants/a/visits/1/paid']);
   });
 
