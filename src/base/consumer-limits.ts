@@ -51,6 +51,10 @@ export const CONSUMER_LIMITS = {
   listedJobs: 1000,
   /** The ranges of cancelled jobs whose turn has not come yet, per consumer group. Adjacent events form one range. */
   cancelledRanges: 16_384,
+  /** The ranges of dropped copies at which a consumer group appends a marker for each further job that is dropped. */
+  droppedRanges: 1024,
+  /** The markers of dropped jobs per log entry. */
+  dropMarkers: 4096,
   /** The calls to find or cancel a job that a stream queues. */
   singleJobCalls: 16_384,
   /** How long a cancellation waits for an outcome of its job that is being committed. */

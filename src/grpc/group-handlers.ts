@@ -85,7 +85,7 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
     listJobs: async (request, { caller }) => ({ jobs: (await groups.jobs.list(caller, request)).map(jobToProto) }),
     retryJobs: async (request, { caller }) => ({ count: await groups.jobs.retry(caller, request) }),
     parkJobs: async (request, { caller }) => ({ count: await groups.jobs.park(caller, request) }),
-    getJob: async (request, { caller }) => ({ job: jobToProto(await groups.jobs.get(caller, request)) }),
+    getJob: async (request, { caller }) => ({ job: jobToProto(await groups.jobs.get(caller, request)), failures: [] }),
     cancelJob: async (request, { caller }) => ({
       state: JOB_STATES.indexOf(await groups.jobs.cancel(caller, request)) + 1,
     }),

@@ -121,7 +121,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   },
   Settlement: { checked: 'append', stored: 'answers', transport: 'request_id cancel_credit wants_claims' },
   Answer: { stored: 'delivery_id done retry park extend more release hold decline handled decline_for postpone_ms' },
-  Retry: { stored: 'after_ms error' },
+  Retry: { stored: 'after_ms error stack' },
   ListJobsRequest: { target: 'stream name', narrows: 'limit' },
   RetryJobsRequest: { target: 'stream name', checked: 'ids' },
   ParkJobsRequest: { target: 'stream name', checked: 'ids' },

@@ -219,8 +219,8 @@ export class ConsumerSession {
       await this.requestOrThrow(answersFor([id], { $case: 'postponeMs', value: refusal.postponeMs }));
     else {
       // In the protocol, 0 selects the group's backoff.
-      const { afterMs = 0, error = '' } = refusal;
-      await this.requestOrThrow(answersFor([id], { $case: 'retry', value: { afterMs, error } }));
+      const { afterMs = 0, error = '', stack = '' } = refusal;
+      await this.requestOrThrow(answersFor([id], { $case: 'retry', value: { afterMs, error, stack } }));
     }
   }
 

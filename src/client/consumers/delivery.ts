@@ -29,7 +29,7 @@ export interface Delivered {
 }
 
 export type Nack =
-  | { readonly afterMs?: number; readonly error?: string }
+  | { readonly afterMs?: number; readonly error?: string; readonly stack?: string }
   | { readonly parkedFor: string }
   | { readonly postponeMs: number };
 

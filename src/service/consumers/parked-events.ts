@@ -50,6 +50,11 @@ interface Found {
   readonly range: CounterRange;
 }
 
+interface Chosen extends Omit<Unparking, 'isReplay'> {
+  /** The ids of the first jobs, as many as one entry can mark as cancelled. */
+  readonly jobs: readonly EventId[];
+}
+
 export async function* listParked(
   stream: Stream,
   request: ParkedRequest,
@@ -85,12 +90,23 @@ export async function unpark(
     (copyIds === undefined || [copyId, ...(formerIds ?? [])].some((id) => copyIds.has(formatEventId(id))));
   const limit = Math.min(countOf(request.limit, 'limit'), copyIds?.size ?? Number.POSITIVE_INFINITY);
   let count = 0;
-  await stream.consumers.unpark(request.group, async (group) => {
+  let hasMore = true;
+  const chooseNext = async (group: ConsumerGroup, maxDropped: number): Promise<(Chosen & Unparking) | undefined> => {
     requireAccess(stream, request.group, access);
-    const chosen = await choose(stream, group, reader, { selects, limit });
-    ({ count } = chosen);
+    const step = isReplay || request.dryRun === true ? Number.POSITIVE_INFINITY : maxDropped;
+    const chosen = await choose(stream, group, reader, { selects, limit: Math.min(limit - count, step) });
+    count += chosen.count;
+    hasMore = chosen.count === step && count < limit;
     return request.dryRun === true ? undefined : { ...chosen, isReplay };
-  });
+  };
+  while (hasMore) {
+    const done = count;
+    await stream.consumers.unpark(request.group, chooseNext).catch((cause: unknown) => {
+      if (done === 0 || !(cause instanceof FlotillaError)) throw cause;
+      const message = `the drop was interrupted after ${done} events; repeat it to drop the rest: ${cause.message}`;
+      throw new FlotillaError('OUTCOME_UNKNOWN', message, { cause });
+    });
+  }
   return count;
 }
 
@@ -99,7 +115,8 @@ async function choose(
   group: ConsumerGroup,
   reader: Reader,
   { selects, limit }: { readonly selects: (parked: ParkedEvent) => boolean; readonly limit: number },
-): Promise<Omit<Unparking, 'isReplay'>> {
+): Promise<Chosen> {
+  const jobs: EventId[] = [];
   let copies: CounterRange[] = [];
   let count = 0;
   let all = 0;
@@ -107,11 +124,12 @@ async function choose(
     all += page.length;
     const selected = page.filter(({ parked }) => selects(parked)).slice(0, limit - count);
     count += selected.length;
+    jobs.push(...selected.slice(0, LIMITS.dropMarkers - jobs.length).map(({ parked }) => parked.event.id));
     copies = mergeRanges([...copies, ...selected.map(({ range }) => range)]);
     checkRanges(mergeRanges([...group.unparked, ...copies]));
-    if (count === limit) return { copies, count, lost: 0 };
+    if (count === limit) return { copies, count, jobs, lost: 0 };
   }
-  return { copies, count, lost: group.parked - all };
+  return { copies, count, jobs, lost: group.parked - all };
 }
 
 function checkRanges({ length }: readonly CounterRange[]): void {

@@ -39,6 +39,7 @@ import { type LostJobs, lostJobs } from './backlog/lost-jobs.js';
 import { type NewKinds, PassedEvents } from './backlog/passed-events.js';
 import { type Release, requireNoLoss } from './backlog/released-jobs.js';
 import { UnfinishedEvents } from './backlog/unfinished-events.js';
+import { cancelMarkers } from './base/cancel-marker.js';
 import type { ConsumerHandle, ConsumerPort, Delivery, WorkerJoin } from './base/consumer.js';
 import { groupFilter } from './base/group-filters.js';
 import type { Job } from './base/jobs.js';
@@ -55,8 +56,14 @@ import { RunningGroups } from './running/running-groups.js';
 import { SingleJobs, type SingleJobsOptions } from './single-jobs.js';
 import { joinWorker } from './worker-join.js';
 
-/** Selects the parked events to unpark. Resolves to undefined if there are none. */
-type ChooseParked = (group: ConsumerGroup) => Promise<Unparking | undefined>;
+/**
+ * Selects the parked events to unpark. Resolves to undefined if there are none. If `maxDropped` is finite, a drop may
+ * select only that many, and must list their jobs.
+ */
+type ChooseParked = (
+  group: ConsumerGroup,
+  maxDropped: number,
+) => Promise<(Unparking & { readonly jobs?: readonly EventId[] }) | undefined>;
 
 export type ConsumerGroupStats = RunnerStats & CountedStats;
 
@@ -337,9 +344,13 @@ export class Consumers {
       const plan = async (state: ConsumerGroup): Promise<LedgerChange | undefined> =>
         missedSpansOf(state.ledger).length === 0 ? undefined : this.passed.planReplay(state);
       if (isReplay) await this.regroup(before, { action: 'set', name }, plan);
-      else await this.change({ action: 'set', name, ledger: { generation, missed: 'drop' } });
+      else await this.change({ action: 'set', name, ledger: { generation, missed: 'drop', ...this.dropRecord } });
       return missed;
     });
+  }
+
+  private get dropRecord(): Pick<Unparking, 'recordsDrop'> {
+    return this.options.activeVersion.has(FEATURES.droppedJobs) ? { recordsDrop: true } : {};
   }
 
   get passed(): PassedEvents {
@@ -441,9 +452,17 @@ export class Consumers {
     const { term } = group;
     await group.confirmReadIndex();
     const state = this.stateOf(name);
-    const unparking = await choose(state);
-    if (unparking === undefined || unparking.count + unparking.lost === 0) return;
-    await this.commit(term, state, { unparking });
+    // Alternating drops and replays add ranges without limit. Markers have no limit, but are events.
+    const needsMarkers = (state.dropped?.length ?? 0) >= LIMITS.droppedRanges;
+    const chosen = await choose(state, needsMarkers ? LIMITS.dropMarkers : Number.POSITIVE_INFINITY);
+    if (chosen === undefined || chosen.count + chosen.lost === 0) return;
+    const { jobs = [], ...unparking } = chosen;
+    if (unparking.isReplay || unparking.count === 0) await this.commit(term, state, { unparking });
+    else if (!needsMarkers) await this.commit(term, state, { unparking: { ...unparking, ...this.dropRecord } });
+    else {
+      const cancellations = jobs.map((id) => ({ id }));
+      await this.commit(term, state, { unparking }, { body: cancelMarkers(state, cancellations), isOwn: true });
+    }
   }
 
   /** Commits progress that an operator causes. Rejects with NOT_READY if the term or the generation has changed. */

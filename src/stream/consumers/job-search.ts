@@ -141,8 +141,17 @@ function classify(
     const failure = { attempt: copy.attempts, lastError: copy.reason, copyId: formatEventId(copy.copyId) };
     return { status: { ...AT_REST, state: 'parked', ...failure }, ...counters };
   }
-  const state: JobState = open.length > 0 ? 'missed' : isCancelled ? 'cancelled' : 'finished';
+  const isEnded = isCancelled || isDropped(stateAt(0), own, copies);
+  const state: JobState = open.length > 0 ? 'missed' : isEnded ? 'cancelled' : 'finished';
   return { status: { ...AT_REST, state, attempt: state === 'missed' ? 1 : 0 }, ...counters };
+}
+
+/** A job that was parked, replayed or moved several times ends as its last copy does. */
+function isDropped(state: ConsumerGroup, own: Places['own'], copies: Places['copies']): boolean {
+  const { dropped = [], droppedMissed = [] } = state;
+  const last = copies.at(-1);
+  if (last !== undefined && isIn(dropped, last.copyId.counter)) return true;
+  return own !== undefined && droppedMissed.some((ledger) => outcomesIn(ledger)(own) === 'missed');
 }
 
 function storedStatus({ failed: [failure] }: ConsumerGroup, clock: Clock): Status {

@@ -44,13 +44,17 @@ class Model {
 
   private apply(record: LogRecord): void {
     if (record.kind === 'group' && decodeGroupChange(record.payload).action === 'reset')
-      for (const job of this.jobs.values()) Object.assign(job, { open: job.own, isCancelled: false });
+      for (const job of this.jobs.values()) {
+        if (job.open !== undefined && job.open !== job.own) job.parked.push(job.open);
+        Object.assign(job, { open: job.own, isCancelled: false });
+      }
     if (record.kind !== 'events') return;
     for (const { unparking, cancelled } of progressIn(record.payload).map(decodeProgress))
       for (const job of unparking && !cancelled ? this.jobs.values() : []) {
         const copy = job.parked.find((each) => isIn(unparking.copies, each));
         job.parked = job.parked.filter((each) => !isIn(unparking.copies, each));
         if (unparking.isReplay) job.open = copy ?? job.open;
+        else if (copy !== undefined && unparking.recordsDrop) job.isCancelled = true;
       }
     for (const event of batchesOf(record).flatMap((batch) => eventsOf(batch))) {
       const { id, namespace, deliverAt } = event;

@@ -14,6 +14,7 @@ import {
   withoutEntries,
   withRange,
 } from './counter-tree.js';
+import { dropsAfterReset, dropsAfterRetention, withDroppedCopies, withDroppedLedger } from './dropped-jobs.js';
 import {
   compacted,
   type LedgerSpan,
@@ -196,7 +197,7 @@ export class ConsumerGroups {
     } else if (change.action === 'reset') {
       const { start: _, ledger: __, cancelled: ___, ...kept } = withExpiring(withCursors(group, []), []);
       const { position, start } = change;
-      const rest = withoutScheduledCancelled(kept, [[position + 1, ALL_COUNTERS[1]]]);
+      const rest = withoutScheduledCancelled(dropsAfterReset(kept, position), [[position + 1, ALL_COUNTERS[1]]]);
       const reparked = change.parksReplays && replaysParked(group);
       this.groups.set(key, { ...rest, ...reparked, ...this.newGenerationAt(position), ...(start && { start }) });
     } else {
@@ -238,7 +239,8 @@ export class ConsumerGroups {
     next.failed = failedAfter(group, next, progress, this.uncheckedThrough.get(key));
     this.uncheckedThrough.set(key, 0);
     const ended = withoutEndedReplays(withScheduledCancelled(next, progress.cancelledScheduled), progress);
-    this.groups.set(key, withCompactLedger(withCancellations(afterMove(ended, progress), progress)));
+    const dropped = progress.unparking?.recordsDrop ? withDroppedCopies(ended, progress.unparking.copies) : ended;
+    this.groups.set(key, withCompactLedger(withCancellations(afterMove(dropped, progress), progress)));
   }
 
   /** Returns a lookup of the generations in which a scheduled job is cancelled. */
@@ -293,7 +295,7 @@ export class ConsumerGroups {
     for (const [key, stored] of this.groups) {
       const ledger = stored.ledger && retainedFrom(stored.ledger, firstCounter);
       const group = withMoved(
-        withLedger(afterPlannedLoss(stored, firstCounter), ledger),
+        withLedger(dropsAfterRetention(afterPlannedLoss(stored, firstCounter), firstCounter), ledger),
         without(stored.moved ?? [], before),
       );
       this.groups.set(key, group);
@@ -388,7 +390,8 @@ function failedAfter(
 
 function afterLedgerChange(group: StoredGroup, change: LedgerChange, sha256: Sha256): StoredGroup {
   const { keep, missed, rewindTo } = change;
-  if (missed === 'drop') return withLedger(group, withMissedDropped(group.ledger));
+  if (missed === 'drop')
+    return withLedger(change.recordsDrop ? withDroppedLedger(group) : group, withMissedDropped(group.ledger));
   const { position, settled, deferred, settings } = group;
   const keys = deferred && { cursors: hashedCursors(deferred, sha256), orderBy: settings.orderBy ?? [] };
   const kept: LedgerSpan | undefined = keep && {

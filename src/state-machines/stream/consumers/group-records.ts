@@ -17,6 +17,8 @@ export interface Unparking {
   readonly lost: number;
   /** Whether the events are redelivered rather than dropped. */
   readonly isReplay: boolean;
+  /** Adds `copies` to the state's `dropped`. */
+  readonly recordsDrop?: true;
 }
 
 /** The outcomes of deliveries since the previous progress update. */
@@ -65,6 +67,8 @@ export interface LedgerChange {
   /** Records which events of these patterns are settled. */
   readonly keep?: NamespacePatterns;
   readonly missed?: LedgerSpan | 'reopen' | 'drop';
+  /** With `drop`: adds the ledger to the state's `droppedMissed`. */
+  readonly recordsDrop?: true;
   /** Discards the settled ranges and the cursors, and continues from this position or the first unsettled event. */
   readonly rewindTo?: number;
 }

@@ -120,6 +120,10 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly cancelled?: readonly CounterRange[];
   /** The counters of cancelled jobs that are still scheduled. */
   readonly cancelledScheduled?: readonly CounterRange[];
+  /** The parts of `unparked` whose copies were dropped, from cluster version 9. A marker can stand in for a range. */
+  readonly dropped?: readonly CounterRange[];
+  /** The ledger as it was before each of the latest drops of missed events. */
+  readonly droppedMissed?: readonly FilterLedger[];
   readonly workers?: readonly RecordedWorker[];
 }
 

@@ -235,6 +235,14 @@ export interface GetJobRequest {
 
 export interface GetJobResponse {
   job: Job | undefined;
+  failures: JobFailure[];
+}
+
+export interface JobFailure {
+  attempt: number;
+  atMs: number;
+  consumer: string;
+  error: string;
 }
 
 export interface CancelJobRequest {
@@ -392,6 +400,7 @@ export interface Answer {
 export interface Retry {
   afterMs: number;
   error: string;
+  stack: string;
 }
 
 export interface ConsumeResponse {
@@ -2615,13 +2624,16 @@ export const GetJobRequest: MessageFns<GetJobRequest> = {
 };
 
 function createBaseGetJobResponse(): GetJobResponse {
-  return { job: undefined };
+  return { job: undefined, failures: [] };
 }
 
 export const GetJobResponse: MessageFns<GetJobResponse> = {
   encode(message: GetJobResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.job !== undefined) {
       Job.encode(message.job, writer.uint32(10).fork()).join();
+    }
+    for (const v of message.failures) {
+      JobFailure.encode(v!, writer.uint32(18).fork()).join();
     }
     return writer;
   },
@@ -2645,6 +2657,93 @@ export const GetJobResponse: MessageFns<GetJobResponse> = {
             }
 
             message.job = Job.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.failures.push(JobFailure.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseJobFailure(): JobFailure {
+  return { attempt: 0, atMs: 0, consumer: "", error: "" };
+}
+
+export const JobFailure: MessageFns<JobFailure> = {
+  encode(message: JobFailure, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.attempt !== 0) {
+      writer.uint32(8).uint32(message.attempt);
+    }
+    if (message.atMs !== 0) {
+      writer.uint32(16).int64(message.atMs);
+    }
+    if (message.consumer !== "") {
+      writer.uint32(26).string(message.consumer);
+    }
+    if (message.error !== "") {
+      writer.uint32(34).string(message.error);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): JobFailure {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseJobFailure();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.attempt = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.atMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.consumer = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.error = reader.string();
             continue;
           }
         }
@@ -4416,7 +4515,7 @@ export const Answer: MessageFns<Answer> = {
 };
 
 function createBaseRetry(): Retry {
-  return { afterMs: 0, error: "" };
+  return { afterMs: 0, error: "", stack: "" };
 }
 
 export const Retry: MessageFns<Retry> = {
@@ -4426,6 +4525,9 @@ export const Retry: MessageFns<Retry> = {
     }
     if (message.error !== "") {
       writer.uint32(18).string(message.error);
+    }
+    if (message.stack !== "") {
+      writer.uint32(26).string(message.stack);
     }
     return writer;
   },
@@ -4457,6 +4559,14 @@ export const Retry: MessageFns<Retry> = {
             }
 
             message.error = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.stack = reader.string();
             continue;
           }
         }
