@@ -4,8 +4,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { releaseBuild } from '../cluster/compat/release-build.js';
+import { killAll, start, versionActive } from '../cluster/upgrade/releases.js';
 import { textsOf } from '../support/in-memory.js';
-import { withEmbeddedCluster } from '../support/processes/cluster.js';
+import { withCluster } from '../support/processes/cluster.js';
 import { callCli } from '../support/processes/in-process-cli.js';
 
 const RELEASE = 'd3fca2f';
@@ -35,23 +36,35 @@ const FILES = [
   },
 ];
 
+function commandOf(port: number, { name, flags }: (typeof FILES)[number]): string[] {
+  const map = [`--map=namespace=/${name}/{id}`, '--map=data.note={note}'];
+  return ['import', `--port=${port}`, `--name=${name}`, ...map, ...flags];
+}
+
 test(
-  'a named import that 0.4.0 started continues with the same flags',
-  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+  'a named import that 0.4.0 started continues with the same flags after the upgrade',
+  withCluster({ nodes: 1 }, async (cluster) => {
+    const { port } = cluster.node(1);
     const released = join(await releaseBuild(RELEASE), 'cli/flotilla.cjs');
-    for (const { name, flags, start, rest, notes } of FILES) {
-      const map = [`--map=namespace=/${name}/{id}`, '--map=data.note={note}'];
-      const command = ['import', `--port=${cluster.node(1).port}`, `--name=${name}`, ...map, ...flags];
-      const started = promisify(execFile)(process.execPath, [released, ...command]);
-      started.child.stdin?.end(start);
+    await start(cluster, RELEASE);
+    await versionActive(cluster.node(1), 6);
+    for (const file of FILES) {
+      const started = promisify(execFile)(process.execPath, [released, ...commandOf(port, file)]);
+      started.child.stdin?.end(file.start);
       assert.equal((await started).stdout, 'Imported 2 events\n');
-      const stdin = start + rest;
+    }
+    await killAll(cluster);
+
+    await start(cluster, 'current');
+    for (const file of FILES) {
+      const command = commandOf(port, file);
+      const stdin = file.start + file.rest;
       const continued = await callCli(command, { stdin });
       assert.match(continued.stdout, /^Imported 1 events/, continued.stderr);
-      const texts = await textsOf(cluster.client().read({ subtree: `/${name}` }));
+      const texts = await textsOf(cluster.client().read({ subtree: `/${file.name}` }));
       assert.deepEqual(
         texts.map((text) => JSON.parse(text).note),
-        notes,
+        file.notes,
       );
       const verified = await callCli([...command, '--verify'], { stdin });
       assert.equal(verified.stdout, 'Verified: 3 events match\n', verified.stderr);

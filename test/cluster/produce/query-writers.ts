@@ -41,7 +41,8 @@ async function write(seed: number, isUnrelated: boolean): Promise<void> {
   const someTags = (): string[] => [...own, pick(SHARED_TAGS), ...(maybe(0.5, [pick(SHARED_TAGS)]) ?? [])];
   const someItem = (): Item => {
     const [glob, types] = [maybe(0.3, `/${pick(TYPES)}/*`), maybe(0.4, [pick(TYPES), pick(TYPES)])];
-    return { glob, types, tags: isUnrelated || types === undefined ? someTags() : maybe(0.8, someTags()) };
+    const tags = isUnrelated || types === undefined ? someTags() : maybe(0.8, someTags());
+    return { ...(glob && { glob }), ...(types && { types }), ...(tags && { tags }) };
   };
   for (let round = 0; !process.stdin.readableEnded; round++) {
     const name = `${seed}/${round}`;

@@ -93,7 +93,7 @@ export async function missEvent(client: FlotillaClient, name: string): Promise<s
 }
 
 async function nextDelivered(client: FlotillaClient, name: string, glob?: string): Promise<string> {
-  for await (const delivery of client.group(name, { glob }).deliveries()) {
+  for await (const delivery of client.group(name, glob === undefined ? {} : { glob }).deliveries()) {
     await delivery.acknowledge();
     return delivery.event.id;
   }
