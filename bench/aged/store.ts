@@ -20,7 +20,7 @@ import { untilIndexed } from './index-wait.js';
 import { MAIL_GROUP, orderNamespace, REVENUE_PROJECTION, Shop } from './shop.js';
 
 /** Increase this when the generated content changes, so that cached stores are not reused. */
-const CONTENT_REVISION = 1;
+const CONTENT_REVISION = 2;
 const COMMANDS_PER_REMINDER = 1000;
 const YEAR_MS = 365 * 86_400_000;
 const CALL_TIMEOUT_MS = 3_600_000;

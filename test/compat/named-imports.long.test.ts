@@ -11,10 +11,18 @@ import { callCli } from '../support/processes/in-process-cli.js';
 
 const RELEASE = 'd3fca2f';
 
+/** The explicit forms that the upgrade steps ask for. */
+interface Later {
+  readonly id?: string;
+  readonly added?: readonly string[];
+}
+
 const FILES = [
   {
     name: 'sheet',
     flags: ['--map=data.a.b={total:number}', '--map=occurredAt={day}', '--date-order=dmy', '--time-zone=Europe/Berlin'],
+    // Its ids would need escaping.
+    later: { id: '{id:path}' },
     start: '\ufeffid;note;total;day\r\n2024/001;"a;\nb";1,5;01.03.2024\r\n.net;;2;01.07.2024\r\n',
     rest: '3;new;3;02.07.2024\r\n',
     notes: ['a;\nb', null, 'new'],
@@ -23,6 +31,8 @@ const FILES = [
     // A new import of this file would stop at its first row.
     name: 'ambiguous',
     flags: [],
+    // Its new row has an empty time.
+    later: { added: ['--map=occurredAt={Timestamp?}'] },
     start: 'id,note,Timestamp\n1,a\\nb,638448966000000000\n2,C:\\\\new,\n',
     rest: '3,new,\n',
     notes: ['a\\nb', 'C:\\\\new', 'new'],
@@ -36,13 +46,13 @@ const FILES = [
   },
 ];
 
-function commandOf(port: number, { name, flags }: (typeof FILES)[number]): string[] {
-  const map = [`--map=namespace=/${name}/{id}`, '--map=data.note={note}'];
-  return ['import', `--port=${port}`, `--name=${name}`, ...map, ...flags];
+function commandOf(port: number, { name, flags }: (typeof FILES)[number], { id = '{id}', added = [] }: Later = {}) {
+  const map = [`--map=namespace=/${name}/${id}`, '--map=data.note={note}'];
+  return ['import', `--port=${port}`, `--name=${name}`, ...map, ...flags, ...added];
 }
 
 test(
-  'a named import that 0.4.0 started continues with the same flags after the upgrade',
+  'a named import that 0.4.0 started continues after the upgrade',
   withCluster({ nodes: 1 }, async (cluster) => {
     const { port } = cluster.node(1);
     const released = join(await releaseBuild(RELEASE), 'cli/flotilla.cjs');
@@ -57,7 +67,7 @@ test(
 
     await start(cluster, 'current');
     for (const file of FILES) {
-      const command = commandOf(port, file);
+      const command = commandOf(port, file, file.later);
       const stdin = file.start + file.rest;
       const continued = await callCli(command, { stdin });
       assert.match(continued.stdout, /^Imported 1 events/, continued.stderr);

@@ -93,7 +93,6 @@ test('a restore without retention names the consumer groups that skipped events'
   const { node, client, backup: backupDirectory } = await setUp(t);
   await client.group('mail').create();
   await write(client, 'a', 'b', 'c');
-  await client.setStream({ keepUnfinished: false });
   await limit(client, 1);
   await client.group('later').create();
   for await (const delivery of client.group('mail').deliveries()) {

@@ -73,7 +73,7 @@ export async function openGrowthStore(context: TestContext, dataDir: string, com
   const events = await addEvents(first, commands, visits);
   await appendMany(first.client, commands, (at) => ({ namespace: `${METER}/${at}` }));
   const maxEvents = (await first.client.stream()).events - visits / 2;
-  await first.client.setStream({ maxEvents });
+  await first.client.setStream({ maxEvents, history: 'partial' });
   await until('retention has removed events', async () => (await first.client.stream()).events === maxEvents);
   // After a restart, no request profits from a count that its creation has cached.
   await first.close();

@@ -7,17 +7,33 @@ import { test } from 'node:test';
 import { JsonKeys } from '../../../scripts/compat/json-keys.js';
 import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
 import { missingFrom, recordedList } from '../../../scripts/compat/records.js';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
 import { isCompressed, parseEventId } from '../../../src/event/index.js';
 import { batchesFrom } from '../../support/clients/stored-batches.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { type Cluster, withCluster } from '../../support/processes/cluster.js';
 import { CommandProcess, flotilla } from '../../support/processes/command-process.js';
 import { toArray } from '../../support/to-array.js';
+import { start, versionActive } from '../upgrade/releases.js';
 import { useStream } from './calls/streams.js';
 import { LAST_RELEASE, releaseBuild, releasedClient, releasedClientModule } from './release-build.js';
 
 const EVENT = { namespace: '/a', data: 'text' };
 
 const counterOf = ({ id }: { id: string }): number => parseEventId(id, 'id').counter;
+
+/** Limits a stream before the upgrade, because the last release cannot back up one that gets its first limits later. */
+async function startWithLimited(cluster: Cluster, stream: string): Promise<void> {
+  const node = cluster.node(1);
+  await start(cluster, LAST_RELEASE);
+  {
+    await using client = new (await releasedClient(LAST_RELEASE))({ hosts: node.address });
+    const limits = { maxEvents: 1_000_000 };
+    await (stream === 'default' ? client.setStream(limits) : client.createStream(stream, limits));
+  }
+  await node.kill('SIGTERM');
+  await start(cluster, 'current');
+  await versionActive(node, SUPPORTED_VERSIONS.highest);
+}
 
 /** Runs the commands of a release that read a stream's log and state. */
 async function assertCommandsWork(cluster: Cluster, stream: string): Promise<void> {
@@ -38,7 +54,8 @@ async function assertCommandsWork(cluster: Cluster, stream: string): Promise<voi
 
 test(
   'the client of the last release works with a current node',
-  withReadyCluster({ nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
+  withCluster({ nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
+    await startWithLimited(cluster, 'features');
     await using client = new (await releasedClient(LAST_RELEASE))({ hosts: cluster.node(1).address });
     const ids = (await client.append([EVENT, EVENT])).ids();
     assert.deepEqual(
@@ -84,7 +101,6 @@ test(
     for await (const { event } of client.group('later', { glob: '/later/7' }).deliveries())
       if (delivered.push(event.text()) === 4) break;
     assert.deepEqual(delivered, ['7', '57', '107', '157']);
-    await client.createStream('features');
     await using features = new (await releasedClient(LAST_RELEASE))({
       hosts: cluster.node(1).address,
       stream: 'features',
@@ -97,7 +113,8 @@ test(
 
 test(
   'the command line of the last release works with a current node, and its backup restores',
-  withReadyCluster({ nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
+  withCluster({ nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
+    await startWithLimited(cluster, 'default');
     const root = await releaseBuild(LAST_RELEASE);
     const keys = new JsonKeys(root, recordedList(LAST_RELEASE, 'cli'));
     await keys.online(cluster);
@@ -108,17 +125,13 @@ test(
     const node = cluster.node(1);
     const cwd = dirname(cluster.dataDir);
     await (await cluster.client().openProducer('importer')).append([EVENT]);
-    for (const line of [
-      'produce -n /b -d x',
-      'export -n /b --output events',
-      'import events',
-      'stream set --max-events none',
-      'backup backup',
-    ]) {
+    const run = async (line: string): Promise<void> => {
       const args = [join(root, 'cli/flotilla.cjs'), ...line.split(' '), '-H', node.address];
       const { code, stderr } = await new CommandProcess(process.execPath, args, { cwd }).result();
       assert.equal(code, 0, `${line}: ${stderr}`);
-    }
+    };
+    for (const line of ['produce -n /b -d x', 'export -n /b --output events', 'import events', 'backup backup'])
+      await run(line);
     const events = await node.dump();
     assert.equal(events.filter(({ namespace }) => namespace === '/b').length, 2);
     await node.kill();
@@ -128,6 +141,8 @@ test(
     await cluster.start();
     const restored = cluster.client();
     assert.equal((await restored.openProducer('importer')).lastSequence, 1);
+    assert.equal((await restored.stream()).settings.maxEvents, 500);
+    await run('stream set --max-events none');
     assert.equal((await restored.stream()).settings.maxEvents, null);
     assert.deepEqual(await node.dump(), events);
 

@@ -34,7 +34,12 @@ async function compare(client: FlotillaClient, draws: RandomInputs): Promise<voi
     const [glob, tag] = [draws.globFor(sample.namespace), draws.maybe(sample.tags?.at(-1))];
     const selects = referenceFilter({ globs: [glob] });
     const matching = all.filter(({ namespace }) => selects({ namespace }));
-    const options = { glob, ...(tag && { tags: [tag] }), backwards: draws.random() < 0.5, latest: draws.random() < 0.3 };
+    const options = {
+      glob,
+      ...(tag && { tags: [tag] }),
+      backwards: draws.random() < 0.5,
+      latest: draws.random() < 0.3,
+    };
     const expected = matching
       .filter((event) => !options.latest || newest.get(event.namespace) === event)
       .filter(({ tags }) => tag === undefined || tags?.includes(tag));
