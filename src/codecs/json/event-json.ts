@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { invalidArgument } from '../../base/index.js';
+import { invalidArgument, isRecord } from '../../base/index.js';
 import {
   asUnstored,
   type Event,
@@ -270,8 +270,4 @@ export function bytesOfText(text: string, field: string): Uint8Array {
   if (bytes.toString('utf8') !== text)
     throw invalidArgument(`${field}: contains a lone surrogate, which is not Unicode text`);
   return bytes;
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
 }
