@@ -2,7 +2,8 @@
 export interface EventLoop {
   /** Monotonic time in milliseconds. */
   nowMs(): number;
-  after(delayMs: number, run: () => void): { cancel(): void };
+  /** `keepAlive` sets whether the process waits for the timer. A simulated or weeks-long timer lacks it. */
+  after(delayMs: number, run: () => void): { cancel(): void; keepAlive?(isKept: boolean): void };
   /** Runs `run` after the I/O that has already arrived is processed. */
   soon(run: () => void): void;
 }
@@ -15,7 +16,7 @@ export const systemLoop: EventLoop = {
   after(delayMs, run) {
     if (delayMs > LONGEST_DELAY_MS) return afterLongDelay(delayMs, run);
     const timeout = setTimeout(run, delayMs);
-    return { cancel: () => clearTimeout(timeout) };
+    return { cancel: () => clearTimeout(timeout), keepAlive: (isKept) => (isKept ? timeout.ref() : timeout.unref()) };
   },
   soon: (run) => setImmediate(run),
 };

@@ -3,7 +3,7 @@
 export { andThen } from './and-then.js';
 export { CallScheduler } from './call-scheduler.js';
 export { CoalescedTask } from './coalesced-task.js';
-export { systemLoop } from './event-loop.js';
+export { type EventLoop, systemLoop } from './event-loop.js';
 export { everyInTurn } from './in-turn.js';
 export { Semaphore } from './semaphore.js';
 export { SerialQueue } from './serial-queue.js';

@@ -1,8 +1,10 @@
+import { systemLoop } from '../async/index.js';
 import { invalidArgument, LIMITS } from '../base/index.js';
 import { checkStreamName, DEFAULT_STREAM } from '../event/index.js';
 import { ClusterPin, TokenSource } from '../grpc-transport/index.js';
 import { type AccessOptions, securityOf } from './admin/access.js';
 import type { ClientContext } from './connection/client-context.js';
+import { ClientClock } from './connection/clock.js';
 import { Hosts } from './connection/hosts.js';
 import { IncarnationPin } from './connection/incarnation-pin.js';
 import { ReadSpreader } from './connection/read-spreader.js';
@@ -83,9 +85,12 @@ export function contextOf(options: ClientOptions): Omit<ClientContext, 'closing'
   const { aggregateCacheBytes = 0 } = options;
   if (aggregateCacheBytes !== 0) positive(aggregateCacheBytes, 'aggregateCacheBytes');
   const tokens = typeof options.token === 'function' ? new TokenSource(options.token, timeoutMs) : undefined;
+  const known = new Hosts(hosts, discover);
+  const security = securityOf(options, url);
   return {
-    hosts: new Hosts(hosts, discover),
-    cluster: new ClusterPin(securityOf(options, url), tokens),
+    hosts: known,
+    cluster: new ClusterPin(security, tokens),
+    clock: new ClientClock(systemLoop, security.jobLoop),
     stream,
     incarnation: new IncarnationPin(),
     spreader: new ReadSpreader(),

@@ -1,5 +1,6 @@
 import { X509Certificate } from 'node:crypto';
 import { type ChannelCredentials, type ChannelOptions, credentials } from '@grpc/grpc-js';
+import type { EventLoop } from '../async/index.js';
 import { type FlotillaError, ignoreFailure, invalidArgument, messageOf, present } from '../base/index.js';
 import { type DialledServer, deferredCredentials } from './grpc-internals/deferred-credentials.js';
 import { withoutAddressAsServerName } from './grpc-internals/server-name.js';
@@ -48,15 +49,9 @@ export interface ChannelSecurity {
   /** @internal The projection batches that are running. A test cluster waits for them before it skips time. */
   readonly runningBatches?: Set<object>;
   /** @internal Lets a test cluster move the time of long jobs. */
-  readonly jobClock?: JobClock;
+  readonly jobLoop?: Pick<EventLoop, 'nowMs' | 'after'>;
   /** @internal For each worker, a function that ends its stop timeout and waits until it has left. */
   readonly longWorkers?: Set<() => Promise<void>>;
-}
-
-/** A monotonic clock. */
-export interface JobClock {
-  nowMs(): number;
-  after(delayMs: number, run: () => void): { cancel(): void };
 }
 
 /** The key of a private client option that holds a routing {@link ChannelSecurity}. It is the same in all bundles. */

@@ -8,7 +8,6 @@ export {
   channelSecurity,
   type Identity,
   isClusterAuthority,
-  type JobClock,
   NO_SECURITY,
   NODE_NAME,
   ROUTED_CHANNEL,

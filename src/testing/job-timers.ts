@@ -1,8 +1,7 @@
-import type { JobClock } from '../grpc-transport/index.js';
 import type { Clock, Timer } from '../raft-group/index.js';
 
 /** The timers of long jobs. They run on the stream clock, like the leases that they renew. */
-export class JobTimers implements JobClock {
+export class JobTimers {
   private readonly clock: Clock;
   private readonly pending = new Set<{ readonly dueMs: number }>();
 

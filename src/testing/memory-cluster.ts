@@ -28,7 +28,7 @@ export class MemoryCluster {
   private constructor(hosts: readonly MemoryHost[]) {
     this.network = new MemoryNetwork(hosts);
     this.timeline = new Timeline(this.network);
-    const channel = { ...this.network.channelOf(), jobClock: this.timeline.jobTimers };
+    const channel = { ...this.network.channelOf(), jobLoop: this.timeline.jobTimers };
     this.clients = new LocalClients(channel);
   }
 

@@ -1,6 +1,7 @@
 import type { proto } from '../../codecs/index.js';
 import type { MissingLabels } from '../../event/index.js';
 import type { ClusterPin } from '../../grpc-transport/index.js';
+import type { ClientClock } from './clock.js';
 import type { ConnectionPool } from './connection-pool.js';
 import type { Hosts } from './hosts.js';
 import type { IncarnationPin } from './incarnation-pin.js';
@@ -14,6 +15,8 @@ export interface ClientContext {
   readonly cluster: ClusterPin;
   /** @internal Its type would pull grpc-js into the published declarations. */
   readonly pool: ConnectionPool;
+  /** @internal */
+  readonly clock: ClientClock;
   readonly stream: string;
   readonly incarnation: IncarnationPin;
   /** @internal Its type would pull the generated protocol into the published declarations. */

@@ -3,6 +3,7 @@ import { LIMITS } from '../../base/index.js';
 import { proto } from '../../codecs/index.js';
 import { CARRIED, type CarriedMethod, type ClusterPin, RpcClient } from '../../grpc-transport/index.js';
 import { CallQueues } from './call-queues.js';
+import type { ClientClock } from './clock.js';
 import { type DuplexCall, type DuplexEvents, plainCall } from './duplex-call.js';
 import { FirstContact } from './first-contact.js';
 import type { Hosts } from './hosts.js';
@@ -30,6 +31,7 @@ const READ_KEEPALIVE = {
 interface PoolContext {
   readonly hosts: Hosts;
   readonly cluster: ClusterPin;
+  readonly clock: ClientClock;
   readonly closing: AbortSignal;
 }
 
@@ -53,9 +55,9 @@ export class ConnectionPool {
   private readonly clients = new Set<AbortSignal>();
   private readonly closing = new AbortController();
 
-  constructor({ hosts, cluster }: Omit<PoolContext, 'closing'>) {
+  constructor({ hosts, cluster, clock }: Omit<PoolContext, 'closing'>) {
     setMaxListeners(0, this.closing.signal);
-    this.context = { hosts, cluster, closing: this.closing.signal };
+    this.context = { hosts, cluster, clock, closing: this.closing.signal };
     this.firstContact = new FirstContact(this.context);
   }
 
@@ -73,6 +75,7 @@ export class ConnectionPool {
     if (this.clients.size > 0) return;
     this.closing.abort();
     for (const [address, node] of this.links) this.forget(address, node);
+    this.context.clock.close();
   }
 
   /** A connection for plain calls. */

@@ -1,5 +1,5 @@
 import { type FlotillaError, toFlotillaError } from '../../base/index.js';
-import type { JobClock } from '../../grpc-transport/index.js';
+import type { ClientClock } from '../connection/clock.js';
 import type { ConsumerSession, Failures } from './consumer-session.js';
 import type { Delivered } from './delivery.js';
 import { isLeaderLost, Job } from './job.js';
@@ -8,7 +8,7 @@ import { isLeaderLost, Job } from './job.js';
 const SESSION_END_MS = 250;
 
 export interface LongJobOwner {
-  readonly clock: JobClock;
+  readonly clock: ClientClock['jobs'];
   readonly maxRunMs: number;
   add(job: LongJob): void;
   checkIfLate(): void;

@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { FlotillaError, GROUP_SETTINGS, LIMITS } from '../../base/index.js';
 import type { proto } from '../../codecs/index.js';
-import type { JobClock } from '../../grpc-transport/index.js';
 import { type ConsumerSession, type Failures, jobCancelled, leaseExpired } from './consumer-session.js';
 import type { Delivered } from './delivery.js';
 import type { Job } from './job.js';
@@ -10,7 +9,7 @@ import { LongJob, type LongJobOwner } from './long-job.js';
 export interface LongJobsOptions {
   /** Without it, the worker is recorded late, and its jobs are long only under the default `ackTimeoutMs`. */
   readonly maxRunMs: number | undefined;
-  readonly clock: JobClock | undefined;
+  readonly clock: LongJobOwner['clock'];
   /** Called when a job's answer has an outcome after its handler has returned. */
   readonly onAnswered: () => void;
   readonly onLost: (job: Job) => void;
@@ -19,20 +18,12 @@ export interface LongJobsOptions {
 const RENEWALS_PER_LEASE = 10;
 const DEFAULT_ACK_TIMEOUT_MS = GROUP_SETTINGS.ackTimeoutMs.default;
 
-const REAL_CLOCK: JobClock = {
-  nowMs: () => performance.now(),
-  after: (delayMs, run) => {
-    const timer = setTimeout(run, delayMs);
-    return { cancel: () => clearTimeout(timer) };
-  },
-};
-
 /**
  * Renews and claims the leases of a worker. A lease counts from when its last confirmed renewal was sent, so it ends
  * here before it ends on any leader. All jobs share one timer, and none is renewed in its first tenth of a lease.
  */
 export class LongJobs implements LongJobOwner {
-  readonly clock: JobClock;
+  readonly clock: LongJobOwner['clock'];
   readonly maxRunMs: number;
   private readonly options: LongJobsOptions;
   private readonly id = randomBytes(16).toString('base64url');
@@ -53,7 +44,7 @@ export class LongJobs implements LongJobOwner {
   constructor(options: LongJobsOptions) {
     this.options = options;
     this.maxRunMs = options.maxRunMs ?? LIMITS.maxRunMs;
-    this.clock = options.clock ?? REAL_CLOCK;
+    this.clock = options.clock;
   }
 
   get size(): number {

@@ -83,13 +83,12 @@ export class Worker<Out, In> {
     this.group = group;
     this.options = options;
     this.declineWarning = new DeclineWarning(group.context, group.name, this.stopping.signal);
-    const clock = group.context.cluster.security.jobClock;
     const onAnswered = (): void => {
       this.jobs.requestJobs();
       this.checkDrained();
     };
     const onLost = (job: Job): void => this.reportTimeout(job);
-    this.long = new LongJobs({ maxRunMs, clock, onAnswered, onLost });
+    this.long = new LongJobs({ maxRunMs, clock: group.context.clock.jobs, onAnswered, onLost });
     this.jobs = new JobQueue({ concurrency, prefetch, long: this.long, onLost, start: (job) => this.start(job) });
   }
 

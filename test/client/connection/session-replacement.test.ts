@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError, LIMITS, present, VERSION_8 } from '../../../src/base/index.js';
+import { ClientClock } from '../../../src/client/connection/clock.js';
 import { ConnectionPool } from '../../../src/client/connection/connection-pool.js';
 import { Hosts } from '../../../src/client/connection/hosts.js';
 import { proto } from '../../../src/codecs/index.js';
@@ -54,7 +55,7 @@ test('a session is replaced after lasting refusals or silence, but not after occ
     consume: () => Promise.reject(new FlotillaError('NO_LEADER', 'isolated')),
     get: () => new Promise(() => undefined),
   });
-  const pool = new ConnectionPool({ hosts: new Hosts(address), cluster: new ClusterPin() });
+  const pool = new ConnectionPool({ hosts: new Hosts(address), clock: new ClientClock(), cluster: new ClusterPin() });
   const skip = skipping(context);
   const session = () => pool.session(address);
   for (const fail of [
@@ -89,7 +90,11 @@ test('new calls use a renewed token at once if it has other permissions', async 
   });
   let issued = 0;
   const source = new TokenSource(() => tokens[issued++] ?? '', 60_000);
-  const pool = new ConnectionPool({ hosts: new Hosts(address), cluster: new ClusterPin(undefined, source) });
+  const pool = new ConnectionPool({
+    hosts: new Hosts(address),
+    clock: new ClientClock(),
+    cluster: new ClusterPin(undefined, source),
+  });
   for (const _ of tokens) {
     await source.get();
     const session = pool.session(address);
