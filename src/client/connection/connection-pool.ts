@@ -129,6 +129,7 @@ export class ConnectionPool {
   ): Promise<ProduceCall> {
     const session = this.session(address);
     const call = new ProduceCall((to) => duplexIn(session, CARRIED.produce, timeoutMs, to), {
+      clock: this.context.clock,
       events,
       isOrdered,
       onUnserved: () => session.recordUnserved(),

@@ -1,12 +1,13 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { failureFromProto, failureToProto, type proto } from '../../codecs/index.js';
 import { MESSAGE_BYTES_MAX } from '../../grpc-transport/index.js';
+import type { ClientClock, Timer } from './clock.js';
 import { type DuplexCall, type DuplexEvents, isUnserved } from './duplex-call.js';
-import { ResponseTimer } from './response-timer.js';
 
 export type ProduceCallEvents = DuplexEvents<proto.ProduceResponse>;
 
 export interface ProduceCallOptions {
+  readonly clock: ClientClock;
   readonly events: ProduceCallEvents;
   /** Whether the node must receive the batches in the order in which they were sent. */
   readonly isOrdered: boolean;
@@ -25,7 +26,7 @@ interface Route {
   /** The largest batch since the route was last idle. */
   largestBytes: number;
   /** Detects a silent node, unless the main session does that. A proxy may send each route to another node. */
-  readonly silence: ResponseTimer | undefined;
+  readonly silence: Timer | undefined;
 }
 
 interface HeldBatch {
@@ -77,7 +78,7 @@ export class ProduceCall {
   /** `written` runs when the response timeout should start. The caller limits the number of requests in flight. */
   send(request: proto.ProduceRequest, written: () => void): void {
     const route = this.options.isOrdered && this.held.length > 0 ? undefined : this.routeFor(request);
-    if (route === undefined) this.held.push({ request, written, sinceMs: performance.now() });
+    if (route === undefined) this.held.push({ request, written, sinceMs: this.options.clock.nowMs() });
     else this.sendOn(route, request, written);
   }
 
@@ -87,7 +88,7 @@ export class ProduceCall {
     this.isClosed = true;
     this.setBusy(false);
     for (const route of [this.main, this.bulk]) {
-      route?.silence?.close();
+      route?.silence?.clear();
       route?.call.close();
     }
   }
@@ -98,15 +99,15 @@ export class ProduceCall {
 
   /** Returns undefined if the batch must wait. */
   private routeFor({ packed }: proto.ProduceRequest): Route | undefined {
-    const { isOrdered, openBulk } = this.options;
+    const { clock, isOrdered, openBulk } = this.options;
     if (this.ending !== undefined || this.isClosed) return undefined;
     if (this.refusing !== undefined) return this.refusing;
     const isLarge = (packed?.body.byteLength ?? 0) > LIMITS.sessionBatchBytes;
     if (isLarge) this.bulk ??= this.openBulk(openBulk);
     const { main, bulk } = this;
     if (bulk === undefined) return main;
-    if (isLarge) this.bulkUntilMs = performance.now() + BULK_LINGER_MS;
-    else if (!isOrdered || (bulk.inFlight === 0 && performance.now() >= this.bulkUntilMs)) return main;
+    if (isLarge) this.bulkUntilMs = clock.nowMs() + BULK_LINGER_MS;
+    else if (!isOrdered || (bulk.inFlight === 0 && clock.nowMs() >= this.bulkUntilMs)) return main;
     return bulk.isOpen && !(isOrdered && main.inFlight > 0) ? bulk : undefined;
   }
 
@@ -116,7 +117,7 @@ export class ProduceCall {
     const bytes = request.packed?.body.byteLength ?? 0;
     if (bytes <= BODY_BYTES_MAX) {
       route.largestBytes = Math.max(bytes, route.inFlight > 1 ? route.largestBytes : 0);
-      route.silence?.begin();
+      if (route.silence?.isSet === false) awaitResponse(route);
       route.call.send(request, written);
       return;
     }
@@ -133,7 +134,7 @@ export class ProduceCall {
       const route = this.routeFor(next.request);
       if (route === undefined) return;
       this.held.shift();
-      this.sendOn(route, aged(next), next.written);
+      this.sendOn(route, aged(next, this.options.clock.nowMs()), next.written);
     }
   }
 
@@ -154,12 +155,9 @@ export class ProduceCall {
       onResponse: (response) => this.answered(route, response),
       onEnd: (failure) => this.ended(route, failure),
     });
-    const silence = isTimed
-      ? new ResponseTimer(
-          () => LIMITS.clientSilenceMs + uploadMsOf(route.largestBytes),
-          () => this.ended(route, new FlotillaError('OUTCOME_UNKNOWN', `${call.connection.address} is not responding`)),
-        )
-      : undefined;
+    const onSilent = (): void =>
+      this.ended(route, new FlotillaError('OUTCOME_UNKNOWN', `${call.connection.address} is not responding`));
+    const silence = isTimed ? this.options.clock.timer('running', onSilent) : undefined;
     const route: Route = { call, isOpen: false, inFlight: 0, largestBytes: 0, silence };
     return route;
   }
@@ -167,8 +165,8 @@ export class ProduceCall {
   private answered(route: Route, response: proto.ProduceResponse): void {
     const { outcome } = response;
     if (outcome?.$case !== 'leader') route.inFlight--;
-    if (route.inFlight > 0) route.silence?.restart(performance.now());
-    else route.silence?.end();
+    if (route.inFlight > 0) awaitResponse(route);
+    else route.silence?.clear();
     if (outcome?.$case === 'failure') {
       const failure = failureFromProto(outcome.value);
       if (this.options.isOrdered && (failure.retryable || failure.uncertain)) this.refusing = route;
@@ -188,7 +186,7 @@ export class ProduceCall {
     const why = 'the connections to the node ended before all batches were answered';
     this.ending = { failure: isAmbiguous ? new FlotillaError('OUTCOME_UNKNOWN', why, { cause: failure }) : failure };
     route.inFlight = 0;
-    route.silence?.close();
+    route.silence?.clear();
     // The connection is lost or silent, so the other route is not worth waiting for.
     if (failure?.uncertain === true) for (const each of [this.main, this.bulk]) if (each) each.inFlight = 0;
     this.endIfDrained();
@@ -206,15 +204,19 @@ export class ProduceCall {
   }
 }
 
+function awaitResponse({ silence, largestBytes }: Route): void {
+  silence?.set(LIMITS.clientSilenceMs + uploadMsOf(largestBytes));
+}
+
 /** How long a batch may take to arrive over a slow link. */
 export function uploadMsOf(bytes: number): number {
   return bytes > LIMITS.sessionBatchBytes ? bytes / LIMITS.clientUploadBytesPerMs : 0;
 }
 
 /** The node subtracts the age of a resent batch from the time at which its call opened, so the wait must be added. */
-function aged({ request, sinceMs }: HeldBatch): proto.ProduceRequest {
+function aged({ request, sinceMs }: HeldBatch, nowMs: number): proto.ProduceRequest {
   const { producer } = request;
   if (producer === undefined || producer.firstSentMsAgo === 0) return request;
-  const firstSentMsAgo = producer.firstSentMsAgo + Math.ceil(performance.now() - sinceMs);
+  const firstSentMsAgo = producer.firstSentMsAgo + Math.ceil(nowMs - sinceMs);
   return { ...request, producer: { ...producer, firstSentMsAgo } };
 }

@@ -4,8 +4,8 @@ import type { proto } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
 import { Alarm } from '../connection/alarm.js';
 import type { ClientContext } from '../connection/client-context.js';
+import type { Timer } from '../connection/clock.js';
 import { uploadMsOf } from '../connection/produce-call.js';
-import { ResponseTimer } from '../connection/response-timer.js';
 import { clientClosed } from '../connection/retry-state.js';
 import { onAbort, STOPPED } from '../connection/signals.js';
 import {
@@ -42,12 +42,15 @@ export class BatchSender implements ProduceLinkEvents {
   readonly sequencer: Sequencer;
   private readonly context: ClientContext;
   private readonly connection: ProducerConnection;
-  private readonly responseTimer: ResponseTimer;
+  /** Fires when batches are in flight and no response has arrived for too long. */
+  private readonly responseTimer: Timer;
+  /** The running time at which half of that timeout has elapsed, regardless of extensions. */
+  private lateFromMs = Number.POSITIVE_INFINITY;
   private readonly leaderHints = new LeaderHints();
   private readonly congestionWindow: CongestionWindow;
   /** Set when batches lose their sequence numbers. To preserve order, sending pauses until none are in flight. */
   private awaitsAnswers = false;
-  private readonly pumpTask = new CoalescedTask(() => this.pump(performance.now()));
+  private readonly pumpTask = new CoalescedTask(() => this.pump(this.context.clock.nowMs()));
   /** Whether any call was abandoned since the last pump. */
   private hasAbandonedCalls = false;
   private lastError: FlotillaError | undefined;
@@ -71,10 +74,7 @@ export class BatchSender implements ProduceLinkEvents {
       nodes: context.pool.nodes,
       ...context,
     });
-    this.responseTimer = new ResponseTimer(
-      (nowMs) => this.congestionWindow.overdueMs(this.connection.overdueMs, nowMs),
-      () => this.overdue(),
-    );
+    this.responseTimer = context.clock.timer('running', () => this.overdue());
   }
 
   /**
@@ -86,7 +86,7 @@ export class BatchSender implements ProduceLinkEvents {
     if (this.closing !== undefined) throw new FlotillaError('CANCELLED', 'the producer is closed');
     if (signal?.aborted === true) throw abortedBeforeSend();
     const { timeoutMs } = this.context;
-    const nowMs = performance.now();
+    const nowMs = this.context.clock.nowMs();
     // A call whose signal is aborted in the same turn must still be unsent, so that its outcome is known.
     const isImmediate = signal === undefined && this.sendsAtOnce;
     const call = new PendingCall(events, bytes, nowMs + timeoutMs, terms);
@@ -110,15 +110,15 @@ export class BatchSender implements ProduceLinkEvents {
     if (this.pending.isEmpty) this.closing.resolve();
     await this.closing.promise;
     this.deadline.close();
-    this.responseTimer.close();
+    this.responseTimer.clear();
     this.connection.close();
   }
 
   onReceipt(link: ProduceLink, requestId: number, receipt: proto.Receipt): void {
-    const nowMs = performance.now();
+    const nowMs = this.context.clock.nowMs();
     const batch = this.pending.answered(requestId);
     if (batch !== undefined) this.acknowledge(link, batch, receipt, nowMs);
-    this.proceed(nowMs);
+    this.proceed();
   }
 
   private acknowledge(link: ProduceLink, batch: Batch, receipt: proto.Receipt, nowMs: number): void {
@@ -139,10 +139,10 @@ export class BatchSender implements ProduceLinkEvents {
   onFailure(link: ProduceLink, requestId: number, error: FlotillaError): void {
     if (error.uncertain && this.switchToNewLeader(link)) return;
     if (LEADERSHIP_LOST.has(error.code) && this.dropLateLeader(link)) return;
-    const nowMs = performance.now();
+    const nowMs = this.context.clock.nowMs();
     const batch = this.pending.answered(requestId);
     if (batch !== undefined) this.refused(link, batch, error, nowMs);
-    this.proceed(nowMs);
+    this.proceed();
   }
 
   private refused(link: ProduceLink, batch: Batch, error: FlotillaError, nowMs: number): void {
@@ -163,15 +163,16 @@ export class BatchSender implements ProduceLinkEvents {
     const hasChanged = this.leaderHints.isChange(link, address);
     if (hasChanged && this.dropLateLeader(link)) return;
     this.leaderHints.record(link, { address, isThisNode });
-    if (!hasChanged) this.responseTimer.extend();
+    // The leader is still working on the batches in flight.
+    if (!hasChanged && this.responseTimer.isSet) this.responseTimer.set(this.overdueMs);
     if (!hasChanged || this.pending.inFlightCount === 0) return;
     // The node forwarded the batches in flight to the former leader, which may never respond.
-    this.responseTimer.restart(performance.now(), LIMITS.clientFormerLeaderMs);
+    this.awaitResponse(LIMITS.clientFormerLeaderMs);
   }
 
   onEnd(link: ProduceLink, error: FlotillaError, isResponsive = false): void {
     if (this.connection.current !== link) return;
-    this.responseTimer.end();
+    this.responseTimer.clear();
     this.lastError = error;
     const lost = this.pending.takeInFlight();
     if (isPermanentRejection(error)) this.onStreamRejected(lost, error);
@@ -180,24 +181,41 @@ export class BatchSender implements ProduceLinkEvents {
   }
 
   /** Call this after a response has been handled. */
-  private proceed(nowMs: number): void {
-    if (this.pending.inFlightCount > 0) this.responseTimer.restart(nowMs);
-    else this.responseTimer.end();
+  private proceed(): void {
+    if (this.pending.inFlightCount > 0) this.awaitResponse();
+    else this.responseTimer.clear();
     if (this.pending.hasWork || this.awaitsAnswers || this.connection.draining) this.schedule();
   }
+
+  private get overdueMs(): number {
+    return this.congestionWindow.overdueMs(this.connection.overdueMs, this.context.clock.nowMs());
+  }
+
+  private awaitResponse(timeoutMs = this.overdueMs): void {
+    this.lateFromMs = this.context.clock.runningMs() + timeoutMs / 2;
+    this.responseTimer.set(timeoutMs);
+  }
+
+  /** Called when a batch has been written to the connection. */
+  private readonly written = (): void => {
+    if (!this.responseTimer.isSet) this.awaitResponse();
+  };
 
   /** Fails over to another node. The batches in flight are resent with the same sequence numbers and deduplicated. */
   private overdue(): void {
     const link = this.connection.current;
     if (link === undefined || this.pending.inFlightCount === 0 || this.switchToNewLeader(link)) return;
-    if (this.context.hosts.all.length === 1 || this.mayBeUploading) this.responseTimer.begin();
+    if (this.context.hosts.all.length === 1 || this.mayBeUploading) this.written();
     else this.dropLink(link, `has not answered for ${this.connection.overdueMs} ms`);
   }
 
   /** If a second node is late with a large batch too, the likely cause is the client's own link. */
   private get mayBeUploading(): boolean {
     const { first } = this.pending;
-    return first?.maybeProposed === true && performance.now() - first.sentMs < uploadMsOf(first.packed.body.byteLength);
+    return (
+      first?.maybeProposed === true &&
+      this.context.clock.nowMs() - first.sentMs < uploadMsOf(first.packed.body.byteLength)
+    );
   }
 
   /**
@@ -217,8 +235,8 @@ export class BatchSender implements ProduceLinkEvents {
    * partitioned, because a leadership transfer is quick.
    */
   private dropLateLeader(link: ProduceLink): boolean {
-    if (!this.leaderHints.isAtLeader(link) || !this.responseTimer.isLate || this.context.hosts.all.length === 1)
-      return false;
+    const isLate = this.responseTimer.isSet && this.context.clock.runningMs() >= this.lateFromMs;
+    if (!this.leaderHints.isAtLeader(link) || !isLate || this.context.hosts.all.length === 1) return false;
     this.dropLink(link, 'lost leadership before responding');
     return true;
   }
@@ -263,7 +281,7 @@ export class BatchSender implements ProduceLinkEvents {
       const batch = this.pending.sendNext(nowMs, this.congestionWindow.answerMs, link.isCrowded);
       if (batch === undefined) return;
       if (this.context.compression) batch.compress();
-      link.send(batch, this.sequencer.stamp(batch), this.responseTimer.begin);
+      link.send(batch, this.sequencer.stamp(batch), this.written);
     }
   }
 
@@ -366,7 +384,7 @@ export class BatchSender implements ProduceLinkEvents {
 
   /** Fails the calls that have timed out. One timer is enough, because deadlines are in call order. */
   private expire(): void {
-    const nowMs = performance.now();
+    const nowMs = this.context.clock.nowMs();
     const next = this.pending.expire(nowMs, (batch) => this.timeOut(batch));
     this.hasAbandonedCalls = true;
     if (next !== undefined) this.deadline.set(next - nowMs, nowMs);
