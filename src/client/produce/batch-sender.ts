@@ -2,7 +2,6 @@ import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { proto } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
-import { Alarm } from '../connection/alarm.js';
 import type { ClientContext } from '../connection/client-context.js';
 import type { Timer } from '../connection/clock.js';
 import { uploadMsOf } from '../connection/produce-call.js';
@@ -54,7 +53,7 @@ export class BatchSender implements ProduceLinkEvents {
   /** Whether any call was abandoned since the last pump. */
   private hasAbandonedCalls = false;
   private lastError: FlotillaError | undefined;
-  private readonly deadline = new Alarm(() => this.expire());
+  private readonly deadline: Timer;
   /** Created by `close`, and resolved once every call has settled. */
   private closing: Deferred<void> | undefined;
 
@@ -74,6 +73,7 @@ export class BatchSender implements ProduceLinkEvents {
       nodes: context.pool.nodes,
       ...context,
     });
+    this.deadline = context.clock.timer('real', () => this.expire());
     this.responseTimer = context.clock.timer('running', () => this.overdue());
   }
 
@@ -92,7 +92,7 @@ export class BatchSender implements ProduceLinkEvents {
     const call = new PendingCall(events, bytes, nowMs + timeoutMs, terms);
     const outcome = call.outcome();
     this.pending.add(call);
-    if (!this.deadline.isSet) this.deadline.set(timeoutMs, nowMs);
+    if (!this.deadline.isSet) this.deadline.set(timeoutMs);
     if (signal !== undefined) this.abandonOnAbort(call, outcome, signal);
     if (isImmediate) this.pump(nowMs);
     else this.schedule();
@@ -109,7 +109,7 @@ export class BatchSender implements ProduceLinkEvents {
     this.closing ??= deferred<void>();
     if (this.pending.isEmpty) this.closing.resolve();
     await this.closing.promise;
-    this.deadline.close();
+    this.deadline.clear();
     this.responseTimer.clear();
     this.connection.close();
   }
@@ -387,7 +387,7 @@ export class BatchSender implements ProduceLinkEvents {
     const nowMs = this.context.clock.nowMs();
     const next = this.pending.expire(nowMs, (batch) => this.timeOut(batch));
     this.hasAbandonedCalls = true;
-    if (next !== undefined) this.deadline.set(next - nowMs, nowMs);
+    if (next !== undefined) this.deadline.set(next - nowMs);
     this.schedule();
   }
 

@@ -1,6 +1,7 @@
+import { AsyncResource } from 'node:async_hooks';
 import { FlotillaError, LIMITS } from '../../base/index.js';
-import { Alarm } from '../connection/alarm.js';
 import type { ClientContext } from '../connection/client-context.js';
+import type { Timer } from '../connection/clock.js';
 import { onAbort } from '../connection/signals.js';
 import { warn } from '../options/warnings.js';
 import type { Event } from '../read/event.js';
@@ -21,30 +22,35 @@ export interface SupervisorOptions {
 /** Traces the batches of one epoch, reports them to the leader, and applies the time limits. */
 export class BatchSupervisor {
   private readonly options: SupervisorOptions;
-  private readonly slow = new Alarm(() =>
-    warn('FLOTILLA_SLOW_BATCH', `${this.what} has been running for ${LIMITS.projectionSlowBatchMs / 1000} s`),
-  );
-  private readonly overdue = new Alarm(() => this.expire());
+  private readonly slow: Timer;
+  private readonly overdue: Timer;
 
   constructor(options: SupervisorOptions) {
     this.options = options;
+    const { clock } = options.context;
+    this.slow = clock.timer('real', () =>
+      warn('FLOTILLA_SLOW_BATCH', `${this.what} has been running for ${LIMITS.projectionSlowBatchMs / 1000} s`),
+    );
+    // The application's abort listeners run in the async context of their projection.
+    const expire = AsyncResource.bind(() => this.expire());
+    this.overdue = clock.timer('real', expire);
     // A hung callback never ends its batch.
     onAbort([options.calls.signal], () => {
       options.context.cluster.security.runningBatches?.delete(this);
-      this.slow.close();
-      this.overdue.close();
+      this.slow.clear();
+      this.overdue.clear();
     });
   }
 
   async run(sources: readonly Event[], work: () => unknown): Promise<unknown> {
     const { context, name, batchTimeoutMs, lease, calls, onEnded } = this.options;
     const { runningBatches } = context.cluster.security;
-    const startedMs = performance.now();
+    const startedMs = context.clock.nowMs();
     lease.batch = { firstId: sources[0]?.id ?? '', events: sources.length, startedMs };
     if (!calls.signal.aborted) {
       runningBatches?.add(this);
-      this.slow.set(LIMITS.projectionSlowBatchMs, startedMs);
-      if (batchTimeoutMs !== undefined) this.overdue.set(batchTimeoutMs, startedMs);
+      this.slow.set(LIMITS.projectionSlowBatchMs);
+      if (batchTimeoutMs !== undefined) this.overdue.set(batchTimeoutMs);
     }
     try {
       return await traceBatch(context.stream, name, sources, work);
