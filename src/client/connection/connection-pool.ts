@@ -101,6 +101,7 @@ export class ConnectionPool {
     const timer = setInterval(refresh, MEMBER_REFRESH_MS).unref();
     const session: ClientSession = new ClientSession(address, {
       cluster: this.context.cluster,
+      clock: this.context.clock,
       isBulk: kind !== 'main',
       minTimeoutMs: () => Math.min(this.firstContact.minTimeoutMs, LIMITS.clientOverdueMsMax),
       versionCheck: this.versionCheck,

@@ -6,13 +6,11 @@ import type { ClientHttp2Stream } from 'node:http2';
 import { type TestContext, test } from 'node:test';
 import { LIMITS, present } from '../../../src/base/index.js';
 import { ConnectionPool } from '../../../src/client/connection/connection-pool.js';
-import { Deadlines } from '../../../src/client/connection/session/deadlines.js';
 import { Liveness, type LivenessOptions } from '../../../src/client/connection/session/liveness.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { packBody } from '../../../src/codecs/index.js';
 import { LocalServer } from '../../../src/grpc-transport/local/local-server.js';
 import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
-import { mockedTime } from '../../support/fakes/mocked-time.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 
@@ -123,20 +121,6 @@ test('a light client moves its reads to the leader, if it can reach it', async (
     follower.reads.length = 0;
     await read();
     assert.equal(follower.reads.length, isReachable ? 0 : 1);
-  }
-});
-
-test('one timer serves deadlines in any order', async (context) => {
-  const advance = mockedTime(context);
-  const due: string[] = [];
-  const deadlines = new Deadlines<string>((name) => due.push(name));
-  deadlines.set('late', 300);
-  deadlines.set('answered', 100);
-  deadlines.set('early', 200);
-  deadlines.delete('answered');
-  for (const expected of [[], ['early'], ['early', 'late']]) {
-    await advance(100);
-    assert.deepEqual(due, expected);
   }
 });
 

@@ -20,16 +20,17 @@ import {
   responseTimeoutError,
   SESSION_HEADER,
 } from '../../../grpc-transport/index.js';
+import type { ClientClock } from '../clock.js';
 import { isUnserved } from '../duplex-call.js';
 import { clientClosed } from '../signals.js';
 import type { VersionCheck } from '../version-check.js';
 import { CallBacklog, tooManyReads } from './call-backlog.js';
-import { Deadlines } from './deadlines.js';
 import { Liveness } from './liveness.js';
 import { type Carrier, RequestCall, type SessionCall } from './session-call.js';
 
 export interface SessionOptions {
   readonly cluster: ClusterPin;
+  readonly clock: ClientClock;
   readonly isBulk: boolean;
   readonly versionCheck: VersionCheck;
   minTimeoutMs(): number;
@@ -63,7 +64,6 @@ export class ClientSession implements Carrier {
   private started: SessionCall[] = [];
   private readonly probes = new FrameQueue();
   private readonly backlog = new CallBacklog();
-  private readonly deadlines = new Deadlines<SessionCall>((call) => this.timeOut(call));
   /** `handshaking`: the connection is established, but the node has not accepted the session or passed its check. */
   private state: 'connecting' | 'handshaking' | 'open' | 'closed' = 'connecting';
   /** A retired session gets no new calls, and closes after its last one. */
@@ -182,7 +182,7 @@ export class ClientSession implements Carrier {
    */
   recordUnserved(): void {
     const { unserved } = this;
-    const nowMs = performance.now();
+    const nowMs = this.options.clock.nowMs();
     if (nowMs - unserved.lastMs > LIMITS.sessionIdleMs) unserved.firstMs = nowMs;
     unserved.lastMs = nowMs;
     if (nowMs - unserved.firstMs >= LIMITS.sessionUnservedMs) this.retire();
@@ -217,8 +217,8 @@ export class ClientSession implements Carrier {
   /** Restarts the timeouts, because each step of opening takes round trips of its own. */
   private enter(state: 'handshaking' | 'open'): void {
     this.state = state;
-    this.deadlines.clear();
     this.started = [...this.calls.values()];
+    for (const call of this.started) call.deadline?.clear();
     this.outbox.schedule();
   }
 
@@ -233,7 +233,7 @@ export class ClientSession implements Carrier {
     this.liveness = new Liveness(stream, {
       activity: () => {
         if (this.options.isBulk && this.producers > 0) return 'uploading';
-        if (this.isReading || this.deadlines.size > 0) return 'reading';
+        if (this.isReading || [...this.calls.values()].some(({ deadline }) => deadline?.isSet)) return 'reading';
         return this.calls.size === 0 ? 'idle' : 'attached';
       },
       probe: () => void (this.probes.frames.length === 0 && this.listMembers()),
@@ -263,22 +263,27 @@ export class ClientSession implements Carrier {
     const { started } = this;
     if (started.length > 0) this.started = [];
     for (const call of started) {
-      if (call.state === 'sent') this.deadlines.set(call, call.terms.timeoutMs);
+      if (call.state === 'sent') this.setDeadline(call, call.terms.timeoutMs);
       if (call.state !== 'unsent') continue;
       const maySend = this.maySend(call);
-      if (this.state === 'connecting') this.deadlines.set(call, call.terms.connectTimeoutMs);
+      if (this.state === 'connecting') this.setDeadline(call, call.terms.connectTimeoutMs);
       else if (maySend && (call.stream === undefined || this.backlog.tryAdmit(call.stream))) this.sendStart(call);
-      else if (this.state === 'handshaking') this.deadlines.set(call, call.terms.timeoutMs);
+      else if (this.state === 'handshaking') this.setDeadline(call, call.terms.timeoutMs);
       else if (call.stream !== undefined && !this.backlog.push(call.stream, call)) call.cancel(tooManyReads());
     }
     if (this.backlog.length > 0) this.backlog.release((call) => this.sendStart(call));
+  }
+
+  private setDeadline(call: SessionCall, timeoutMs: number): void {
+    call.deadline ??= this.options.clock.timer('running', () => this.timeOut(call));
+    call.deadline.set(timeoutMs);
   }
 
   private sendStart(call: SessionCall): void {
     const frame = call.firstFrame();
     frame.method = call.terms.method.id;
     call.state = 'sent';
-    this.deadlines.set(call, call.terms.timeoutMs);
+    this.setDeadline(call, call.terms.timeoutMs);
     this.outbox.add(call.queue, frame);
   }
 
@@ -324,7 +329,7 @@ export class ClientSession implements Carrier {
   }
 
   private settle(call: SessionCall, state: 'answered' | 'ended'): void {
-    if (call.state !== 'answered') this.deadlines.delete(call);
+    call.deadline?.clear();
     if (call.state === 'sent' && call.stream !== undefined) {
       this.backlog.settled(call.stream);
       if (this.backlog.length > 0) this.outbox.schedule();
@@ -380,7 +385,6 @@ export class ClientSession implements Carrier {
     this.state = 'closed';
     this.liveness?.stop();
     this.ignoreTokens?.();
-    this.deadlines.clear();
     this.stream.cancel();
     this.connection.close();
     this.options.onClosed();

@@ -10,6 +10,7 @@ import {
   serialise,
   weightOf,
 } from '../../../grpc-transport/index.js';
+import type { Timer } from '../clock.js';
 import { onAbort, STOPPED } from '../signals.js';
 
 export interface CallTerms {
@@ -41,6 +42,8 @@ export abstract class SessionCall {
   stream: string | undefined;
   /** The parts of a response that is still arriving. */
   parts: Uint8Array[] | undefined;
+  /** Set until the node's first frame. */
+  deadline: Timer | undefined;
   protected readonly carrier: Carrier;
 
   constructor(carrier: Carrier, terms: CallTerms) {
