@@ -3,14 +3,16 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { randomBytes } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import type { ClientHttp2Stream } from 'node:http2';
-import { type TestContext, test } from 'node:test';
+import { test } from 'node:test';
 import { LIMITS, present } from '../../../src/base/index.js';
+import { ClientClock } from '../../../src/client/connection/clock.js';
 import { ConnectionPool } from '../../../src/client/connection/connection-pool.js';
 import { Liveness, type LivenessOptions } from '../../../src/client/connection/session/liveness.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { packBody } from '../../../src/codecs/index.js';
 import { LocalServer } from '../../../src/grpc-transport/local/local-server.js';
 import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
+import { ManualClock } from '../../support/fakes/manual-clock.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 
@@ -126,16 +128,15 @@ test('a light client moves its reads to the leader, if it can reach it', async (
 
 /** Returns what is reported about a node during `ms`. */
 function reportsOf(
-  context: TestContext,
   activity: ReturnType<LivenessOptions['activity']>,
   ms: number,
   answers: 'nothing' | 'pings' | 'all' = 'nothing',
 ) {
-  context.mock.timers.enable({ apis: ['setInterval'] });
+  const loop = new ManualClock();
   const reports = new Set<string>();
   const session = { ping: (done: (error: null) => void) => reports.add('ping') && answers !== 'nothing' && done(null) };
   const stream = Object.assign(new EventEmitter(), { session });
-  const liveness = new Liveness(stream as unknown as ClientHttp2Stream, {
+  const liveness = new Liveness(stream as unknown as ClientHttp2Stream, new ClientClock(loop), {
     activity: () => activity,
     probe: () => reports.add('probe') && answers === 'all' && stream.emit('data'),
     minTimeoutMs: () => 0,
@@ -143,19 +144,22 @@ function reportsOf(
     onDead: () => reports.add('dead'),
     onUnused: () => reports.add('unused'),
   });
-  for (let passed = 0; passed < ms; passed += 50) context.mock.timers.tick(50);
+  for (let passed = 0; passed < ms; passed += 50) {
+    loop.stall(50);
+    loop.runTimers();
+    loop.runSoon();
+  }
   liveness.stop();
-  context.mock.timers.reset();
   return [...reports];
 }
 
-test('readers leave a silent node sooner than consumers, and an unused session ends without pings', (context) => {
-  assert.deepEqual(reportsOf(context, 'reading', 1100), ['ping', 'suspect']);
-  assert.deepEqual(reportsOf(context, 'attached', 5900), ['probe']);
-  assert.deepEqual(reportsOf(context, 'attached', 6000), ['probe', 'dead']);
-  assert.deepEqual(reportsOf(context, 'reading', 60_000, 'all'), ['ping', 'probe']);
-  assert.deepEqual(reportsOf(context, 'reading', 3000, 'pings'), ['ping', 'probe', 'suspect']);
-  assert.deepEqual(reportsOf(context, 'attached', 6000, 'pings'), ['probe', 'dead']);
-  assert.deepEqual(reportsOf(context, 'uploading', 60_000), []);
-  assert.deepEqual(reportsOf(context, 'idle', LIMITS.sessionIdleMs), ['unused']);
+test('readers leave a silent node sooner than consumers, and an unused session ends without pings', () => {
+  assert.deepEqual(reportsOf('reading', 1100), ['ping', 'suspect']);
+  assert.deepEqual(reportsOf('attached', 5900), ['probe']);
+  assert.deepEqual(reportsOf('attached', 6000), ['probe', 'dead']);
+  assert.deepEqual(reportsOf('reading', 60_000, 'all'), ['ping', 'probe']);
+  assert.deepEqual(reportsOf('reading', 3000, 'pings'), ['ping', 'probe', 'suspect']);
+  assert.deepEqual(reportsOf('attached', 6000, 'pings'), ['probe', 'dead']);
+  assert.deepEqual(reportsOf('uploading', 60_000), []);
+  assert.deepEqual(reportsOf('idle', LIMITS.sessionIdleMs), ['unused']);
 });

@@ -230,7 +230,7 @@ export class ClientSession implements Carrier {
     if (stream === undefined) return;
     this.socket = stream.session?.once('goaway', () => this.retire());
     const silence = (): FlotillaError => new FlotillaError('OUTCOME_UNKNOWN', `${this.address} is not responding`);
-    this.liveness = new Liveness(stream, {
+    this.liveness = new Liveness(stream, this.options.clock, {
       activity: () => {
         if (this.options.isBulk && this.producers > 0) return 'uploading';
         if (this.isReading || [...this.calls.values()].some(({ deadline }) => deadline?.isSet)) return 'reading';

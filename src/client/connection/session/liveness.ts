@@ -1,5 +1,6 @@
 import type { ClientHttp2Stream } from 'node:http2';
 import { LIMITS } from '../../../base/index.js';
+import type { ClientClock, Timer } from '../clock.js';
 
 export interface LivenessOptions {
   /**
@@ -24,13 +25,12 @@ const PROBE_MS = LIMITS.clientSilenceMs / 4;
 
 /**
  * Checks a session's node when it has been silent. Pings are cheap and frequent, but a proxy answers them itself, so a
- * longer silence also causes a probe within the session. Unlike the keepalive of grpc-js, this counts timer ticks, so
- * that time during which this process was blocked or frozen does not count against the node.
+ * longer silence also causes a probe within the session. Unlike the keepalive of grpc-js, this uses running time.
  */
 export class Liveness {
   private readonly stream: ClientHttp2Stream;
   private readonly options: LivenessOptions;
-  private readonly timer = setInterval(() => this.tick(), TICK_MS).unref();
+  private readonly timer: Timer;
   /** The time since the node last sent data. */
   private silentMs = 0;
   /** The silence since the outstanding probe. Undefined if there is none. */
@@ -39,15 +39,16 @@ export class Liveness {
   private pingMs = 0;
   private awaitsPing = false;
 
-  constructor(stream: ClientHttp2Stream, options: LivenessOptions) {
+  constructor(stream: ClientHttp2Stream, clock: ClientClock, options: LivenessOptions) {
     this.stream = stream;
     this.options = options;
+    this.timer = clock.every(TICK_MS, () => this.tick());
     // Any data counts, because an answer may be queued behind a large message.
     stream.on('data', () => this.reset());
   }
 
   stop(): void {
-    clearInterval(this.timer);
+    this.timer.clear();
   }
 
   private reset(): void {
