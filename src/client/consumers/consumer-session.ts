@@ -54,7 +54,7 @@ interface Outcome {
 }
 
 interface PendingRequest {
-  /** On the clock of the session's failure detector. */
+  /** In running time. */
   readonly sentMs: number;
   readonly resolve: (outcome: Outcome) => void;
 }
@@ -86,7 +86,7 @@ export class ConsumerSession {
   private cancelled: readonly number[] = [];
   private state: 'joining' | 'joined' | 'stopping' | 'leaving' | 'closed' = 'joining';
   private failureDetector: FailureDetector | undefined;
-  /** On the clock of the failure detector. */
+  /** In running time. */
   private openedMs = 0;
   /**
    * The credit (number of events) that the leader has not used yet, and the credit that the worker wants it to have.
@@ -107,7 +107,7 @@ export class ConsumerSession {
   }
 
   get wasBlocked(): boolean {
-    return this.failureDetector?.wasBlocked ?? false;
+    return this.context.clock.wasBlocked;
   }
 
   /** Joins the consumer group and reports to `events` until the session ends. Resolves with the reason it ended. */
@@ -135,7 +135,7 @@ export class ConsumerSession {
       await call.opened;
       refreshMembersDuring(context, call.connection, { ended });
       this.failureDetector = FailureDetector.watching(call.connection, watched);
-      this.openedMs = this.failureDetector.runningMs;
+      this.openedMs = context.clock.runningMs();
       const value = { stream: context.stream, packed: true, tracksLeases: true, followsChanges: true, ...join };
       call.send({ request: { $case: 'join', value: { ...events.claim(), ...value } }, credit: 0 });
     } catch (error) {
@@ -269,13 +269,13 @@ export class ConsumerSession {
     answers: proto.Answer[],
     append: proto.AppendRequest,
   ): Promise<proto.Receipt | undefined> {
-    const untilMs = performance.now() + this.context.timeoutMs;
+    const untilMs = this.context.clock.nowMs() + this.context.timeoutMs;
     for (;;) {
       try {
         return await this.requestOrThrow(answers, append);
       } catch (error) {
         const { retryAfterMs = Number.POSITIVE_INFINITY } = toFlotillaError(error);
-        if (performance.now() + retryAfterMs > untilMs) throw error;
+        if (this.context.clock.nowMs() + retryAfterMs > untilMs) throw error;
         await sleep(retryAfterMs);
       }
     }
@@ -336,7 +336,7 @@ export class ConsumerSession {
   /** Applies the client's timeout. A node can respond to probes while a request waits for a stalled replica. */
   private expire(): void {
     const timeoutMs = Math.max(this.context.timeoutMs, LIMITS.clientOverdueMs);
-    const cutoffMs = (this.failureDetector?.runningMs ?? 0) - timeoutMs;
+    const cutoffMs = this.context.clock.runningMs() - timeoutMs;
     if (cutoffMs <= this.openedMs) return;
     const late = (): FlotillaError => responseTimeoutError(this.address, timeoutMs);
     if (this.state === 'joining') this.cancel(late());
@@ -405,7 +405,7 @@ export class ConsumerSession {
   ): void {
     if (this.state !== 'joined' && this.state !== 'stopping') return void resolve({ failure: connectionLost() });
     const value = { requestId: String(++this.lastRequest), answers, append, cancelCredit, wantsClaims };
-    this.requests.set(value.requestId, { sentMs: this.failureDetector?.runningMs ?? 0, resolve });
+    this.requests.set(value.requestId, { sentMs: this.context.clock.runningMs(), resolve });
     this.call?.send({ request: { $case: 'settlement', value }, credit: this.takeCredit() });
   }
 

@@ -2,13 +2,10 @@ import { FlotillaError, LIMITS, present, toFlotillaError } from '../../base/inde
 import { proto } from '../../codecs/index.js';
 import type { RpcClient, RpcService } from '../../grpc-transport/index.js';
 import type { ClientContext } from '../connection/client-context.js';
+import type { ClientClock, Timer } from '../connection/clock.js';
 import { tryRefreshMembers } from '../connection/member-discovery.js';
 
 const TICK_MS = 200;
-/**
- * Silence is measured in timer ticks, so that time during which a handler blocks this process does not count against
- * the node.
- */
 const PROBE_TICKS = 2;
 const SUSPECT_TICKS = 4;
 const LIMIT_TICKS = (LIMITS.clientKeepaliveTimeMs + LIMITS.clientKeepaliveTimeoutMs) / TICK_MS;
@@ -19,7 +16,7 @@ export interface WatchedConsumer {
   readonly context: ClientContext;
   /** Sends a message that the node must respond to. Returns false if the consumer cannot send one now. */
   readonly probe: () => boolean;
-  /** Called whenever {@link FailureDetector.runningMs} advances. */
+  /** Called at each check of the node. */
   readonly onTick: () => void;
   readonly onLost: (reason: FlotillaError) => void;
 }
@@ -33,30 +30,23 @@ const DETECTORS = new WeakMap<Connection, Map<string, FailureDetector>>();
  * one connection share a detector, so that the probes do not grow with their number.
  */
 export class FailureDetector {
-  /** The time since the start, excluding time during which this process was blocked. */
-  runningMs = 0;
   private readonly connection: Connection;
   private readonly consumers = new Set<WatchedConsumer>();
-  private readonly timer = setInterval(() => this.tick(), TICK_MS).unref();
+  private readonly timer: Timer;
   private silence = { ticks: 0, limit: LIMIT_TICKS };
-  private tickMs = performance.now();
-  private wasLate = false;
 
-  private constructor(connection: Connection) {
+  private constructor(connection: Connection, clock: ClientClock) {
     this.connection = connection;
+    this.timer = clock.every(TICK_MS, () => this.tick());
   }
 
   static watching(connection: Connection, consumer: WatchedConsumer): FailureDetector {
     const ofConnection = DETECTORS.get(connection) ?? new Map<string, FailureDetector>();
-    const detector = ofConnection.get(consumer.context.stream) ?? new FailureDetector(connection);
+    const detector =
+      ofConnection.get(consumer.context.stream) ?? new FailureDetector(connection, consumer.context.clock);
     DETECTORS.set(connection, ofConnection.set(consumer.context.stream, detector));
     detector.consumers.add(consumer);
     return detector;
-  }
-
-  /** Whether the event loop was recently blocked, so that a message may have been read late. */
-  get wasBlocked(): boolean {
-    return this.wasLate || this.isLate;
   }
 
   recordResponse(): void {
@@ -65,21 +55,14 @@ export class FailureDetector {
 
   remove(consumer: WatchedConsumer): void {
     if (!this.consumers.delete(consumer) || this.consumers.size > 0) return;
-    clearInterval(this.timer);
+    this.timer.clear();
     DETECTORS.get(this.connection)?.delete(consumer.context.stream);
-  }
-
-  private get isLate(): boolean {
-    return performance.now() - this.tickMs > 2 * TICK_MS;
   }
 
   private tick(): void {
     const { connection, consumers } = this;
     const { context } = present(consumers.values().next().value, 'a detector has no consumer');
-    this.runningMs += TICK_MS;
     for (const { onTick } of consumers) onTick();
-    this.wasLate = this.isLate;
-    this.tickMs = performance.now();
     const ticks = ++this.silence.ticks;
     if (ticks === PROBE_TICKS) this.probe();
     // The response to the probe may be queued behind a large event. A separate call bypasses that queue.
