@@ -47,11 +47,3 @@ export class AdaptiveTimeout {
     this.lengthenedUntilMs = performance.now() + LIMITS.clientOverdueMsMax;
   }
 }
-
-/**
- * The part of a wait during which this process could not run, so that no node is to blame for it. A wait that ends a
- * little late counts in full, because each step of connecting restarts its timeout.
- */
-export function blockedMsOf(waitedMs: number, timeoutMs: number): number {
-  return waitedMs > timeoutMs + LIMITS.clientOverdueMs ? waitedMs - timeoutMs : 0;
-}

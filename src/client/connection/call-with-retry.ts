@@ -35,7 +35,7 @@ export async function withRetry<Result>(
   attempt: (retry: RetryState) => Promise<Result>,
 ): Promise<Result> {
   const retry = new RetryState(context, options);
-  const beginMs = performance.now();
+  const beginMs = context.clock.nowMs();
   for (;;) {
     try {
       const result = await attempt(retry);
@@ -43,7 +43,7 @@ export async function withRetry<Result>(
       return result;
     } catch (error) {
       const failure = toFlotillaError(error);
-      const shouldRetry = options.shouldRetry?.(failure, performance.now() - beginMs) === true;
+      const shouldRetry = options.shouldRetry?.(failure, context.clock.nowMs() - beginMs) === true;
       await retry.failed(failure, { shouldRetry });
     }
   }

@@ -1,6 +1,6 @@
 import { FlotillaError, LIMITS } from '../../base/index.js';
 import { summaryOfFailure } from '../../grpc-transport/index.js';
-import { AdaptiveTimeout, blockedMsOf } from './adaptive-timeout.js';
+import { AdaptiveTimeout } from './adaptive-timeout.js';
 import { BackOff } from './back-off.js';
 import type { ClientContext } from './client-context.js';
 import type { Hosts } from './hosts.js';
@@ -18,7 +18,7 @@ export interface AttemptOptions {
   readonly stop?: AbortSignal | undefined;
   /** The call runs on the leader. If the client cannot reach that node, another one relays the call. */
   readonly needsLeader?: boolean;
-  /** When the timeout started to run, on the monotonic clock, if the call has already waited in a queue. */
+  /** When the timeout started to run, in real time, if the call has already waited in a queue. */
   readonly startMs?: number;
 }
 
@@ -34,7 +34,7 @@ export interface RetryOverride {
 
 /**
  * The retry state of one call. Decides from the error code whether to retry, on which node, after what delay and for
- * how long. All calls share this policy.
+ * how long. All calls share this policy. Timeouts are in running time.
  */
 export class RetryState {
   /** The node for the current attempt. */
@@ -51,9 +51,7 @@ export class RetryState {
   /** Whether the last failure is retried without a time limit. */
   private isEndless = false;
   /** When the current attempt started. Undefined once the node has responded. */
-  private attemptStartMs: number | undefined = performance.now();
-  /** The longest timeout of that attempt, or 0 if it has asked for none. */
-  private grantedMs = 0;
+  private attemptStartMs: number | undefined;
   private hasResponded = false;
   /** The most informative error so far, which is reported if the call times out. */
   private bestFailure: FlotillaError | undefined;
@@ -67,7 +65,9 @@ export class RetryState {
   constructor(context: ClientContext, options: AttemptOptions) {
     this.context = context;
     this.options = options;
-    this.lastProgressMs = options.startMs ?? performance.now();
+    const queuedMs = options.startMs === undefined ? 0 : context.clock.nowMs() - options.startMs;
+    this.attemptStartMs = context.clock.runningMs();
+    this.lastProgressMs = this.attemptStartMs - queuedMs;
     this.backOff = new BackOff(context.cluster);
     this.responseTimeout = new AdaptiveTimeout(context.hosts, context.pool.firstContact);
     this.address = context.hosts.preferred;
@@ -79,7 +79,7 @@ export class RetryState {
    * remaining time.
    */
   attemptTimeoutMs(times = 1): number {
-    return this.grant(Math.min(this.leftMs, times * this.responseTimeout.ms));
+    return Math.ceil(Math.min(this.leftMs, times * this.responseTimeout.ms));
   }
 
   /**
@@ -88,27 +88,16 @@ export class RetryState {
    */
   writeTimeoutMs(times = Number.POSITIVE_INFINITY): number {
     const usualMs = this.responseTimeout.ms;
-    return this.grant(Math.max(Math.min(this.leftMs, times * usualMs), Math.min(usualMs, this.timeLimitMs)));
-  }
-
-  private grant(timeoutMs: number): number {
-    this.grantedMs = Math.max(this.grantedMs, timeoutMs);
-    return Math.ceil(timeoutMs);
-  }
-
-  /** Returns the part of a wait that counts toward the call's timeout. */
-  private countWait(startMs: number, timeoutMs: number): number {
-    const waitedMs = performance.now() - startMs;
-    const blockedMs = blockedMsOf(waitedMs, timeoutMs);
-    this.lastProgressMs += blockedMs;
-    if (this.timeoutStartMs !== undefined) this.timeoutStartMs += blockedMs;
-    return waitedMs - blockedMs;
+    return Math.ceil(Math.max(Math.min(this.leftMs, times * usualMs), Math.min(usualMs, this.timeLimitMs)));
   }
 
   /** The time remaining until the call times out. */
   private get leftMs(): number {
     if (this.isEndless) return Number.POSITIVE_INFINITY;
-    return Math.max(1, (this.timeoutStartMs ?? this.lastProgressMs) + this.timeLimitMs - performance.now());
+    return Math.max(
+      1,
+      (this.timeoutStartMs ?? this.lastProgressMs) + this.timeLimitMs - this.context.clock.runningMs(),
+    );
   }
 
   /** Records that the current node has responded. */
@@ -128,7 +117,7 @@ export class RetryState {
     this.foreignSinceMs = undefined;
     this.timeoutStartMs = undefined;
     this.isEndless = false;
-    this.lastProgressMs = performance.now();
+    this.lastProgressMs = this.context.clock.runningMs();
   }
 
   throwIfStopped(): void {
@@ -142,7 +131,7 @@ export class RetryState {
     failure: FlotillaError,
     { shouldRetry = false, isEndless: retriesForever = false, mayIdle = false }: RetryOverride = {},
   ): Promise<void> {
-    const { hosts, closing } = this.context;
+    const { hosts, clock, closing } = this.context;
     const { isRead = false, signal, stop } = this.options;
     this.throwIfStopped();
     // Another host may belong to the right cluster, or run a version that supports the call.
@@ -152,7 +141,7 @@ export class RetryState {
     this.record(failure, isForeign);
     const isEndless = retriesForever && !this.isClusterReplaced(failure);
     // A preceding outage does not count against the timeout, because a restarted node may still be catching up.
-    if (!isEndless) this.timeoutStartMs ??= this.isEndless || mayIdle ? performance.now() : this.lastProgressMs;
+    if (!isEndless) this.timeoutStartMs ??= this.isEndless || mayIdle ? clock.runningMs() : this.lastProgressMs;
     this.isEndless = isEndless;
     const retryAfterMs = this.delayAfter(failure);
     const { bestFailure = failure } = this;
@@ -161,25 +150,20 @@ export class RetryState {
         isNoResponse(bestFailure) ? unreachableError(hosts, bestFailure, this.timeLimitMs) : bestFailure,
       );
     this.moveOn(failure, retryAfterMs > 0);
-    const pausedMs = performance.now();
     const delayMs = Math.max(retryAfterMs, this.backOff.nextMs(this.leftMs));
     await pause(delayMs, [closing, signal, stop]);
-    this.countWait(pausedMs, delayMs);
-    this.grantedMs = 0;
     this.throwIfStopped();
-    this.attemptStartMs = performance.now();
+    this.attemptStartMs = clock.runningMs();
   }
 
   private record(failure: FlotillaError, isForeign: boolean): void {
-    const { hosts, pool, connectTimeoutMs } = this.context;
-    const nowMs = performance.now();
+    const { hosts, pool, clock, connectTimeoutMs } = this.context;
+    const nowMs = clock.nowMs();
     this.outageMs ??= nowMs;
     if (failure.code === 'FOREIGN_NODE') this.foreignSinceMs ??= nowMs;
     pool.nodes.report(this.address, failure);
     if (this.attemptStartMs !== undefined) {
-      // A node can respond with an error later than the timeout for connecting.
-      const limitMs = isNoResponse(failure) && this.grantedMs > 0 ? this.grantedMs : Number.POSITIVE_INFINITY;
-      const waitedMs = this.countWait(this.attemptStartMs, limitMs);
+      const waitedMs = clock.runningMs() - this.attemptStartMs;
       this.responseTimeout.recordTimeout(waitedMs);
       pool.firstContact.failedAfter(waitedMs, Math.min(this.leftMs, connectTimeoutMs));
     }

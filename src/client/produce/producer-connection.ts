@@ -1,5 +1,5 @@
 import { type FlotillaError, ignoreFailure, LIMITS, toFlotillaError } from '../../base/index.js';
-import { AdaptiveTimeout, blockedMsOf } from '../connection/adaptive-timeout.js';
+import { AdaptiveTimeout } from '../connection/adaptive-timeout.js';
 import { BackOff } from '../connection/back-off.js';
 import type { ClientContext } from '../connection/client-context.js';
 import type { FirstContact } from '../connection/first-contact.js';
@@ -8,7 +8,7 @@ import { unreachableError } from '../connection/retry-state.js';
 import type { ProduceLink } from './produce-link.js';
 
 export interface ProducerConnectionOptions
-  extends Pick<ClientContext, 'hosts' | 'cluster' | 'followLeader' | 'connectTimeoutMs' | 'onConnected'> {
+  extends Pick<ClientContext, 'hosts' | 'cluster' | 'clock' | 'followLeader' | 'connectTimeoutMs' | 'onConnected'> {
   readonly nodes: NodeRecords;
   readonly firstContact?: FirstContact;
   /** Rejects with UNREACHABLE if connecting fails or times out. Nothing is sent before it resolves. */
@@ -47,7 +47,7 @@ export class ProducerConnection {
   private readonly listenBackOff: BackOff;
   private readonly answerTimeout: AdaptiveTimeout;
   private state: State = { name: 'idle' };
-  /** The deadline for the first connection. It is short, because the addresses may be wrong. */
+  /** The deadline for the first connection, in running time. It is short, because the addresses may be wrong. */
   private searchEndsMs: number | undefined;
   /** The error of the first connection attempt. The last attempt may have had too little time to give a useful one. */
   private unreachableBecause: FlotillaError | undefined;
@@ -93,7 +93,7 @@ export class ProducerConnection {
   private get searchLeftMs(): number {
     if (this.searchEndsMs === undefined || this.options.firstContact?.hasResponded === true)
       return Number.POSITIVE_INFINITY;
-    return this.searchEndsMs - performance.now();
+    return this.searchEndsMs - this.options.clock.runningMs();
   }
 
   private get isTryingOtherNodes(): boolean {
@@ -166,7 +166,7 @@ export class ProducerConnection {
   /** Handles a leader notice. If the producer was waiting for a leader, it reconnects immediately. */
   leaderKnown(link: ProduceLink, address: string): void {
     if (address !== this.leader) {
-      this.electedMs = performance.now();
+      this.electedMs = this.options.clock.nowMs();
       this.deposed = this.leader === link.address ? undefined : this.leader;
     }
     this.leader = address;
@@ -281,7 +281,7 @@ export class ProducerConnection {
     const address = this.nextHost();
     const connecting: State = { name: 'connecting' };
     this.state = connecting;
-    const startedMs = performance.now();
+    const startedMs = this.options.clock.runningMs();
     this.searchEndsMs ??= startedMs + this.options.connectTimeoutMs;
     const timeoutMs = Math.ceil(Math.min(this.answerTimeout.ms, Math.max(1, this.searchLeftMs)));
     try {
@@ -290,10 +290,8 @@ export class ProducerConnection {
       else link.close();
     } catch (error) {
       const failure = toFlotillaError(error);
-      const blockedMs = blockedMsOf(performance.now() - startedMs, timeoutMs);
-      if (this.searchEndsMs !== undefined) this.searchEndsMs += blockedMs;
       // Time spent in the token function says nothing about the speed of the network.
-      const waitedMs = failure.code === 'UNAUTHENTICATED' ? 0 : performance.now() - startedMs - blockedMs;
+      const waitedMs = failure.code === 'UNAUTHENTICATED' ? 0 : this.options.clock.runningMs() - startedMs;
       this.answerTimeout.recordTimeout(waitedMs);
       this.options.firstContact?.failedAfter(waitedMs, Math.min(this.searchLeftMs, this.options.connectTimeoutMs));
       if (this.state === connecting) this.failedAttempt(address, failure);
@@ -370,7 +368,7 @@ export class ProducerConnection {
    * client periodically tries each other node once, and returns to this one if none of them has a leader either.
    */
   private staysWith(address: string): boolean {
-    const nowMs = performance.now();
+    const nowMs = this.options.clock.nowMs();
     this.refusing ??= { address, sinceMs: nowMs };
     if (address !== this.refusing.address) return false;
     if (nowMs - this.refusing.sinceMs < LIMITS.clientOverdueMs) return true;
@@ -387,7 +385,7 @@ export class ProducerConnection {
 
   /** Handles a host that belongs to another cluster. The other hosts are tried for at most the connect timeout. */
   private onForeignNode(error: FlotillaError): void {
-    const nowMs = performance.now();
+    const nowMs = this.options.clock.nowMs();
     const { hosts, connectTimeoutMs, onUnreachable } = this.options;
     this.foreignSinceMs ??= nowMs;
     if (hosts.all.length > 1 && nowMs - this.foreignSinceMs < connectTimeoutMs) return;

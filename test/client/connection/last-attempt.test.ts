@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { FlotillaError } from '../../../src/base/index.js';
+import { ClientClock } from '../../../src/client/connection/clock.js';
 import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
 
 const TIMEOUT_MS = 8000;
@@ -10,8 +11,8 @@ const LEFT_MS = 5;
 test('a write that is rejected until its deadline fails with the rejection, not with a timeout', async (context) => {
   const { nodes } = await cluster(1);
   const node = only(nodes);
-  let nowMs = performance.now();
-  context.mock.method(performance, 'now', () => nowMs);
+  let nowMs = 0;
+  context.mock.method(ClientClock.prototype, 'runningMs', () => nowMs);
   let attempts = 0;
   node.onListMembers = () => {
     if (attempts === 1) nowMs += TIMEOUT_MS - LEFT_MS;

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { FlotillaError, LIMITS, present } from '../../../src/base/index.js';
+import { ClientClock } from '../../../src/client/connection/clock.js';
 import { Hosts } from '../../../src/client/connection/hosts.js';
 import { NodeRecords } from '../../../src/client/connection/node-records.js';
 import type { ProduceLink } from '../../../src/client/produce/produce-link.js';
@@ -42,6 +43,7 @@ class Harness {
     const nothing = (): void => undefined;
     this.keeper = new ProducerConnection({
       hosts: this.hosts,
+      clock: new ClientClock(),
       nodes: new NodeRecords(),
       openLink: (address) =>
         new Promise((resolve, reject) => this.dialled.push({ address, stand: resolve, fail: reject })),
