@@ -95,7 +95,11 @@ const SCENARIOS: Record<string, (scene: Scene) => Promise<unknown>> = {
     async function* records() {
       for (const part of parts) yield part.records;
     }
-    proxy.stalls = () => true;
+    let hasBegun = false;
+    proxy.stalls = (path) => {
+      hasBegun ||= path.endsWith('/RestoreLog');
+      return hasBegun;
+    };
     await assert.rejects(client.restoreLog('copy', { checkpoint, records }, { signal }), { code: 'OUTCOME_UNKNOWN' });
   },
   async 'a silent call outlasts its timeout if its node works'({ client, direct, namespace, signal }) {
