@@ -32,7 +32,7 @@ export function recordTargets(
   follows: boolean,
 ): void {
   if (targets !== undefined) targets.replicas = targets.replicas.filter((address) => context.hosts.allows(address));
-  context.spreader.listed(home, targets, performance.now());
+  context.spreader.listed(home, targets, context.clock.nowMs());
   const leader = context.spreader.leaderToFollow(context.pool.nodes);
   if (leader !== undefined && follows) void moveHome(context, home, leader);
 }
@@ -50,7 +50,7 @@ class SpreadRead implements Responses<proto.ReadResponse> {
   constructor(attempt: ReadAttempt, request: proto.ReadRequest, isOfAggregate: boolean) {
     const { context } = attempt;
     const { spreader } = context;
-    const nowMs = performance.now();
+    const nowMs = context.clock.nowMs();
     const isLocal = request.consistency === proto.Consistency.LOCAL;
     this.attempt = attempt;
     this.request = request;

@@ -44,7 +44,7 @@ export class Publisher {
       );
     this.waitingBytes += bytes;
     const request = { stream: this.context.stream, events: [], packed: packBody(events) };
-    const queuedMs = performance.now();
+    const queuedMs = this.context.clock.nowMs();
     const turn = this.queue.settled;
     const published = this.queue.run(async () => {
       try {
@@ -71,7 +71,7 @@ export class Publisher {
   ): Promise<number> {
     const { outage } = this;
     const { timeoutMs, closing } = this.context;
-    const nowMs = performance.now();
+    const nowMs = this.context.clock.nowMs();
     const startMs = outage === undefined ? nowMs : Math.max(queuedMs, outage.sinceMs);
     if (outage !== undefined && nowMs - startMs >= timeoutMs && !closing.aborted) {
       const { cause } = outage;

@@ -59,10 +59,11 @@ export class Lease {
   private isUrgent = false;
   /** The checkpoint in flight, while the leader may be deferring it. */
   private deferred: string | undefined;
-  private sentMs = performance.now();
+  private sentMs: number;
 
   constructor(context: ClientContext, status: Status, leaseMs: number) {
     this.context = context;
+    this.sentMs = context.clock.nowMs();
     this.status = status;
     this.latest = status;
     this.committed = status.checkpoint;
@@ -88,7 +89,7 @@ export class Lease {
    */
   async requireValid(): Promise<void> {
     this.signal.throwIfAborted();
-    if (performance.now() >= this.validUntilMs) await this.confirm();
+    if (this.context.clock.nowMs() >= this.validUntilMs) await this.confirm();
   }
 
   /** Whether the leader may defer a commit. The client's timeout must leave room for that. */
@@ -164,7 +165,7 @@ export class Lease {
   private async keepRenewing(): Promise<void> {
     for (;;) {
       const { sentMs } = this;
-      await pause(Math.max(1, Math.ceil(renewalMsAfter(sentMs, this.leaseMs) - performance.now())), [
+      await pause(Math.max(1, Math.ceil(renewalMsAfter(sentMs, this.leaseMs) - this.context.clock.nowMs())), [
         this.closed.signal,
       ]);
       if (this.closed.signal.aborted) return;
@@ -194,7 +195,7 @@ export class Lease {
   }: Partial<proto.UpdateProjectionRequest> = {}): Promise<void> {
     const { context, batch } = this;
     const { name, instance, epoch } = this.status;
-    const sentMs = performance.now();
+    const sentMs = context.clock.nowMs();
     this.sentMs = sentMs;
     const running = batch && {
       firstId: batch.firstId,

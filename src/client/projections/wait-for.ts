@@ -38,7 +38,7 @@ export async function waitFor(
   options: ProjectionWaitOptions,
 ): Promise<void> {
   const { timeoutMs = context.timeoutMs, signal } = options;
-  const deadlineMs = performance.now() + timeoutMs;
+  const deadlineMs = context.clock.nowMs() + timeoutMs;
   const wasStarting = isStarting(context, name);
   const status = await statusOnceCreated(context, name, deadlineMs, signal);
   const wanted = growFilter ? filter && filterInfoFrom(filter) : undefined;
@@ -180,7 +180,7 @@ class Wait {
     const { name, checkpoint } = this.status;
     this.wasStarting = isStarting(this.context, name);
     this.status = await getStatus(this.context, name, this.options.signal, awaited);
-    if (this.status.checkpoint !== checkpoint) this.deadlineMs = performance.now() + this.options.timeoutMs;
+    if (this.status.checkpoint !== checkpoint) this.deadlineMs = this.context.clock.nowMs() + this.options.timeoutMs;
   }
 
   /**
@@ -209,7 +209,10 @@ class Wait {
 
   private async positionIn(store: NonNullable<LocalInstance['store']>): Promise<string | undefined> {
     const { status, context } = this;
-    const limitMs = Math.min(Math.max(this.deadlineMs - performance.now(), LIMITS.projectionPollMs), context.timeoutMs);
+    const limitMs = Math.min(
+      Math.max(this.deadlineMs - context.clock.nowMs(), LIMITS.projectionPollMs),
+      context.timeoutMs,
+    );
     // The load can fail for a transient reason, such as a failed transaction on the same connection.
     const loading = (async () => ({ value: await store.load() }))().catch((error: unknown) => ({ error }));
     const loaded = await withTimeout(limitMs, abortable(loading, this.options.signal, 'CANCELLED'));
@@ -246,7 +249,7 @@ class Wait {
           `retention overtook projection "${name}"; rebuild it, or seek past the gap`,
         );
     }
-    if (performance.now() < this.deadlineMs) return;
+    if (this.context.clock.nowMs() < this.deadlineMs) return;
     const late = unselected === undefined ? '' : `its filter has not yet grown to match event ${unselected}`;
     const hints = [late, this.storeProblem, hintOf(this.status)].filter((hint) => hint !== '').join('; ');
     const message = `projection "${name}" made no progress for ${this.options.timeoutMs} ms; ${hints}`;
@@ -280,7 +283,7 @@ async function statusOnceCreated(
     try {
       return await getStatus(context, name, signal);
     } catch (error) {
-      if (!(error instanceof FlotillaError) || error.code !== 'NOT_FOUND' || performance.now() >= deadlineMs)
+      if (!(error instanceof FlotillaError) || error.code !== 'NOT_FOUND' || context.clock.nowMs() >= deadlineMs)
         throw error;
     }
   }

@@ -70,7 +70,7 @@ export class TagWatch {
     if (!this.isIdle) return false;
     const uses = ++this.uses;
     if ((uses & (uses - 1)) === 0 || !this.isSettled) return true;
-    return Math.abs(performance.now() - this.checkedMs) > LIMITS.tagCheckMs;
+    return Math.abs(this.context.clock.nowMs() - this.checkedMs) > LIMITS.tagCheckMs;
   }
 
   /** Takes note of an event that the application has read. Only a check can confirm that it still lacks the tag. */
@@ -139,7 +139,7 @@ export class TagWatch {
 
   private settle(failure: FlotillaError | undefined): void {
     this.failure = failure;
-    this.checkedMs = performance.now();
+    this.checkedMs = this.context.clock.nowMs();
   }
 
   private missedBy(gains: Gains): Gap | undefined {
