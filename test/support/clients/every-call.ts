@@ -200,7 +200,7 @@ const CLASSES: Readonly<Record<string, readonly [file: string, local: string]>> 
   ['ConsumerGroup']: ['consumers/consumer-group', ''],
   ['Delivery']: ['consumers/delivery', 'respondEncoded'],
   ['Projection']: ['projections/projection', ''],
-  ['Producer']: ['produce/producer', 'drained close expectCommand appendChecked submit'],
+  ['Producer']: ['produce/producer', 'drained close expectCommand appendChecked submit submitResponse'],
   ['ForwardedCalls']: ['typed/forwarded-calls', 'drained close'],
   ['TypedClient']: [
     'typed/typed-client',
