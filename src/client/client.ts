@@ -276,7 +276,8 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
 
   /** Returns a handle to a consumer group without contacting the cluster. See {@link ConsumerGroup.run}. */
   group(name: string, options: GroupOptions = {}): ConsumerGroup {
-    return new ConsumerGroup(this.context, name, options, { defaults: this.commandTarget.defaults, ...UNTYPED_FORM });
+    const { commandTarget } = this;
+    return new ConsumerGroup(commandTarget, name, options, { defaults: commandTarget.defaults, ...UNTYPED_FORM });
   }
 
   /**

@@ -166,3 +166,8 @@ function isCovered(prefix: string, at: number, prefixes: readonly string[]): boo
     other.length < prefix.length ? prefix.startsWith(other) : place < at && other === prefix,
   );
 }
+
+/** Matches one namespace, whatever characters it has. */
+export function exactNamespace(namespace: string): NamespaceFilter {
+  return { prefixes: [namespace + NAME_END], names: [namespace], matches: (name) => name === namespace };
+}

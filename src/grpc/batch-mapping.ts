@@ -26,8 +26,9 @@ export interface BatchRequest extends proto.AppendRequest {
 
 /** Throws INVALID_ARGUMENT, or the validation error from the worker thread. */
 export function batchFromProto(request: BatchRequest, arrival: Arrival): NewBatch {
-  const { idempotencyKey, contentDigest } = request;
-  const batch = stampedFromProto(request, arrival);
+  const { idempotencyKey, contentDigest, job } = request;
+  const stamped = stampedFromProto(request, arrival);
+  const batch = job === undefined ? stamped : { job, ...stamped };
   if (contentDigest === undefined) return idempotencyKey === '' ? batch : { idempotencyKey, ...batch };
   if (idempotencyKey === '') throw invalidArgument('content_digest: requires idempotency_key');
   return { idempotencyKey, contentDigest: contentDigest.checksum, ...batch };

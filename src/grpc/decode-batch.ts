@@ -119,6 +119,7 @@ export function rejectedBatch(path: string, bytes: Uint8Array, error: FlotillaEr
     conditions: [],
     idempotencyKey: '',
     contentDigest: undefined,
+    job: undefined,
     checkLabels: false,
     requireVersion: false,
     taken: error,

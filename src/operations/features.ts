@@ -43,6 +43,9 @@ export const FEATURES = {
     usedBy: ({ metadata }: { readonly metadata?: ReadonlyMap<string, string> }) => (metadata?.size ?? 0) > 0,
   },
 
+  // Enqueueing
+  enqueue: { version: VERSION_9, name: 'enqueueing jobs' },
+
   // Selections and settings
   guardedDots: { version: VERSION_9, name: 'refusing events that a stored glob would overlook' },
 

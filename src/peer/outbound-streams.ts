@@ -113,7 +113,7 @@ export class OutboundStreams {
    */
   forward(
     group: GroupId,
-    { body: packed, stamp = NO_PRODUCER, conditions = [], key, client = '' }: SubmittedBatch,
+    { body: packed, stamp = NO_PRODUCER, conditions = [], key, job, client = '' }: SubmittedBatch,
   ): Promise<Proposed> {
     const forwarding = present(this.forwarding, 'forwarding batches requires the bulk connection');
     const bytes = packed.body.byteLength;
@@ -134,6 +134,7 @@ export class OutboundStreams {
       packed,
       producer: stampToProto(stamp),
       key: key && keyToProto(key),
+      job,
       client,
       proof: undefined,
       conditions: conditionsToProto(conditions.map(({ terms }) => terms)),
@@ -220,6 +221,7 @@ export class OutboundStreams {
         packed: undefined,
         producer: undefined,
         key: undefined,
+        job: undefined,
         conditions: [],
         proof,
       }),

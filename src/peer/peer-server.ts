@@ -151,7 +151,7 @@ export class PeerServer {
   /** Returns a promise while a large batch is validated, so that later batches wait and keep their order. */
   private propose(
     inbound: InboundPeerStream,
-    { group, packed, producer, conditions, key, client }: proto.ForwardRequest,
+    { group, packed, producer, conditions, key, job, client }: proto.ForwardRequest,
     answer: (proposed: Promise<Proposed>) => void,
   ): Promise<void> | undefined {
     const refuse = (error: unknown): void => answer(Promise.reject(error));
@@ -161,6 +161,7 @@ export class PeerServer {
         body: packed,
         stamp: stampFromPeer(producer),
         key: key && keyFromProto(key),
+        ...(job && { job }),
         ...(client !== '' && { client }),
         conditions: compileConditions(conditionsFromProto(conditions)),
       };

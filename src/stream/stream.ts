@@ -36,6 +36,7 @@ import { ConditionLookup } from './append/condition-lookup.js';
 import { DotGuard } from './append/dot-guard.js';
 import { ErasedKeys } from './append/erased-keys.js';
 import { deadLettersIn, EventChecks } from './append/event-checks.js';
+import { JobChecks } from './append/job-checks.js';
 import { KeyLookup } from './append/key-lookup.js';
 import { DeferredProgress } from './base/deferred-progress.js';
 import { arrivalMs, LogPositions } from './base/log-positions.js';
@@ -43,6 +44,7 @@ import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED }
 import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup } from './base/stream-group.js';
 import { parkedCopies } from './consumers/base/parked.js';
 import { Consumers } from './consumers/consumers.js';
+import { UniqueJobs } from './consumers/unique-jobs.js';
 import { Webhooks } from './consumers/webhooks.js';
 import type { StreamOptions } from './context/stream-options.js';
 import { Eraser } from './erasure/eraser.js';
@@ -142,7 +144,7 @@ export class Stream {
     this.keys = new KeyLookup({ group, index, slices });
     this.dots = new DotGuard(options, this);
     this.checks = new EventChecks({ group, slices });
-    const { events, keys, checks, dots } = this;
+    const { events } = this;
     const withoutRevisions = (run: () => Promise<void>): Promise<void> => this.eraser.exclusively(run);
     const withoutReleases = <Result>(run: () => Promise<Result>): Promise<Result> => scheduler.cancelling([], run);
     const locks = { withoutRevisions, withoutReleases };
@@ -163,8 +165,7 @@ export class Stream {
     this.schedule = scheduler;
     const retention = this.newRetention(scheduler);
     this.retention = retention;
-    const { capacity, withCause } = retention;
-    this.appender = new Appender(options, { index, conditions, keys, checks, dots, deferred, capacity, withCause });
+    this.appender = this.newAppender(conditions, retention);
     const parts = { group, index, events: this.events, slices, scheduler, consumers, erasedKeys };
     this.eraser = new Eraser({ observer: streamObserver?.erasure, recurring: this.recurring, ...parts });
     this.tagger = new Tagger({ group, index, slices, eraser: this.eraser });
@@ -177,6 +178,17 @@ export class Stream {
   /** Whether calls that state no history need every event. They do not before an operator can change the setting. */
   get requiresHistory(): boolean {
     return this.state.settings?.history !== 'partial' && this.options.activeVersion.has(FEATURES.streamHistory);
+  }
+
+  private newAppender(conditions: ConditionLookup, { capacity, withCause }: Retention): Appender {
+    const { options, group, index, events, slices, keys, checks, dots, deferred, consumers } = this;
+    const unique = new UniqueJobs({
+      log: { group, index, slices },
+      events,
+      catchUp: (name) => consumers.catchUp(name),
+    });
+    const jobs = new JobChecks(options, (name, namespace) => unique.search(name, namespace));
+    return new Appender(options, { index, conditions, keys, jobs, checks, dots, deferred, capacity, withCause });
   }
 
   private newRetention(scheduler: Scheduler): Retention {

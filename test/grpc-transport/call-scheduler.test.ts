@@ -74,6 +74,7 @@ test('keeps serving after many queued calls are cancelled', async (context) => {
     producer: undefined,
     idempotencyKey: '',
     contentDigest: undefined,
+    job: undefined,
     conditions: [],
   };
   assert.deepEqual(await client.unary('append', request), { receipt: undefined });

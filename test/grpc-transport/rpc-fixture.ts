@@ -72,6 +72,7 @@ export const appendRequest = (stream: string): proto.AppendRequest => ({
   producer: undefined,
   idempotencyKey: '',
   contentDigest: undefined,
+  job: undefined,
   conditions: [],
 });
 
@@ -98,6 +99,7 @@ export const produceRequest = (requestId: number, body = new Uint8Array(0)): pro
   producer: undefined,
   idempotencyKey: '',
   contentDigest: undefined,
+  job: undefined,
   conditions: [],
 });
 

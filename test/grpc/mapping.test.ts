@@ -26,6 +26,7 @@ const produce = (given: Partial<proto.ProduceRequest>): proto.ProduceRequest => 
   producer: undefined,
   idempotencyKey: '',
   contentDigest: undefined,
+  job: undefined,
   conditions: [],
   ...given,
 });

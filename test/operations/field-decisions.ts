@@ -21,10 +21,11 @@ export interface Decisions {
 /** By protobuf message. */
 export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   // Events
-  AppendRequest: { target: 'stream', checked: 'events packed producer conditions idempotency_key content_digest' },
+  AppendRequest: { target: 'stream', checked: 'events packed producer conditions idempotency_key content_digest job' },
+  JobTerms: { checked: 'group unique' },
   ProduceRequest: {
     target: 'stream',
-    checked: 'events packed producer conditions idempotency_key content_digest check_labels',
+    checked: 'events packed producer conditions idempotency_key content_digest job check_labels',
     narrows: 'require_version',
     transport: 'request_id',
   },

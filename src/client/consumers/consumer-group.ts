@@ -11,7 +11,9 @@ import { warnIfRejected } from '../options/callbacks.js';
 import { optionsCheck, withoutApplied } from '../options/option-check.js';
 import type { EventForm } from '../produce/event-form.js';
 import type { EventInput } from '../produce/event-input.js';
+import type { Receipt } from '../produce/receipt.js';
 import type { Event } from '../read/event.js';
+import { hasFilter } from '../read/filter-options.js';
 import type { Delivery } from './delivery.js';
 import { deliveryLoop, type LoopOptions } from './delivery-loop.js';
 import { warnOfFirstFailure, warnOfFirstTimeout } from './failure-warnings.js';
@@ -39,6 +41,7 @@ import {
   settingsOf,
   startOf,
 } from './group-options.js';
+import { type EnqueueOptions, JobProducer, type JobTarget } from './job-producer.js';
 import { durationOf } from './numbers.js';
 import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions, unpark } from './parked-events.js';
 import { type ReleaseOptions, releaseTermsOf } from './release-options.js';
@@ -103,10 +106,11 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
   /** The ordering keys of a typed client's definitions. */
   private readonly entityKeys: readonly OrderKey[] | undefined;
   private readonly kinds: FollowedDefinitions | undefined;
+  private readonly jobProducer: JobProducer<In>;
 
   /** @internal Created by FlotillaClient. */
   constructor(
-    context: ClientContext,
+    { context, producer }: Pick<JobTarget<In>, 'context' | 'producer'>,
     name: string,
     options: GroupOptions,
     form: EventForm<Out, In>,
@@ -121,6 +125,31 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
     this.form = form;
     this.entityKeys = entityKeys;
     this.kinds = kinds;
+    const missingOnly = { ...options, applySettings: false };
+    const create = (): Promise<GroupInfo> => createGroup({ context, name, entityKeys, kinds }, missingOnly, undefined);
+    this.jobProducer = new JobProducer({
+      context,
+      producer,
+      name,
+      form,
+      create: hasFilter(options) ? create : undefined,
+    });
+  }
+
+  /**
+   * Appends one job, or several atomically, like {@link FlotillaClient.append}. It needs only the `append` permission.
+   * If the consumer group does not select every event, it appends nothing and rejects with INVALID_ARGUMENT.
+   *
+   * If this handle has a filter, a missing consumer group is created first. Without a filter, or without the permission
+   * to create it, the call rejects with NOT_FOUND. The settings of an existing consumer group are not compared.
+   *
+   * To order two jobs, await the first call or pass both in one array.
+   *
+   * @example
+   * const { id, isDuplicate } = await ocr.enqueue({ namespace: '/documents/7' }, { unique: true });
+   */
+  enqueue(events: In | readonly In[], options: EnqueueOptions = {}): Promise<Receipt> {
+    return this.jobProducer.enqueue(events, options);
   }
 
   /**

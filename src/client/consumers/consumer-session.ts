@@ -258,6 +258,7 @@ export class ConsumerSession {
       conditions: conditionsToProto(conditions),
       idempotencyKey,
       contentDigest,
+      job: undefined,
     });
     if (receipt === undefined) throw new FlotillaError('INTERNAL', 'the node responded without a receipt');
     this.context.incarnation.acknowledged(receipt);

@@ -67,6 +67,7 @@ export interface AppendTerms {
   /** Empty if there is none. */
   readonly idempotencyKey: string;
   readonly contentDigest?: { readonly checksum: number };
+  readonly job?: { readonly group: string; readonly unique: boolean };
 }
 
 export const NO_TERMS: AppendTerms = { conditions: [], idempotencyKey: '' };
@@ -76,14 +77,16 @@ export const NO_TERMS: AppendTerms = { conditions: [], idempotencyKey: '' };
  */
 export const CONDITION_TERMS = Symbol.for('flotilla.conditionTerms');
 
-export const checkAppendOptions = optionsCheck<AppendOptions>({
+export const APPEND_OPTION_KINDS = {
   expectNone: 'any',
   after: 'string',
   expectLast: 'any',
   history: 'any',
   idempotencyKey: 'string',
   signal: 'signal',
-});
+} as const;
+
+export const checkAppendOptions = optionsCheck<AppendOptions>(APPEND_OPTION_KINDS);
 
 const checkExpectedLast = optionsCheck<ExpectedLast>(
   { namespace: 'string', id: 'any' },

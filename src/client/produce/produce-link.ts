@@ -73,7 +73,7 @@ export class RpcProduceLink implements ProduceLink {
 
   send(batch: Batch, producer: proto.ProducerStamp, written: () => void): void {
     const { body, count, checksum } = batch.packed;
-    const { conditions, idempotencyKey, contentDigest } = batch.terms;
+    const { conditions, idempotencyKey, contentDigest, job } = batch.terms;
     const namesEvents = this.pin.first !== '' && conditions.some(({ after }) => after !== undefined);
     this.call?.send(
       {
@@ -85,6 +85,7 @@ export class RpcProduceLink implements ProduceLink {
         conditions: conditionsToProto(conditions),
         idempotencyKey,
         contentDigest,
+        job,
         checkLabels: this.context.advice?.onMissingLabels !== undefined,
         requireVersion: this.context.advice?.requiresVersion === true,
       },

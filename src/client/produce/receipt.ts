@@ -47,7 +47,8 @@ export class Receipt {
   }
 
   /**
-   * Whether the call stored nothing because its idempotency key had been used. This is then the first call's receipt.
+   * Whether the call stored nothing because its idempotency key had been used, or its unique job is unfinished. This
+   * is then the receipt of the first call, or of that job.
    */
   get isDuplicate(): boolean {
     return this.entry.isDuplicate === true;

@@ -289,7 +289,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     const { options: settings, kinds } = this.follow<GroupOptions>(options, checkGroupOptions);
     const followed = new FollowedKinds(this.catalog, kinds, settings);
     const form = this.formOf<Glob>(kinds);
-    const group = new ConsumerGroup(this.context, name, settings, form, followed.orderKeys, followed);
+    const group = new ConsumerGroup(this.target, name, settings, form, followed.orderKeys, followed);
     const { start } = settings;
     const check = this.coverage.checkOf(this.catalog, settings, typeof start === 'object' ? start : {});
     if (check !== undefined && start !== 'end')

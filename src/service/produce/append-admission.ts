@@ -13,6 +13,7 @@ import type { MissingLabels } from '../../event/index.js';
 import {
   type AppendCondition,
   type ConditionTerms,
+  checkGroupName,
   checkNewEvent,
   compileConditions,
   compileGlob,
@@ -27,7 +28,7 @@ import {
   plainLengthOf,
 } from '../../event/index.js';
 import type { Proposed } from '../../state-machines/index.js';
-import { isFirstOfUnnamed } from '../../state-machines/stream/index.js';
+import { isFirstOfUnnamed, type JobTerms } from '../../state-machines/stream/index.js';
 import type { Stream, SubmittedBatch } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { conditionsWithin } from '../auth/query-scope.js';
@@ -62,6 +63,7 @@ export interface NewBatch extends LabelChecks {
   readonly firstSentAfterMs?: number | undefined;
   /** All conditions must be met at the batch's position in the log. */
   readonly conditions?: readonly ConditionTerms[];
+  readonly job?: JobTerms;
 }
 
 /** A request to publish events without storing them. */
@@ -105,8 +107,8 @@ export interface Receipt {
   /** The number of replicas that had fsynced the batch at its commit. */
   readonly replicas: number;
   /**
-   * Set if this batch was not stored because an earlier batch had the same idempotency key. The receipt is then that of
-   * the earlier batch.
+   * Set if this batch was not stored because an earlier batch had the same idempotency key, or its unique job is
+   * unfinished. The receipt is then that of the earlier batch or job.
    */
   readonly isDuplicate?: true;
   /** The timestamp of the events. It is only reported for some batches with conditions or an idempotency key. */
@@ -219,6 +221,7 @@ export class AppendAdmission {
     stream: Stream,
     propose?: (batch: SubmittedBatch) => Promise<Proposed>,
   ): PendingAppend {
+    if (propose !== undefined && batch.job !== undefined) throw invalidArgument('job: not allowed in a settlement');
     this.requireRoom(stream, batch);
     countEvents(caller, batch.content);
     const valid = this.validate(caller, batch, stream);
@@ -229,7 +232,7 @@ export class AppendAdmission {
         : this.window.track(stream, plainLengthOf(body.body), propose(valid));
     // An aggregate command needs the timestamp to apply its own events without reading them back.
     const isCommand = valid.key !== undefined || (valid.conditions?.length ?? 0) > 0;
-    const mayBeKey = valid.key === undefined && isFirstOfUnnamed(batch.stamp ?? NO_PRODUCER);
+    const mayBeKey = valid.key === undefined && valid.job === undefined && isFirstOfUnnamed(batch.stamp ?? NO_PRODUCER);
     const scope = mayBeKey ? namespacesFor(caller, 'append', batch.stream) : undefined;
     const place = scope === undefined ? proposal : placeWithin(stream, proposal, scope);
     const stored = this.receiptFor(stream, body, place, isCommand);
@@ -257,9 +260,11 @@ export class AppendAdmission {
     const conditions = permittedConditions(batch.conditions ?? [], body, scope);
     if (batch.versionExemptions !== undefined) requireVersions(body, batch.versionExemptions, stream);
     const key = keyOf(caller, batch, stream);
+    const { job } = batch;
+    if (job !== undefined) checkJobTerms(job, body);
     // If the batch was forwarded, the receiving node has already set `bornAfter`.
-    if (!isFirstOfUnnamed(stamp) || stamp.bornAfter !== undefined) return { stamp, key, body, conditions };
-    return { stamp: { ...stamp, bornAfter: stream.indexAt(firstSentAfterMs) }, key, body, conditions };
+    if (!isFirstOfUnnamed(stamp) || stamp.bornAfter !== undefined) return { stamp, key, body, conditions, job };
+    return { stamp: { ...stamp, bornAfter: stream.indexAt(firstSentAfterMs) }, key, body, conditions, job };
   }
 
   /** Applies {@link checkBatch} with this node's limits. */
@@ -314,7 +319,9 @@ export class AppendAdmission {
     isTimed = false,
   ): Promise<Receipt> {
     const place = await proposal;
-    const deadLetters = stream.state.validation?.deadLetters ? await stream.deadLettersOf(place) : [];
+    const stored = stream.state.validation?.deadLetters ? await stream.deadLettersOf(place) : [];
+    // The job that a unique call finds can be the first event of a larger batch.
+    const deadLetters = place.isDuplicate ? stored.filter((position) => position < count) : stored;
     if (deadLetters.length > 0) this.metrics.deadLetters.inc(deadLetters.length);
     this.metrics.eventsIn.inc(count);
     this.metrics.bytesIn.inc(body.byteLength);
@@ -360,6 +367,11 @@ export class AppendAdmission {
   async settled(): Promise<void> {
     await Promise.allSettled([...this.running]);
   }
+}
+
+function checkJobTerms({ group, unique }: JobTerms, { count }: PackedBody): void {
+  checkGroupName(group, 'job.group');
+  if (unique && count > 1) throw invalidArgument(`unique: takes one event, not ${count}; enqueue each one separately`);
 }
 
 function keyOf(caller: Caller, batch: NewBatch, stream: Stream): HashedKey | undefined {

@@ -26,6 +26,7 @@ import { groupKey } from './consumers/group-state.js';
 import type { Definition } from './definitions.js';
 import type { ErasureCommand } from './erasures.js';
 import type { ProposedImportStep } from './imports.js';
+import type { JobClaim } from './job-admission.js';
 import { changedJobRules, type RetentionSettings } from './job-rules.js';
 import type { BatchBody } from './known-batches.js';
 import type { OpenProducer } from './producers.js';
@@ -230,6 +231,8 @@ export interface AppendCommand extends Command {
   readonly lastEvents: readonly LastEvent[] | UnplacedEvents | undefined;
   readonly guard: Guard | undefined;
   readonly claim: KeyClaim | undefined;
+  /** Set if the events are enqueued for a consumer group. It is not stored. */
+  readonly job?: JobClaim | undefined;
   /** The validation result. Undefined if the stream has no validation settings. */
   readonly check: BatchCheck | undefined;
   /** Consumer group progress, which takes effect atomically with the batch. */
@@ -326,13 +329,14 @@ export function forwardedBatchOf(command: StreamCommand) {
   // Consumer group progress is valid only if the leader produced it, and a forwarded batch has no room for a cursor.
   if (command.kind !== 'events' || (command.progress ?? command.schedule ?? command.importStep) !== undefined)
     throw new FlotillaError('NOT_LEADER', "this node is not the stream's leader; nothing was proposed: use the leader");
-  const { body, check, stamp, guard, claim, client } = command;
+  const { body, check, stamp, guard, claim, job, client } = command;
   // The leader runs its own checks, so it gets the batch as the producer sent it.
   return {
     body: check?.sent ?? body,
     stamp,
     conditions: guard?.conditions ?? [],
     ...(claim && { key: claim.key }),
+    ...(job && { job: job.terms }),
     ...(client && { client }),
   };
 }
@@ -341,14 +345,12 @@ export type NewAppend = Pick<AppendCommand, 'body'> &
   Partial<
     Pick<
       AppendCommand,
-      'stamp' | 'lastEvents' | 'guard' | 'claim' | 'check' | 'progress' | 'schedule' | 'isOwn' | 'client'
+      'stamp' | 'lastEvents' | 'guard' | 'claim' | 'job' | 'check' | 'progress' | 'schedule' | 'isOwn' | 'client'
     >
   >;
 
-export function appendCommand(
-  actor: ActorId,
-  { body, stamp = NO_PRODUCER, guard, claim, check, lastEvents, progress, schedule, isOwn = false, client }: NewAppend,
-): AppendCommand {
+export function appendCommand(actor: ActorId, append: NewAppend): AppendCommand {
+  const { body, stamp = NO_PRODUCER, guard, claim, job, check, lastEvents, progress, schedule, client } = append;
   const keyBytes = claim === undefined ? 0 : BATCH_HEADER_BYTES + KEY_BODY_BYTES;
   return {
     kind: 'events',
@@ -363,10 +365,11 @@ export function appendCommand(
     lastEvents,
     guard,
     claim,
+    job,
     check,
     progress,
     schedule,
-    isOwn,
+    isOwn: append.isOwn ?? false,
     client,
   };
 }

@@ -29,6 +29,7 @@ import { groupKey } from './consumers/group-state.js';
 import { ErasureAdmission, type ErasureCommand } from './erasures.js';
 import { GuardAdmission } from './guards.js';
 import { ImportAdmission } from './imports.js';
+import { JobAdmission, type JobClaim } from './job-admission.js';
 import { KeyAdmission, type KeyState } from './key-admission.js';
 import { type BatchBody, isSameBatch } from './known-batches.js';
 import { LinkAdmission } from './link-admission.js';
@@ -82,9 +83,11 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   private readonly links = new LinkAdmission();
   private readonly imports = new ImportAdmission();
   private readonly removals = new RemovalAdmission();
+  private readonly jobs: JobAdmission;
   private readonly term: Term;
 
   constructor(term: Term) {
+    this.jobs = new JobAdmission(term);
     this.term = term;
   }
 
@@ -124,12 +127,19 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     // If the stream is full, a later leader may still have had room for an earlier attempt.
     if (check?.refusal !== undefined)
       return { kind: 'refuse', error: check.refusal, isCertain: check.refusal.reason !== 'STREAM_FULL' };
+    const ofJob = command.job && this.decideJob(command.job, machine);
+    if (ofJob !== undefined) return ofJob;
     const held = guard === undefined ? APPEND : this.decideGuard(guard, machine);
     return held.kind !== 'append' || progress === undefined ? held : this.decideProgress(progress, machine.groups);
   }
 
   private decideSchedule(update: EncodedScheduleUpdate, { schedule, recurring }: AdmissionState): Decision {
     return update.isRecurring ? this.recurring.decide(update, recurring) : this.schedule.decide(update, schedule);
+  }
+
+  private decideJob(job: JobClaim, { groups, appliedIndex }: AdmissionState): Decision | undefined {
+    const index = this.changedGroups.get(groupKey(job.terms.group));
+    return index === undefined ? this.jobs.decide(job, groups, appliedIndex) : { kind: 'wait', index };
   }
 
   private decideGuard(guard: Guard, { links, appliedIndex }: AdmissionState): Decision {
@@ -162,7 +172,9 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     return reject('DELIVERY_EXPIRED', `consumer group "${group}" was deleted or reset after the events were delivered`);
   }
 
-  private decideKey({ claim, stamp, check, body }: AppendCommand, state: KeyState): Decision | undefined {
+  private decideKey({ claim, stamp, check, body, job }: AppendCommand, state: KeyState): Decision | undefined {
+    // No node sends a job's key as a stamp, and the service does not check such a receipt against the caller's scope.
+    if (claim === undefined && job !== undefined) return undefined;
     const sent = check?.sent ?? body;
     return claim === undefined ? this.keys.decideStamp(stamp, sent, state) : this.keys.decide(claim, sent, state);
   }
@@ -186,6 +198,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (command.kind === 'events')
       this.guards.appended(command, { index, baseCounter: firstCounter, actor: command.actor });
     if (command.kind === 'events') this.keys.appended(command.claim, command.stamp, index);
+    if (command.kind === 'events') this.jobs.appended(command, { index, firstCounter });
     if (command.kind === 'events' && command.schedule !== undefined)
       (command.schedule.isRecurring ? this.recurring : this.schedule).appended(index);
     if (command.kind === 'recurring') this.recurring.appended(index);
@@ -220,6 +233,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
 
   applied(index: LogIndex): void {
     this.keys.applied(index);
+    this.jobs.applied(index);
     this.guards.applied(index);
     this.validation.applied(index);
     this.snapshots.applied(index);

@@ -19,6 +19,7 @@ import { CommandTurns } from './command-turns.js';
 import type { ConditionLookup } from './condition-lookup.js';
 import type { DotGuard } from './dot-guard.js';
 import type { CheckedBatch, EventChecks } from './event-checks.js';
+import type { JobChecks } from './job-checks.js';
 import type { KeyLookup } from './key-lookup.js';
 import { OvertakenLookups } from './overtaken-lookups.js';
 import { maxAgeRejection } from './schedule-checks.js';
@@ -35,6 +36,7 @@ interface AppenderParts {
   readonly index: EventIndex;
   readonly conditions: ConditionLookup;
   readonly keys: KeyLookup;
+  readonly jobs: JobChecks;
   readonly checks: EventChecks;
   readonly dots: DotGuard;
   readonly deferred: DeferredProgress;
@@ -47,13 +49,14 @@ interface AppenderParts {
   readonly withCause: (diskFull: FlotillaError) => FlotillaError;
 }
 
-/** Checks a batch's schemas, idempotency key and conditions, and proposes it. */
+/** Checks a batch's schemas, idempotency key, consumer group and conditions, and proposes it. */
 export class Appender {
   private readonly options: StreamOptions;
   private readonly group: StreamGroup;
   private readonly index: EventIndex;
   private readonly conditions: ConditionLookup;
   private readonly keys: KeyLookup;
+  private readonly jobs: JobChecks;
   private readonly checks: EventChecks;
   private readonly dots: DotGuard;
   private readonly deferred: DeferredProgress;
@@ -70,6 +73,7 @@ export class Appender {
     this.index = parts.index;
     this.conditions = parts.conditions;
     this.keys = parts.keys;
+    this.jobs = parts.jobs;
     this.checks = parts.checks;
     this.dots = parts.dots;
     this.deferred = parts.deferred;
@@ -134,14 +138,14 @@ export class Appender {
       const body = check?.body ?? sent;
       try {
         const claim = key && (await this.keys.claim(key, sent, waiter));
+        const job = batch.job && (await this.jobs.claim(batch.job, body));
         if (conditions.length > 0) {
           const recent = tries === 1 ? this.conditions.withoutLookup(conditions) : undefined;
           guard = recent ?? (await this.conditions.lookUp(conditions, guard, waiter));
         }
         const lastEvents = unplaced ?? this.conditions.lastEventsSync(body);
-        const proposed = propose(
-          appendCommand(actor, { body, stamp, lastEvents, progress, schedule, check, guard, claim, isOwn, client }),
-        );
+        const fields = { body, stamp, lastEvents, progress, schedule, check, guard, claim, job, isOwn, client };
+        const proposed = propose(appendCommand(actor, fields));
         if (check?.refusal === undefined) this.capacity.appended(body.body.byteLength);
         if (body.count > 0) this.deferred.onAppend();
         return await proposed;

@@ -4,7 +4,7 @@ import type { EventJson, LogRecord, PackedBody } from '../../codecs/index.js';
 import type { AppendCondition, Event, EventId, HashedKey, ProducerStamp } from '../../event/index.js';
 import type { CommandTransport, GroupsEvents, GroupsTransport } from '../../raft-group/index.js';
 import type { Proposed } from '../../state-machines/index.js';
-import type { Erased, StreamCommand, Webhook, WebhookAttempt } from '../../state-machines/stream/index.js';
+import type { Erased, JobTerms, StreamCommand, Webhook, WebhookAttempt } from '../../state-machines/stream/index.js';
 
 /** The committed records of this node's copy of a log. */
 export interface CommittedLog {
@@ -95,6 +95,7 @@ export interface BatchOptions {
   readonly key?: HashedKey | undefined;
   /** All conditions must hold at the batch's position in the log. */
   readonly conditions?: readonly AppendCondition[];
+  readonly job?: JobTerms | undefined;
   /** A full stream accepts the batch if this client holds a lease. See `clientOf`. */
   readonly client?: string | undefined;
 }

@@ -39,6 +39,7 @@ export interface PendingSelection {
 
 /** Slices start small, because a page that fills up within a slice may waste most of that slice. */
 const SLICE_GROWTH = 4;
+const SKIPPED_KEYS = 256;
 
 /** Reads the pending events among those that were applied when this object was created. */
 export class PendingEvents {
@@ -121,6 +122,13 @@ export class PendingEvents {
   async has(key: ScheduleKey): Promise<boolean> {
     const { keys } = await this.keys({ order: 'dueTime', from: key, end: [key[0], key[1] + 1], limit: 2 });
     return keys.length > 0;
+  }
+
+  /** Returns a counter from `from` on before which no event is pending, or infinity. It reads one short page. */
+  async skipFrom(from: number): Promise<number> {
+    const end: ScheduleKey = [0, this.nextCounter];
+    const { keys, next } = await this.keys({ order: 'scheduledId', from: [0, from], end, limit: SKIPPED_KEYS });
+    return Math.max(from, (keys[0] ?? next)?.[1] ?? Number.POSITIVE_INFINITY);
   }
 
   /** Yields pages of the keys of pending events whose counter is less than `endCounter`. */

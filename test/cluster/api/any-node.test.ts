@@ -134,6 +134,7 @@ test(
             producer: undefined,
             idempotencyKey: '',
             contentDigest: undefined,
+            job: undefined,
             conditions: [],
           },
         };

@@ -88,6 +88,7 @@ async function assertBatchesFailIndependently(cluster: Cluster): Promise<void> {
       producer: undefined,
       idempotencyKey: '',
       contentDigest: undefined,
+      job: undefined,
     });
   try {
     const outcome = await caller.call(

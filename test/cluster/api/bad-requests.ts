@@ -402,6 +402,7 @@ function appendRequest(request: Partial<proto.AppendRequest>): Uint8Array {
     packed: undefined,
     idempotencyKey: '',
     contentDigest: undefined,
+    job: undefined,
     conditions: [],
     ...request,
   });

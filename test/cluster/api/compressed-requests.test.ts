@@ -47,6 +47,7 @@ test(
       producer: undefined,
       idempotencyKey: '',
       contentDigest: undefined,
+      job: undefined,
     });
     for (const compressed of [false, true]) {
       assert.deepEqual(await append(session, compressed ? gzipSync(largest) : largest, compressed), {

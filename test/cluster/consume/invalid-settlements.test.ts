@@ -84,6 +84,7 @@ function appendTo(stream: string): proto.AppendRequest {
     producer: undefined,
     idempotencyKey: '',
     contentDigest: undefined,
+    job: undefined,
     conditions: [],
   };
 }

@@ -86,6 +86,7 @@ async function appendUnless(node: ClusterNode): Promise<void> {
       producer: undefined,
       idempotencyKey: '',
       contentDigest: undefined,
+      job: undefined,
     };
     await client.unary('append', { ...request, conditions }, { timeoutMs: CALL_TIMEOUT_MS });
   } finally {

@@ -55,6 +55,7 @@ async function appendAt(actor: number, stream: string, packed: PackedBody, produ
     producer,
     idempotencyKey: '',
     contentDigest: undefined,
+    job: undefined,
     conditions: [],
   };
   return (await raw.unary('append', request, CALL).finally(() => raw.close())).receipt?.firstId;

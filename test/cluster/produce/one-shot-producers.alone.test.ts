@@ -48,6 +48,7 @@ async function append(node: ClusterNode, { stamp, events }: OneShot): Promise<st
       packed: undefined,
       idempotencyKey: '',
       contentDigest: undefined,
+      job: undefined,
       producer: stamp,
     });
     return receipt?.firstId ?? '';
@@ -76,6 +77,7 @@ async function appendMany(node: ClusterNode, from: number, count: number): Promi
       packed: undefined,
       idempotencyKey: '',
       contentDigest: undefined,
+      job: undefined,
       producer: stamp,
     });
   }

@@ -124,6 +124,7 @@ test(
         packed: undefined,
         idempotencyKey: '',
         contentDigest: undefined,
+        job: undefined,
         producer: stamp,
       });
       return receipt?.firstId ?? '';

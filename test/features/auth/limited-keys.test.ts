@@ -98,7 +98,14 @@ test('a restricted API key stays within its permissions', async (context) => {
             wantsClaims: false,
             requestId: '1',
             answers,
-            append: { ...append, packed: undefined, producer: undefined, idempotencyKey: '', contentDigest: undefined },
+            append: {
+              ...append,
+              packed: undefined,
+              producer: undefined,
+              idempotencyKey: '',
+              contentDigest: undefined,
+              job: undefined,
+            },
           };
           void call.send({ request: { $case: 'settlement', value }, credit: 0 });
         };

@@ -131,6 +131,7 @@ test("an idempotency key never yields the receipt of events outside the caller's
         conditions: [],
         idempotencyKey: '',
         contentDigest: undefined,
+        job: undefined,
       }),
       { code: 'SEQUENCE_REUSED' },
     );

@@ -73,6 +73,7 @@ test('every API schedules, lists and cancels events', async () => {
     producer: undefined,
     idempotencyKey: '',
     contentDigest: undefined,
+    job: undefined,
     conditions: [],
   });
   grpc.close();

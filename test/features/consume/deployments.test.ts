@@ -21,7 +21,7 @@ function deployed(client: FlotillaClient, kinds: readonly string[], options: Gro
   const knows = ({ namespace }: Event): boolean => templates.includes(namespace.replace(/\d+/, '*'));
   const keys = kinds.map((kind) => kind.replace(/\}.*/, '}'));
   const derived = { templates, growFilter: true, ...options };
-  return new ConsumerGroup(client['context'], 'g', derived, { ...UNTYPED_FORM, knows }, keys);
+  return new ConsumerGroup(client['commandTarget'], 'g', derived, { ...UNTYPED_FORM, knows }, keys);
 }
 
 /** Runs a worker until the client closes, and returns the namespaces whose handlers have started. */

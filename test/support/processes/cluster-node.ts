@@ -318,6 +318,7 @@ export async function append(
       producer: undefined,
       idempotencyKey: '',
       contentDigest: undefined,
+      job: undefined,
       conditions: [],
     },
     { timeoutMs },

@@ -108,7 +108,7 @@ export class ConsumerGroups {
     if (group === undefined) return undefined;
     return (counter) => ({
       ...group,
-      settled: rangeAt(group.settled, counter) === undefined ? [] : [[counter, counter]],
+      settled: [rangeAt(group.settled, counter)].filter((range) => range !== undefined),
       failed: entriesOf(group.failed, [counter, counter]),
     });
   }

@@ -3,6 +3,7 @@ import {
   ANY_NAMESPACE,
   canonicalTags,
   type Event,
+  exactNamespace,
   moveOf,
   NAME_END,
   type NamespaceFilter,
@@ -22,6 +23,21 @@ export function groupFilter(terms: FilterTerms): GroupFilter {
 /** The events that a consumer group delivers, unless its progress has settled them. */
 export function openFilter({ settings, ledger, start }: ConsumerGroup): GroupFilter {
   return withOutcome(withoutRepeats(groupFilter(settings.filter), start), ledger, 'open');
+}
+
+/** The events of one namespace that a consumer group selects, as they were appended. */
+export function storedFilterIn({ settings }: ConsumerGroup, namespace: string): GroupFilter {
+  const filter = compileStoredFilter(settings.filter);
+  const only = exactNamespace(namespace);
+  return {
+    ...filter,
+    namespaces: { ...only, matches: (name) => name === namespace && filter.namespaces.matches(name) },
+  };
+}
+
+/** Narrows {@link openFilter} to a namespace that clients can append to. */
+export function openFilterIn(state: ConsumerGroup, namespace: string): GroupFilter {
+  return withOutcome(withDueCopies(storedFilterIn(state, namespace)), state.ledger, 'open');
 }
 
 /** A consumer group that reads parked copies skips a moved one, unless it started after the predecessor. */
@@ -54,6 +70,6 @@ export function keyFilter({ settings, ledger, start }: ConsumerGroup, ordering: 
 }
 
 function namespacesOfKey(key: string, { hasRules }: Ordering): NamespaceFilter {
-  if (!hasRules) return { prefixes: [key + NAME_END], names: [key], matches: (name) => name === key };
+  if (!hasRules) return exactNamespace(key);
   return { prefixes: [key + NAME_END, `${key}/`], matches: (name) => name === key || name.startsWith(`${key}/`) };
 }

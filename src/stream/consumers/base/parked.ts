@@ -10,6 +10,11 @@ function parkedNamespace(group: string): string {
   return `${PARKED_ROOT}/${group}`;
 }
 
+/** The namespace of the parked copies of a namespace's events. Long names share one. */
+export function parkedNamespaceOf(group: string, namespace: string): string {
+  return namespaceBelow(parkedNamespace(group), namespace);
+}
+
 /** Matches all parked copies of a consumer group. A glob would miss namespace components that start with a dot. */
 export function parkedNamespaces(group: string): NamespaceFilter {
   const parent = parkedNamespace(group);
@@ -27,7 +32,7 @@ export function parkedCopy(group: string, { event, history }: OpenEvent, reason:
   const { id, namespace, data, type, contentType, tags } = event;
   return packBody([
     {
-      namespace: namespaceBelow(parkedNamespace(group), namespace),
+      namespace: parkedNamespaceOf(group, namespace),
       parentId: id,
       data,
       type,

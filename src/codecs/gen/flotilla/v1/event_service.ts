@@ -10,6 +10,7 @@ import {
   AppendCondition,
   ContentDigest,
   Event,
+  JobTerms,
   NewEvent,
   PackedBody,
   ProducerStamp,
@@ -31,6 +32,7 @@ export interface AppendRequest {
   conditions: AppendCondition[];
   idempotencyKey: string;
   contentDigest: ContentDigest | undefined;
+  job: JobTerms | undefined;
 }
 
 export interface PublishRequest {
@@ -80,6 +82,7 @@ export interface ProduceRequest {
   contentDigest: ContentDigest | undefined;
   checkLabels: boolean;
   requireVersion: boolean;
+  job: JobTerms | undefined;
 }
 
 export interface ProduceResponse {
@@ -240,6 +243,7 @@ function createBaseAppendRequest(): AppendRequest {
     conditions: [],
     idempotencyKey: "",
     contentDigest: undefined,
+    job: undefined,
   };
 }
 
@@ -265,6 +269,9 @@ export const AppendRequest: MessageFns<AppendRequest> = {
     }
     if (message.contentDigest !== undefined) {
       ContentDigest.encode(message.contentDigest, writer.uint32(322).fork()).join();
+    }
+    if (message.job !== undefined) {
+      JobTerms.encode(message.job, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -336,6 +343,14 @@ export const AppendRequest: MessageFns<AppendRequest> = {
             }
 
             message.contentDigest = ContentDigest.decode(reader, reader.uint32());
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.job = JobTerms.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -775,6 +790,7 @@ function createBaseProduceRequest(): ProduceRequest {
     contentDigest: undefined,
     checkLabels: false,
     requireVersion: false,
+    job: undefined,
   };
 }
 
@@ -809,6 +825,9 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
     }
     if (message.requireVersion !== false) {
       writer.uint32(72).bool(message.requireVersion);
+    }
+    if (message.job !== undefined) {
+      JobTerms.encode(message.job, writer.uint32(82).fork()).join();
     }
     return writer;
   },
@@ -904,6 +923,14 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
             }
 
             message.requireVersion = reader.bool();
+            continue;
+          }
+          case 10: {
+            if (tag !== 82) {
+              break;
+            }
+
+            message.job = JobTerms.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -7,7 +7,7 @@
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
 import { Permission } from "./access_service.js";
-import { AppendCondition, ContentDigest, PackedBody, ProducerStamp } from "./event.js";
+import { AppendCondition, ContentDigest, JobTerms, PackedBody, ProducerStamp } from "./event.js";
 
 export enum DiskPressure {
   UNSPECIFIED = 0,
@@ -190,6 +190,7 @@ export interface ForwardRequest {
   conditions: AppendCondition[];
   key: ForwardRequest_Key | undefined;
   client: string;
+  job: JobTerms | undefined;
 }
 
 export interface ForwardRequest_Key {
@@ -2152,6 +2153,7 @@ function createBaseForwardRequest(): ForwardRequest {
     conditions: [],
     key: undefined,
     client: "",
+    job: undefined,
   };
 }
 
@@ -2180,6 +2182,9 @@ export const ForwardRequest: MessageFns<ForwardRequest> = {
     }
     if (message.client !== "") {
       writer.uint32(66).string(message.client);
+    }
+    if (message.job !== undefined) {
+      JobTerms.encode(message.job, writer.uint32(74).fork()).join();
     }
     return writer;
   },
@@ -2259,6 +2264,14 @@ export const ForwardRequest: MessageFns<ForwardRequest> = {
             }
 
             message.client = reader.string();
+            continue;
+          }
+          case 9: {
+            if (tag !== 74) {
+              break;
+            }
+
+            message.job = JobTerms.decode(reader, reader.uint32());
             continue;
           }
         }

@@ -1,0 +1,94 @@
+import { FlotillaError, invalidArgument } from '../../base/index.js';
+import type { NewEvent } from '../../event/index.js';
+import { FEATURES } from '../../operations/index.js';
+import { requireFeature } from '../connection/call-with-retry.js';
+import type { ClientContext } from '../connection/client-context.js';
+import { abortable } from '../connection/signals.js';
+import { optionsCheck } from '../options/option-check.js';
+import { APPEND_OPTION_KINDS, type AppendOptions, type AppendTerms, termsOf } from '../produce/append-options.js';
+import { ignoringDefaults, withDefaults } from '../produce/default-metadata.js';
+import type { EventForm, FormAppend } from '../produce/event-form.js';
+import { type EventInput, toNewEvents } from '../produce/event-input.js';
+import type { Producer } from '../produce/producer.js';
+import type { Receipt } from '../produce/receipt.js';
+
+export interface EnqueueOptions extends AppendOptions {
+  /**
+   * Appends the one event only if its namespace has no job that is scheduled, waiting, running, retrying or declined.
+   * Otherwise the receipt has that job's id and `isDuplicate`, and an idempotency key stays unused.
+   */
+  readonly unique?: boolean | undefined;
+}
+
+const checkEnqueueOptions = optionsCheck<EnqueueOptions>({ ...APPEND_OPTION_KINDS, unique: 'boolean' });
+
+export interface JobTarget<In> {
+  readonly context: ClientContext;
+  readonly producer: Producer;
+  readonly name: string;
+  readonly form: EventForm<unknown, In>;
+  /** Undefined if the handle has no filter, so that a misspelled name creates no consumer group for all events. */
+  readonly create: (() => Promise<unknown>) | undefined;
+}
+
+/** Appends the jobs of one consumer group. */
+export class JobProducer<In> {
+  private readonly target: JobTarget<In>;
+  /** The version check or the creation that is in flight. Concurrent calls share it, and continue in call order. */
+  private preparing: Promise<unknown> | undefined;
+
+  constructor(target: JobTarget<In>) {
+    this.target = target;
+  }
+
+  async enqueue(given: In | readonly In[], allOptions: EnqueueOptions): Promise<Receipt> {
+    const { context, name, form } = this.target;
+    checkEnqueueOptions(allOptions, 'options', context.stream);
+    const { unique = false, ...options } = allOptions;
+    const events = (Array.isArray(given) ? given : [given]) as readonly In[];
+    if (unique && events.length > 1)
+      throw invalidArgument(`unique: takes one event, not ${events.length}; enqueue each one separately`);
+    const send: FormAppend<In>['send'] = async (inputs, plain) => {
+      const own = toNewEvents(inputs);
+      const terms = { ...termsOf(plain, context.stream), job: { group: name, unique } };
+      const { defaults } = form;
+      return await this.send(withDefaults(own, defaults), ignoringDefaults(terms, own, defaults), options.signal);
+    };
+    return await (form.append?.({ events, options, send }) ?? send(events as readonly EventInput[], options));
+  }
+
+  private async send(events: readonly NewEvent[], terms: AppendTerms, signal?: AbortSignal): Promise<Receipt> {
+    const { context, producer, create } = this.target;
+    if (this.preparing !== undefined || !context.pool.versionCheck.has(FEATURES.enqueue))
+      await this.prepare(() => requireFeature(context, FEATURES.enqueue, {}), signal);
+    try {
+      return await producer.appendChecked(events, terms, signal);
+    } catch (error) {
+      if (create === undefined || !hasCode(error, 'NOT_FOUND')) throw error;
+      const createIfPermitted = (): Promise<unknown> =>
+        create().catch((failure: unknown) => {
+          if (!hasCode(failure, 'ALREADY_EXISTS') && !hasCode(failure, 'PERMISSION_DENIED')) throw failure;
+        });
+      await this.prepare(() => createIfPermitted().catch(asNotAppended), signal);
+      return await producer.appendChecked(events, terms, signal);
+    }
+  }
+
+  private async prepare(step: () => Promise<unknown>, signal: AbortSignal | undefined): Promise<void> {
+    this.preparing ??= step().finally(() => {
+      this.preparing = undefined;
+    });
+    await abortable(this.preparing, signal, 'CANCELLED');
+  }
+}
+
+function hasCode(error: unknown, code: FlotillaError['code']): boolean {
+  return error instanceof FlotillaError && error.code === code;
+}
+
+/** Only the creation's outcome is unknown. The caller must not conclude that the job may run. */
+function asNotAppended(error: unknown): never {
+  if (!(error instanceof FlotillaError) || !error.uncertain) throw error;
+  const message = `not appended: the creation of the consumer group was not confirmed: ${error.message}`;
+  throw new FlotillaError('NOT_READY', message, { cause: error });
+}

@@ -1,0 +1,89 @@
+import type { FlotillaError, LogIndex, Term } from '../../base/index.js';
+import type { CommandPosition, Decision, Proposed } from '../state-machine.js';
+import type { StoredFilter } from './channels.js';
+import type { AppendCommand } from './commands.js';
+import type { ConsumerGroups } from './consumers/consumer-groups.js';
+import { groupKey } from './consumers/group-state.js';
+import { LOOK_UP_AGAIN } from './guards.js';
+
+/** Makes an append enqueue jobs. See JobTerms in proto/flotilla/v1/event.proto. */
+export interface JobTerms {
+  readonly group: string;
+  readonly unique: boolean;
+}
+
+export interface JobClaim {
+  readonly terms: JobTerms;
+  /** Absent on a follower, which only forwards the terms. */
+  readonly check?: JobCheck;
+}
+
+/** What the leader found in its applied state. */
+export interface JobCheck {
+  readonly term: Term;
+  /** The consumer group's filter and generation, if it exists. */
+  readonly filter: StoredFilter | undefined;
+  readonly generation: number | undefined;
+  readonly refusal?: FlotillaError | undefined;
+  readonly search?: JobSearch;
+}
+
+/** The search for an unfinished job, which covers the records up to `through`. */
+export interface JobSearch {
+  readonly namespace: string;
+  readonly through: LogIndex;
+  readonly found: Proposed | undefined;
+}
+
+/** A search that this many applied unique jobs have overtaken is repeated. */
+const REMEMBERED_JOBS = 4096;
+
+/** Lets the leader append jobs only to a consumer group that selects them, and a unique job only once. */
+export class JobAdmission {
+  /** The last unique job of each namespace in this term, in log order. */
+  private readonly recent = new Map<string, { readonly group: string; readonly place: Proposed }>();
+  private forgottenIndex = 0;
+  private readonly term: Term;
+
+  constructor(term: Term) {
+    this.term = term;
+  }
+
+  /** Returns undefined if the jobs may be appended. No change of the consumer group may be unapplied. */
+  decide({ terms, check }: JobClaim, groups: Pick<ConsumerGroups, 'get'>, applied: LogIndex): Decision | undefined {
+    const group = groups.get(terms.group);
+    if (check?.term !== this.term || check.filter !== group?.settings.filter || check.generation !== group?.generation)
+      return LOOK_UP_AGAIN;
+    const { refusal, search } = check;
+    if (refusal !== undefined) return { kind: 'refuse', error: refusal, isCertain: false };
+    if (search === undefined) return undefined;
+    if (search.found !== undefined) return duplicateOf(search.found);
+    const rival = this.recent.get(search.namespace);
+    if (rival === undefined || rival.place.index <= search.through)
+      return search.through < this.forgottenIndex ? LOOK_UP_AGAIN : undefined;
+    if (rival.place.index > applied) return { kind: 'wait', index: rival.place.index };
+    // The rival was enqueued during this call, so it is the answer even if it has finished since.
+    return rival.group === groupKey(terms.group) ? duplicateOf(rival.place) : LOOK_UP_AGAIN;
+  }
+
+  appended({ job, actor }: AppendCommand, { index, firstCounter }: CommandPosition): void {
+    if (job?.check?.search === undefined) return;
+    const { namespace } = job.check.search;
+    const place = { firstCounter, actor, index, term: this.term };
+    this.recent.delete(namespace);
+    this.recent.set(namespace, { group: groupKey(job.terms.group), place });
+  }
+
+  applied(index: LogIndex): void {
+    if (this.recent.size <= REMEMBERED_JOBS) return;
+    for (const [namespace, { place }] of this.recent) {
+      if (this.recent.size <= REMEMBERED_JOBS || place.index > index) return;
+      this.recent.delete(namespace);
+      this.forgottenIndex = place.index;
+    }
+  }
+}
+
+function duplicateOf(place: Proposed): Decision {
+  return { kind: 'known', place: { ...place, isDuplicate: true } };
+}

@@ -1,0 +1,205 @@
+import { Semaphore } from '../../async/index.js';
+import { counter, firstWhere } from '../../base/index.js';
+import { sha256Hex } from '../../codecs/index.js';
+import { type EventId, exactNamespace, Ordering, parkedEventOf } from '../../event/index.js';
+import type { Proposed } from '../../state-machines/index.js';
+import {
+  type ConsumerGroup,
+  type CounterRange,
+  hashedName,
+  isIn,
+  type JobSearch,
+  NEVER_MS,
+  OutdatedGuard,
+  without,
+} from '../../state-machines/stream/index.js';
+import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
+import { RETRIED } from '../event-index/index.js';
+import type { GroupFilter, QueuedEvent } from '../lookup/due-copies.js';
+import type { EventLookup } from '../lookup/event-lookup.js';
+import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
+import { PendingEvents } from '../schedule/pending-events.js';
+import { openFilterIn, storedFilterIn } from './base/group-filters.js';
+import { parkedNamespaceOf } from './base/parked.js';
+import { EventSet, overlap } from './base/tally.js';
+
+export interface UniqueJobsOptions {
+  readonly log: ScannedLog;
+  readonly events: EventLookup;
+  readonly catchUp: (name: string) => Promise<unknown> | undefined;
+}
+
+/** A job's id, and the counter of the event or copy that keeps it in the log. */
+interface StoredJob {
+  readonly id: EventId;
+  readonly at: number;
+}
+
+/** Where the searches in one namespace continue. Progress never makes a job scheduled or unsettled again. */
+interface Bookmark {
+  readonly settings: ConsumerGroup['settings'];
+  readonly ledger: ConsumerGroup['ledger'];
+  scheduledFrom: number;
+  unsettledFrom: number;
+}
+
+/** The events of a filter that are in some set, which the search can skip through. */
+interface Candidates {
+  readonly filter: GroupFilter;
+  /** Returns a counter from `from` on, before which the set has no event. */
+  readonly next: (from: number) => number | Promise<number>;
+  readonly has: (event: QueuedEvent) => boolean | Promise<boolean>;
+}
+
+const NONE = Number.POSITIVE_INFINITY;
+const BOOKMARKS = 1024;
+/** Each search may hold a read's records in memory. */
+const SEARCHES_AT_ONCE = 4;
+
+/**
+ * Finds a namespace's job that is scheduled, unsettled or being replayed, on the leader. Each search alternates between
+ * the namespace's events and the counters that can be unfinished, so it reads neither the history nor the backlog.
+ */
+export class UniqueJobs {
+  private readonly options: UniqueJobsOptions;
+  private readonly searches = new Semaphore(SEARCHES_AT_ONCE);
+  /** By generation and namespace, least recently used first. */
+  private readonly bookmarks = new Map<string, Bookmark>();
+
+  constructor(options: UniqueJobsOptions) {
+    this.options = options;
+  }
+
+  async search(name: string, namespace: string): Promise<JobSearch> {
+    await this.options.log.index.admit(RETRIED);
+    const result = await this.searches.run(() => this.searchApplied(name, namespace));
+    // The job may have an acknowledgement that is not committed yet.
+    const catchingUp = result.found && this.options.catchUp(name);
+    if (catchingUp === undefined) return result;
+    await catchingUp;
+    return await this.searches.run(() => this.searchApplied(name, namespace));
+  }
+
+  private async searchApplied(name: string, namespace: string): Promise<JobSearch> {
+    const through = this.options.log.group.state.appliedIndex;
+    const state = this.stateAt(name)(0);
+    const bookmark = this.bookmarkOf(state, namespace);
+    // In this order, a job that becomes due meanwhile is found by its copy.
+    const job =
+      (await this.scheduled(state, namespace, bookmark)) ??
+      (await this.unsettled(name, namespace, bookmark)) ??
+      (await this.replayed(this.stateAt(name)(0), namespace));
+    return { namespace, through, found: job && (await this.placeOf(job)) };
+  }
+
+  private stateAt(name: string): (counter: number) => ConsumerGroup {
+    const stateAt = this.options.log.group.state.machine.groups.byCounter(name);
+    if (stateAt === undefined) throw new OutdatedGuard();
+    return stateAt;
+  }
+
+  private bookmarkOf({ generation, settings, ledger }: ConsumerGroup, namespace: string): Bookmark {
+    const { bookmarks } = this;
+    const key = `${generation} ${namespace}`;
+    const known = bookmarks.get(key);
+    const isValid = known !== undefined && known.settings === settings && known.ledger === ledger;
+    const bookmark = isValid ? known : { settings, ledger, scheduledFrom: 1, unsettledFrom: 1 };
+    bookmarks.delete(key);
+    bookmarks.set(key, bookmark);
+    if (bookmarks.size > BOOKMARKS) bookmarks.delete(bookmarks.keys().next().value ?? key);
+    return bookmark;
+  }
+
+  private async scheduled(state: ConsumerGroup, namespace: string, bookmark: Bookmark): Promise<StoredJob | undefined> {
+    const { log, events } = this.options;
+    const { schedule, lastCounter } = log.group.state.machine;
+    const [firstDueMs] = schedule?.next ?? [NEVER_MS];
+    if (firstDueMs === NEVER_MS) return undefined;
+    const pending = new PendingEvents({ ...log, events }, log.slices);
+    const { cancelledScheduled = [] } = state;
+    const event = await this.firstOf([bookmark.scheduledFrom, lastCounter], {
+      filter: storedFilterIn(state, namespace),
+      next: (from) => pending.skipFrom(from),
+      has: ({ id, deliverAt = 0 }) =>
+        deliverAt >= firstDueMs && !isIn(cancelledScheduled, id.counter) && pending.has([deliverAt, id.counter]),
+    });
+    bookmark.scheduledFrom = event?.id.counter ?? lastCounter + 1;
+    return event && { id: event.id, at: event.id.counter };
+  }
+
+  private async unsettled(name: string, namespace: string, bookmark: Bookmark): Promise<StoredJob | undefined> {
+    const { lastCounter } = this.options.log.group.state.machine;
+    const stateAt = this.stateAt(name);
+    const state = stateAt(0);
+    const { position, cancelled = [] } = state;
+    const deferred = deferredEventsIn(state, namespace, lastCounter);
+    const cursor = deferred.extent[0]?.[0] ?? NONE;
+    const unsettledFrom = (from: number): number => {
+      const start = Math.max(from, position + 1);
+      return after(stateAt(start).settled, start);
+    };
+    const event = await this.firstOf([bookmark.unsettledFrom, lastCounter], {
+      filter: openFilterIn(state, namespace),
+      next: (from) => after(cancelled, Math.min(unsettledFrom(from), Math.max(from, cursor))),
+      has: (each) =>
+        !isIn(cancelled, each.id.counter) && (unsettledFrom(each.id.counter) === each.id.counter || deferred.has(each)),
+    });
+    bookmark.unsettledFrom = event?.id.counter ?? lastCounter + 1;
+    return event && { id: (event.original ?? event).id, at: event.id.counter };
+  }
+
+  private async replayed(state: ConsumerGroup, namespace: string): Promise<StoredJob | undefined> {
+    const replays = without(state.replays, state.cancelled ?? []);
+    if (replays.length === 0) return undefined;
+    const { lastCounter } = this.options.log.group.state.machine;
+    const copy = await this.firstOf([1, lastCounter], {
+      filter: { namespaces: exactNamespace(parkedNamespaceOf(state.name, namespace)) },
+      next: (from) => overlap(replays, [from, lastCounter])?.[0] ?? NONE,
+      has: (each) => isIn(replays, each.id.counter) && parkedEventOf(each).event.namespace === namespace,
+    });
+    return copy && { id: parkedEventOf(copy).event.id, at: copy.id.counter };
+  }
+
+  private async firstOf([first, last]: CounterRange, candidates: Candidates): Promise<QueuedEvent | undefined> {
+    const { filter, next, has } = candidates;
+    const log = { ...this.options.log, limit: 1 };
+    for (let from = first > last ? NONE : await next(first); from <= last; )
+      for await (const { events, through } of scanLog(log, filter, [from, last])) {
+        for (const event of events) if (await has(event)) return event;
+        from = through >= last ? NONE : await next(through + 1);
+        if (from > through + 1) break;
+      }
+    return undefined;
+  }
+
+  /** If retention has removed the job's own record, the receipt names that of its copy. */
+  private async placeOf({ id, at }: StoredJob): Promise<Proposed> {
+    const { log, events } = this.options;
+    const { group } = log;
+    const read = async () => {
+      const located = (await events.locate(id.counter)) ?? (await events.locate(counter(at)));
+      const isKept = located !== undefined && located.index > firstOf(group).index;
+      return isKept ? await group.read(located.index, located.index, 1) : [];
+    };
+    const [record] = await retryIfOvertaken(group, read);
+    if (record === undefined) throw new OutdatedGuard();
+    return { firstCounter: id.counter, actor: id.actor, index: record.index, term: record.term };
+  }
+}
+
+/** The events that are unsettled because of a cursor that can apply to the namespace. */
+function deferredEventsIn({ settings, deferred }: ConsumerGroup, namespace: string, end: number): EventSet {
+  if (deferred === undefined) return new EventSet([], end);
+  const { orderBy = [] } = settings;
+  const ordering = new Ordering(orderBy);
+  const key = ordering.keyOf({ namespace });
+  const keys = [key, hashedName(key, sha256Hex)];
+  const cursors = orderBy.some(({ tag }) => tag !== undefined) ? deferred : deferred.filter(([k]) => keys.includes(k));
+  return new EventSet([], end, [], new Map(cursors), ordering);
+}
+
+/** The first counter from `from` on that is in none of the ranges, which must not touch. */
+function after(ranges: readonly CounterRange[], from: number): number {
+  const range = ranges[firstWhere(ranges, ([, last]) => last >= from)];
+  return range !== undefined && range[0] <= from ? range[1] + 1 : from;
+}
