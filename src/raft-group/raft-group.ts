@@ -586,7 +586,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.seenRole = { role, term, leader };
     const isOver = seen.role === 'leader' && (role !== 'leader' || term !== seen.term);
     this.proposer.roleChanged(isOver ? seen.term : undefined);
-    if (leader !== undefined) this.parts.readIndexes.leaderChanged();
+    this.parts.readIndexes.leaderChanged();
     this.parts.roles.wake();
     this.parts.observer.roleChanged(role, term, leader);
     return true;

@@ -111,7 +111,7 @@ export class Instance<Out, Transaction> {
     const { name } = this.definition;
     const { onError } = this.options;
     if (error instanceof ForeignCheckpoint) throw new FlotillaError('POSITION_MISMATCH', error.message);
-    if (hasCode(error, 'POSITION_REMOVED')) {
+    if (hasCode(error, 'POSITION_REMOVED') && this.status !== undefined) {
       const message = `retention overtook projection "${name}"; rebuild it, or seek past the gap: ${error.message}`;
       throw new FlotillaError(error.code, message, { cause: error });
     }

@@ -22,10 +22,10 @@ export function storedData(schema: StandardSchema, value: unknown, contentType: 
   const output = validate(schema, decode(input));
   const unchanged = { data: input, output };
 
-  const attempt = (candidate: () => unknown): StoredData | undefined => {
+  const attempt = (candidate: () => unknown, ifInput?: StoredData): StoredData | undefined => {
     try {
       const data = encode(candidate());
-      if (data !== undefined && input !== undefined && Buffer.compare(data, input) === 0) return unchanged;
+      if (data !== undefined && input !== undefined && Buffer.compare(data, input) === 0) return ifInput;
       return isDeepStrictEqual(validate(schema, decode(data)), output) ? { data, output } : undefined;
     } catch {
       // The candidate has no encoding, or is not valid input for the schema.
@@ -36,7 +36,8 @@ export function storedData(schema: StandardSchema, value: unknown, contentType: 
   // An output that contains class instances is not stored, because instances can differ in private fields that no
   // comparison detects.
   const stored =
-    attempt(() => (hasInstance(output) ? value : output)) ?? attempt(() => withKeysOf(output, decode(input)));
+    attempt(() => (hasInstance(output) ? value : output), unchanged) ??
+    attempt(() => withKeysOf(output, decode(input)));
   if (stored !== undefined) return stored;
   if (isDeepStrictEqual(validate(schema, decode(input)), output)) return unchanged;
   throw new TypeError('the schema gives another value on each read; generate ids and times before the append');
@@ -69,7 +70,7 @@ function areTakenFrom(outputs: readonly unknown[], inputs: readonly unknown[]): 
 }
 
 function hasInstance(value: unknown): boolean {
-  if (typeof value !== 'object' || value === null) return false;
+  if (typeof value !== 'object' || value === null) return typeof value === 'function' || typeof value === 'symbol';
   if (Array.isArray(value) || isPlain(value)) return Object.values(value).some(hasInstance);
   if (value instanceof Map || value instanceof Set) return hasInstance([...value]);
   return !(value instanceof Date || value instanceof Uint8Array || value instanceof URL);

@@ -44,6 +44,7 @@ export class ReadIndexes {
   private next: Waiter[] = [];
   private readonly deadline: Deadline;
   private stopped = false;
+  private leaderlessSinceMs: number | undefined;
 
   /**
    * `firstRequestId` must differ between restarts. The leader may still hold a request from the previous process, and
@@ -53,13 +54,15 @@ export class ReadIndexes {
     this.parts = parts;
     this.deadline = parts.deadlines.add(() => this.retry());
     this.requestId = firstRequestId;
+    this.leaderlessSinceMs = parts.clock.nowMs();
   }
 
   /**
    * Returns a read index that covers every write acknowledged before this call. Rejects with NO_LEADER on timeout, or
-   * after `electionWaitMs` if no leader is known.
+   * after `electionWaitMs` if no leader is known. In an outage, that wait is skipped, so that a caller with a short
+   * timeout learns the cause.
    */
-  confirm(electionWaitMs: number = LIMITS.readIndexTimeoutMs): Promise<LogIndex> {
+  confirm(electionWaitMs?: number): Promise<LogIndex> {
     return new Promise((resolve, reject) => {
       if (this.stopped) return reject(stopping());
       if (this.next.length >= LIMITS.pendingReadIndexes) {
@@ -67,7 +70,8 @@ export class ReadIndexes {
       }
       const nowMs = this.parts.clock.nowMs();
       const untilMs = nowMs + LIMITS.readIndexTimeoutMs;
-      const leaderlessUntilMs = nowMs + electionWaitMs;
+      const isOutage = nowMs - (this.leaderlessSinceMs ?? nowMs) > LIMITS.readIndexTimeoutMs;
+      const leaderlessUntilMs = electionWaitMs === undefined ? untilMs : nowMs + (isOutage ? 0 : electionWaitMs);
       this.next.push({ resolve, reject, untilMs, leaderlessUntilMs, minRequestId: this.requestId + 1 });
       if (this.inFlight.length === 0) {
         if (nowMs >= this.overlap.untilMs) this.overlap = { left: OVERLAP.requests, untilMs: nowMs + OVERLAP.perMs };
@@ -76,6 +80,7 @@ export class ReadIndexes {
         this.overlap.left--;
         this.startNextRequest();
       }
+      if (leaderlessUntilMs === nowMs) this.deadline.set(nowMs);
     });
   }
 
@@ -88,9 +93,11 @@ export class ReadIndexes {
     if (this.inFlight.length === 0) this.startNextRequest();
   }
 
-  /** Resends the request in flight to the new leader immediately. */
+  /** Resends the request in flight immediately if there is a new leader. */
   leaderChanged(): void {
-    if (this.inFlight.length > 0) this.retry();
+    const { core, clock } = this.parts;
+    this.leaderlessSinceMs = core.leader === undefined ? (this.leaderlessSinceMs ?? clock.nowMs()) : undefined;
+    if (core.leader !== undefined && this.inFlight.length > 0) this.retry();
   }
 
   stop(): void {

@@ -145,6 +145,10 @@ test('refuses data that its schema reads differently each time, but stores a gen
   let calls = 0;
   const unstable = define({ data: z.object({}).transform(() => ({ id: calls++ })) });
   assert.throws(() => unstable.tagsOf(unstable.draft({})), { code: 'INVALID_ARGUMENT', message: /on each read/ });
+  const drifting = define({ data: z.object({ n: z.number().transform((n) => n + calls++) }) });
+  assert.throws(() => drifting.tagsOf(drifting.draft({ n: 1 })), { code: 'INVALID_ARGUMENT', message: /on each read/ });
+  const callable = define({ data: z.object({ n: z.number().transform((n) => () => n) }) });
+  assert.equal(callable.events.encode([callable.draft({ n: 1 })]).length, 1);
   const { events, draft } = define({ data: z.object({ id: z.number().default(() => calls++) }) });
   assert.match(String(Buffer.from(events.encode([draft({})])[0]?.data as Uint8Array)), /^\{"id":\d+\}$/);
 });

@@ -1,6 +1,8 @@
 /** Reads on the only running node, which has missed an acknowledged event. */
 import assert from 'node:assert/strict';
+import { once } from 'node:events';
 import { test } from 'node:test';
+import { WebSocket } from 'ws';
 import { defineEvents } from '../../../src/client/index.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { toArray } from '../../support/to-array.js';
@@ -30,7 +32,20 @@ test(
       (await fetch(`http://127.0.0.1:${stale.port + 1000}/v1/streams/default/${path}`)).status;
     const run = async (...args: string[]) => await cluster.command(stale, args);
     const noLeader = { code: 'NO_LEADER', message: /consistency "local"/ };
+    const subscribe = async (options: object): Promise<{ op: string; code?: string }> => {
+      const socket = new WebSocket(`ws://127.0.0.1:${stale.port + 1000}/v1/streams/default/socket`);
+      await once(socket, 'open');
+      socket.send(JSON.stringify({ op: 'subscribe', id: 'a', ...options }));
+      const [message] = await once(socket, 'message');
+      socket.close();
+      return JSON.parse(String(message));
+    };
     await Promise.all([
+      subscribe({ consistency: 'confirmed' }).then(({ code }) => assert.equal(code, 'NO_LEADER')),
+      run('consume').then(({ code, stdout, stderr }) => {
+        assert.deepEqual([code === 0, stdout], [false, '']);
+        assert.match(stderr, /consistency "local".*NO_LEADER/);
+      }),
       assert.rejects(toArray(client.read()), noLeader),
       assert.rejects(toArray(client.typed(defineEvents({ '/accounts/{id}': {} })).read()), noLeader),
       assert.rejects(account.read(), noLeader),
@@ -43,6 +58,7 @@ test(
     assert.equal((await toArray(client.read(local))).length, 1);
     assert.deepEqual([await account.read(local), (await account.load(local)).state], [1, 1]);
     assert.equal((await toArray(client.namespaces(undefined, local)))[0]?.count, 1);
+    assert.equal((await subscribe(local)).op, 'subscribed');
     for (const path of ['events', 'namespaces']) assert.equal(await get(`${path}?consistency=local`), 200);
     for (const name of ['export', 'namespaces', 'dump'])
       assert.match((await run(name, '--consistency', 'local')).stdout, /\/accounts\/ann/);

@@ -98,7 +98,7 @@ test(
     await named('idle').create();
     await removeStart(client);
     await assert.rejects(firstBatchOf('idle'), { code: REMOVED.code });
-    await assert.rejects(firstBatchOf('new'), REMOVED);
+    await assert.rejects(firstBatchOf('new'), { ...REMOVED, message: /^retention has removed.*history: 'partial'/ });
     await assert.rejects(named('new').create(), REMOVED);
     await assert.rejects(named('new').info(), { code: 'NOT_FOUND' });
     await named('accepting').rebuild(PARTIAL);

@@ -58,7 +58,7 @@ async function requireNoneAdded(
       for (const { name, addedThrough: endAt } of definitions.get(template.glob)?.tags ?? []) {
         const added = tags.filter((tag) => nameOfTag(tag) === name);
         if (endAt === '' || added.length === 0 || counterOf(start.after) >= counterOf(endAt)) continue;
-        const read = { glob: template.glob, tags, endAt, since: start.since, signal };
+        const read = { glob: template.glob, tags, endAt, where: options.where, since: start.since, signal };
         for await (const events of eventsAfter(context, start.after ?? '', read))
           for (const { id, counter, namespace, type, tags: all } of events)
             if (gains({ counter, namespace, type, tags: all.filter((tag) => !added.includes(tag)) }, added))

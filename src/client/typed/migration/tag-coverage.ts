@@ -8,7 +8,7 @@ import type { EventKind } from '../event-kind.js';
 import type { VerifiedRanges } from './erasure-check.js';
 import { forEachKind, nameOfTag } from './stored-events.js';
 import { fetchTagSamples } from './tag-samples.js';
-import { type Gains, gainsOf, tagSelections } from './tag-selection.js';
+import { type Gains, gainsOf, nodeTermsOf, tagSelections } from './tag-selection.js';
 import { TagWatch } from './tag-watch.js';
 
 /**
@@ -102,9 +102,10 @@ export class TagCoverage {
       if (!this.start(watches) && watches.every(({ isSettled }) => isSettled)) return undefined;
       const settling = this.settle(watches);
       const isBrief = mayBeStale || !watches.some(({ needsAnswer }) => needsAnswer);
-      return abortable(isBrief ? briefly(settling) : settling, signal, 'CANCELLED').then(() => {
+      return abortable(isBrief ? briefly(settling) : settling, signal, 'CANCELLED').then(async () => {
         for (const { failure } of mayBeStale ? [] : watches) if (failure !== undefined) throw failure;
-        for (const watch of watches) watch.throwIfMissed(gains);
+        const nodeTerms = nodeTermsOf(terms as object, range);
+        for (const watch of watches) await watch.throwIfMissed(gains, nodeTerms, signal);
       });
     };
   }

@@ -2,6 +2,7 @@ import { FlotillaError, LIMITS, toFlotillaError } from '../../../base/index.js';
 import type { proto } from '../../../codecs/index.js';
 import type { ClientContext } from '../../connection/client-context.js';
 import type { Event } from '../../read/event.js';
+import type { ReadOptions } from '../../read/read-options.js';
 import type { EventKind } from '../event-kind.js';
 import { recordedThrough } from './migrated-through.js';
 import { derive, eventsAfter, lacksTag, nameOfTag, rawTagsOf, sampleAfter } from './stored-events.js';
@@ -82,7 +83,7 @@ export class TagWatch {
 
   /** If a selection would be refused, the next check finds out whether a migration has closed the gap. */
   doubt(gains: Gains): void {
-    if (this.gaps.size > 0) this.suspectId ??= this.missedBy(gains)?.id;
+    if (this.gaps.size > 0) this.suspectId ??= this.missedBy(gains)[0]?.id;
   }
 
   /** Makes the next use start from the recorded definitions. */
@@ -93,10 +94,20 @@ export class TagWatch {
     this.suspectId = undefined;
   }
 
-  throwIfMissed(gains: Gains): void {
-    const gap = this.missedBy(gains);
-    if (gap === undefined) return;
-    throw new FlotillaError(
+  async throwIfMissed(gains: Gains, nodeTerms: ReadOptions | undefined, signal?: AbortSignal): Promise<void> {
+    for (const gap of this.missedBy(gains))
+      if (this.isFull || nodeTerms === undefined || (await this.satisfies(gap, { ...nodeTerms, signal })))
+        throw this.errorFor(gap);
+  }
+
+  private async satisfies({ id }: Gap, terms: ReadOptions): Promise<boolean> {
+    const options = { ...terms, glob: this.kind.template.glob, startAt: id, endAt: id };
+    for await (const events of eventsAfter(this.context, '', options)) if (events.length > 0) return true;
+    return false;
+  }
+
+  private errorFor(gap: Gap): FlotillaError {
+    return new FlotillaError(
       'MIGRATION_NEEDED',
       `${this.isFull ? `more than ${LIMITS.untaggedEvents} ` : ''}stored ${this.kind.template.text} events, such as ` +
         `${gap.id}, lack the tag "${this.name}" that their definition derives, so selecting by it misses them; ` +
@@ -142,9 +153,9 @@ export class TagWatch {
     this.checkedMs = this.context.clock.nowMs();
   }
 
-  private missedBy(gains: Gains): Gap | undefined {
+  private missedBy(gains: Gains): Gap[] {
     const gaps = [...this.gaps.values()];
-    return this.isFull ? gaps.at(-1) : gaps.find((gap) => gains(gap, gap.missing));
+    return this.isFull ? gaps.slice(-1) : gaps.filter((gap) => gains(gap, gap.missing));
   }
 
   private queryAfter(after: string | undefined): proto.TagQuery {
