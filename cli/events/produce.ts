@@ -17,10 +17,10 @@ import { requireLiteral } from '../io/literal-values.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, Output, warn } from '../io/output.js';
 import { untilInterrupted } from '../server/stop-requests.js';
-import { statesVersion, warnOfMissingLabels } from './definition-warnings.js';
 import { addEventOptions, dataOf, type EventFields, fieldsOf, LineCheck } from './event-options.js';
 import { callsOf, LineAppender } from './line-appender.js';
 import { JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput, textUntil } from './lines.js';
+import { statesVersion } from './version-check.js';
 
 const HELP = `Prints each event's id once a majority has it on disk. Events given with -d form one
 atomic batch. --stdin and --ndjson stop at the first rejected line and report it on
@@ -67,7 +67,6 @@ export function produceCommand(): Command {
       // Interactive use should fail fast, but a long input should survive a restart of the whole cluster.
       timeoutMs: job.source === 'arguments' ? PROMPT_TIMEOUT_MS : LIMITS.clientTimeoutMs,
     });
-    warnOfMissingLabels(client);
     client.advice.requiresVersion = job.source !== 'ndjson';
     process.exitCode = await new ProduceRun(client, job).run();
   });

@@ -3,8 +3,8 @@ import type { Command } from 'commander';
 import { invalidArgument } from '../../src/base/index.js';
 import type { FlotillaClient, ImportReceiver } from '../../src/client/index.js';
 import { compileFilter } from '../../src/codecs/index.js';
-import { checkGroupName, checkNamespace, type LabelSyntax, queryItemsFrom } from '../../src/event/index.js';
-import { localLabelCheck, statesVersion, warnOfMissingLabels } from '../events/definition-warnings.js';
+import { checkGroupName, checkNamespace, queryItemsFrom } from '../../src/event/index.js';
+import { localVersionCheck, statesVersion } from '../events/version-check.js';
 import { addFilterOptions, filterOf } from '../io/filter-options.js';
 import { clientCommand, openClient, Settings } from '../io/options.js';
 import { EXIT, note, printResult, warn, withProgress } from '../io/output.js';
@@ -109,11 +109,6 @@ async function flagsOf(settings: Settings): Promise<ImportFlags> {
   };
 }
 
-const MAP_FLAGS: LabelSyntax = {
-  metadata: (key, value) => mapFlag(`metadata.${key}=${value}`),
-  tag: (name) => mapFlag(`tag=${name}:{COLUMN}`),
-};
-
 function receiverText({ kind, name }: ImportReceiver): string {
   if (kind === 'hidden') return 'any matching consumer group or webhook that this account may not list';
   return `${kind === 'group' ? 'consumer group' : kind} "${name}"`;
@@ -126,7 +121,7 @@ class CommandJob implements ImportJob {
   private readonly stop = new AbortController();
   private readonly receivers: ImportReceiver[] = [];
   /** Set in a dry run. */
-  private checkLabels: ReturnType<typeof localLabelCheck> | undefined;
+  private checkVersions: ReturnType<typeof localVersionCheck> | undefined;
   private advice: FlotillaClient['advice'] = {};
   readonly omissions = new Omissions(warn);
   readonly signal = this.stop.signal;
@@ -146,8 +141,8 @@ class CommandJob implements ImportJob {
     const { name, checksum, json } = this.flags;
     if (name !== undefined && this.flags.verify) return verify(client, this, name, json);
     this.advice = client.advice;
-    if (this.dryRun) this.checkLabels = localLabelCheck(client, MAP_FLAGS);
-    else warnOfMissingLabels(client, MAP_FLAGS);
+    if (this.dryRun)
+      this.checkVersions = localVersionCheck(client, { metadata: (key, value) => mapFlag(`metadata.${key}=${value}`) });
     return this.report(
       name === undefined ? new UnnamedImport(client, this) : new NamedImport(client, this, name, checksum),
     );
@@ -165,7 +160,7 @@ class CommandJob implements ImportJob {
     const input = { chunks: file.chunks(this.signal), isFinished, storedLine };
     for await (const entries of entriesIn(input, flags.input, omissions, (each) => selected(each, flags, omissions))) {
       this.advice.requiresVersion ||= entries.some(({ id, event }) => id === undefined && !statesVersion(event));
-      await this.checkLabels?.(entries.map(({ event }) => event));
+      await this.checkVersions?.(entries.map(({ event }) => event));
       yield entries;
     }
   }

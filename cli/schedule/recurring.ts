@@ -2,7 +2,6 @@ import { Command } from 'commander';
 import { RECURRING_PAUSES } from '../../src/base/index.js';
 import type { RecurringInfo, RecurringOptions } from '../../src/client/index.js';
 import { checkRecurringName } from '../../src/event/index.js';
-import { warnOfMissingLabels } from '../events/definition-warnings.js';
 import { addAttributeOptions, attributesOf } from '../events/event-options.js';
 import { clientCommand, durationOf, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
@@ -45,7 +44,6 @@ function setCommand(): Command {
   const run = async (settings: Settings, name: string): Promise<void> => {
     const schedule = scheduleOf(settings);
     const stored = await withClient(settings, async (client) => {
-      warnOfMissingLabels(client);
       client.advice.requiresVersion = true;
       return await client.recurring(name).set(schedule);
     });

@@ -34,8 +34,4 @@ export const DEFINITION_LIMITS = {
   tagCheckWaitMs: 1000,
   /** How long a dry run of an import waits for the definitions. */
   definitionsWaitMs: 3000,
-  /** The `Warning` headers about definitions in one response. Common proxies refuse more than 4 KiB of headers. */
-  definitionWarnings: 3,
-  /** The length of each of those. */
-  definitionWarningLength: 800,
 } as const;

@@ -21,3 +21,28 @@ test('a follower overlaps a few requests, and a response covers only the reads t
   assert.deepEqual(indexes, [112, 112, 113, 114, 114]);
   assert.deepEqual(sent, [11, 12, 13, 14]);
 });
+
+test('a read waits for an election, but not once the leader has been missing for long', async () => {
+  let [nowMs, dueMs, fire] = [0, 0, (): void => undefined];
+  const core = { role: 'follower', leader: undefined as number | undefined, readIndex: () => undefined };
+  const add = (onDue: () => void) => {
+    fire = onDue;
+    return { set: (atMs: number) => (dueMs = atMs) };
+  };
+  const parts = { clock: { nowMs: () => nowMs }, deadlines: { add }, core, inbox: { post: () => undefined } };
+  const reads = new ReadIndexes(parts, 10);
+  const waitMs = async (electionWaitMs?: number): Promise<number> => {
+    const startMs = nowMs;
+    let code: string | undefined;
+    reads.confirm(electionWaitMs).catch((error) => (code = error.code));
+    for (; code === undefined; await nextTurn()) {
+      nowMs = dueMs;
+      fire();
+    }
+    assert.equal(code, 'NO_LEADER');
+    return nowMs - startMs;
+  };
+  assert.deepEqual([await waitMs(400), await waitMs(), await waitMs(400)], [400, 2000, 0]);
+  for (core.leader of [2, undefined]) reads.leaderChanged();
+  assert.equal(await waitMs(400), 400);
+});

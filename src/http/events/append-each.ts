@@ -1,12 +1,11 @@
 import { FlotillaError, invalidArgument } from '../../base/index.js';
-import { formatEventId, type NewEvent, ReportedLabels } from '../../event/index.js';
+import { formatEventId, type NewEvent } from '../../event/index.js';
 import { labelChecksOf, type ProduceAnswer, type ProducerStream, type Service } from '../../service/index.js';
 import { APPENDED_LINE } from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Request, Send } from '../routes/route.js';
 import { otherFormat, type TypedResponse } from '../routes/typed-response.js';
 import { problemOf } from '../server/problem.js';
-import { warningOf } from './definition-warnings.js';
 import { eventIn } from './event-texts.js';
 import { type JsonText, NDJSON_TYPE } from './json-texts.js';
 
@@ -18,7 +17,6 @@ export function appendEach(
 ): TypedResponse<never> {
   const { stream = '' } = names;
   const bytesInFlight = new Map<string, number>();
-  const reported = new ReportedLabels();
   const receive: ProducerStream['receive'] = (onBatch) =>
     body.eachText(type, (text) => {
       const requestId = String(text.number);
@@ -37,10 +35,7 @@ export function appendEach(
       isBegun = true;
       body.memory.release(bytesInFlight.get(outcome.requestId) ?? 0);
       bytesInFlight.delete(outcome.requestId);
-      // The headers leave with the first result, so a warning goes into its event's line.
-      const missing = outcome.kind === 'receipt' ? outcome.receipt.missingLabels?.[0] : undefined;
-      const warning = missing && reported.add(missing) ? warningOf(missing) : undefined;
-      return send(lineOf(resultToJson(outcome, warning)));
+      return send(lineOf(resultToJson(outcome)));
     };
     try {
       await events.produce(caller, { receive, answer });
@@ -69,10 +64,7 @@ function durableEventIn(text: JsonText, type: string): NewEvent | FlotillaError 
   }
 }
 
-function resultToJson(
-  outcome: Exclude<ProduceAnswer, { kind: 'leader' }>,
-  warning: string | undefined,
-): Json<typeof APPENDED_LINE> {
+function resultToJson(outcome: Exclude<ProduceAnswer, { kind: 'leader' }>): Json<typeof APPENDED_LINE> {
   const line = Number(outcome.requestId);
   if (outcome.kind === 'failure') return jsonOf(APPENDED_LINE, { line, ...problemOf(outcome.failure) });
   const { firstId, deadLetters } = outcome.receipt;
@@ -80,6 +72,5 @@ function resultToJson(
     line,
     id: formatEventId(firstId),
     ...(deadLetters.length > 0 && { isDeadLetter: true }),
-    warning,
   });
 }

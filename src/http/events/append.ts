@@ -26,7 +26,6 @@ import { checkValue } from '../openapi/validation.js';
 import type { Request } from '../routes/route.js';
 import { created, type TypedResponse } from '../routes/typed-response.js';
 import { appendEach } from './append-each.js';
-import { asHeaderText, warningsIn } from './definition-warnings.js';
 import { EVENT_TYPES, eventIn } from './event-texts.js';
 import type { JsonText } from './json-texts.js';
 import { keyOfHeader } from './key-header.js';
@@ -96,7 +95,6 @@ export async function append(
       ...labelChecksOf(sent.map(({ event }) => event)),
       ...stamped,
     });
-    for (const warning of warningsIn(receipt)) request.warn(asHeaderText(warning));
     return created(receiptToJson(receipt));
   } catch (error) {
     throw key === undefined ? error : asIdempotencyError(error);

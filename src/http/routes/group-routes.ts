@@ -7,7 +7,6 @@ import type { JobResponse } from '../../service/index.js';
 import { backlogOf, type GroupInfo, type GroupStart, parkedLossOf, type Service } from '../../service/index.js';
 import type { Channel, StoredFilter } from '../../state-machines/stream/index.js';
 import { receiptToJson } from '../events/append.js';
-import { asHeaderText, warningsIn } from '../events/definition-warnings.js';
 import { JSON_TYPE } from '../events/json-texts.js';
 import { timeOf } from '../events/read.js';
 import { ANY_OF, checkSelecting, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.js';
@@ -301,7 +300,7 @@ function consumerRoutes(groups: Service['groups']): Route[] {
         response: responses.ACKNOWLEDGED,
         body: { [JSON_TYPE]: ANSWERS },
       },
-      async ({ caller, names, headers, body, warn }) => {
+      async ({ caller, names, headers, body }) => {
         const { answers: value, sent } = await answersIn(body);
         const response = responseOf(value, sent);
         if (response === undefined) {
@@ -312,7 +311,6 @@ function consumerRoutes(groups: Service['groups']): Route[] {
           return {};
         }
         const receipt = await groups.respond(caller, { ...names, response: withKeyHeader(response, headers) });
-        for (const warning of warningsIn(receipt)) warn(asHeaderText(warning));
         return receiptToJson(receipt);
       },
     ),

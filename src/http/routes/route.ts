@@ -32,7 +32,7 @@ export interface Request<Name extends string = string> {
   readonly upgrade: Upgrade | undefined;
   /** A lower bound on the monotonic time at which the request was sent. */
   readonly sentAfterMs: number;
-  /** Writes to the log, and to the `Warning` header unless the response has started. It must not quote the request. */
+  /** Writes to the log, and to the `Warning` header unless the response has started. It must be a constant. */
   readonly warn: (warning: string | undefined) => void;
 }
 

@@ -54,9 +54,6 @@ export interface RequestHandlerOptions {
   readonly proxies?: TrustedProxies | undefined;
 }
 
-/** The number of texts that are remembered. A warning about a definition depends on the tags of the request. */
-const LOGGED_WARNINGS = 1024;
-
 /** An in-flight API call. */
 interface Call {
   readonly reply: Reply;
@@ -179,7 +176,6 @@ export class RequestHandler {
     const earlier = [response.getHeader('Warning') ?? []].flat().map(String);
     if (!response.headersSent) response.setHeader('Warning', [...new Set([...earlier, `299 - "${warning}"`])]);
     if (!this.loggedWarnings.has(warning)) this.options.logger.warn({ peer: response.socket?.remoteAddress }, warning);
-    if (this.loggedWarnings.size === LOGGED_WARNINGS) this.loggedWarnings.clear();
     this.loggedWarnings.add(warning);
   }
 

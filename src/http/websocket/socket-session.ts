@@ -9,7 +9,7 @@ import {
 } from '../../base/index.js';
 import { JsonOutline, type SentEvent, sentEventFromJson } from '../../codecs/index.js';
 import { labelChecksOf, type Service } from '../../service/index.js';
-import { contentOf } from '../events/append.js';
+import { contentOf, receiptToJson } from '../events/append.js';
 import { eventTexts } from '../events/event-texts.js';
 import { READ_QUERY, readOf } from '../events/read.js';
 import { ANY_OF, REQUIRED_TEXTS, TAGS } from '../openapi/query-schemas.js';
@@ -19,7 +19,7 @@ import { ANSWERS, responseOf, settlementOf } from '../routes/deliveries.js';
 import type { CallName } from '../routes/route.js';
 import { isReportable } from '../server/problem.js';
 import type { JsonSocket } from './json-socket.js';
-import { GroupSubscription, receiptMessage, type Subscription, TailSubscription } from './subscriptions.js';
+import { GroupSubscription, type Subscription, TailSubscription } from './subscriptions.js';
 
 const TEXT = { type: 'string' } as const;
 const COUNT = { type: 'integer', minimum: 1, maximum: LIMITS.groupMemberEvents } as const;
@@ -160,7 +160,7 @@ export class SocketSession {
       if (!isDurable) return { nodes: await service.events.publish(this.caller, { stream, content }) };
       const checks = labelChecksOf(sent.map(({ event }) => event));
       const receipt = await service.events.append(this.caller, { stream, content, ...checks });
-      return receiptMessage(receipt);
+      return receiptToJson(receipt);
     });
     await socket.send({ op: 'published', ref, ...outcome });
   }

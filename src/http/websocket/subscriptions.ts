@@ -1,10 +1,9 @@
 import { type Caller, FlotillaError, invalidArgument } from '../../base/index.js';
 import { eventToJson, nonDurableToJson } from '../../codecs/index.js';
 import { type Event, formatEventId } from '../../event/index.js';
-import type { JobResponse, MemberAnswer, MemberRequest, ReadRequest, Receipt, Service } from '../../service/index.js';
+import type { JobResponse, MemberAnswer, MemberRequest, ReadRequest, Service } from '../../service/index.js';
 import type { Settlement } from '../../stream/index.js';
 import { receiptToJson } from '../events/append.js';
-import { warningsIn } from '../events/definition-warnings.js';
 import { type TailSink, tailAcrossGaps } from '../events/gaps.js';
 import { caughtUpPosition } from '../events/latest-position.js';
 import { deliveryToJson } from '../routes/deliveries.js';
@@ -202,12 +201,7 @@ export class GroupSubscription implements Subscription {
       op: 'acked',
       id,
       ref,
-      ...(outcome && receiptMessage(outcome)),
+      ...(outcome && receiptToJson(outcome)),
     });
   }
-}
-
-export function receiptMessage(receipt: Receipt): object {
-  const warnings = warningsIn(receipt);
-  return { ...receiptToJson(receipt), ...(warnings.length > 0 && { warning: warnings.join('\n') }) };
 }

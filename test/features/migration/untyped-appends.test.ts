@@ -10,7 +10,6 @@ import { z } from 'zod';
 import { defineEvents, FlotillaError, type Grant } from '../../../src/client/index.js';
 import { NODE_NAME } from '../../../src/grpc-transport/index.js';
 import { Dispatcher } from '../../../src/service/context/dispatcher.js';
-import { Stream } from '../../../src/stream/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
@@ -23,13 +22,11 @@ const events = defineEvents({
     tags: ({ params }) => ({ visit: params.id, till: 'front' }),
   },
   '/notes/{id}': { version: 2, compatibleSince: 1, data: z.string(), upcast: [String] },
-  '/größen/{id}': { tags: ({ params }) => ({ 'a"ß': params.id }) },
   '/visits/{id}/seen': {},
 });
 const BARE = { namespace: '/visits/1/paid', data: '{"method":"cash"}' };
 const PAID = { ...BARE, metadata: { 'flotilla-version': '2' } };
 const COMPLETE = { ...PAID, tags: ['till:front', 'visit:1'] };
-const ADVICE = /the tag till:VALUE and the tag visit:VALUE.*#correct-a-wrong-event/;
 const REFUSAL = /states no version.*flotilla-version=2.*old data.*flotilla-version=1/;
 const VERSION_2 = '--metadata flotilla-version=2';
 
@@ -81,23 +78,14 @@ function cli(node: number, args: readonly string[], input?: string) {
 const newest = async () => (await toArray(admin.read({ backwards: true, limit: 1, consistency: 'confirmed' })))[0];
 
 for (const node of [1, 2]) {
-  test(`HTTP on node ${node} names what is missing, and stores the event as sent`, async () => {
-    const warningOf = async (body: unknown, secret = operator): Promise<string | undefined> => {
-      const { status, warning } = await post(node, secret, 'visits/events', body);
-      assert.equal(status, 201);
-      return warning;
-    };
-    assert.match((await warningOf(PAID)) ?? '', ADVICE);
+  test(`HTTP on node ${node} stores an event that states its version as sent`, async () => {
+    const { status, warning } = await post(node, operator, 'visits/events', PAID);
+    assert.deepEqual([status, warning], [201, undefined]);
     const stored = await newest();
     assert.deepEqual([stored?.text(), stored?.tags, stored?.metadata.size], [PAID.data, [], 1]);
-    assert.match((await warningOf({ ...COMPLETE, tags: ['visit:1'] })) ?? '', /definition\. Selections.*till:VALUE\./);
-    assert.match((await warningOf({ namespace: '/größen/1' })) ?? '', /^299 - "\/gr%c3%b6[^"]*a%22%c3%9f:VALUE[^"]*"$/);
     const older = { ...COMPLETE, metadata: { 'flotilla-version': '1' } };
-    assert.equal(await warningOf([COMPLETE, older, { namespace: '/visits/1/seen' }, { namespace: '/a' }]), undefined);
-
-    assert.equal(await warningOf(PAID, producer), undefined);
-    assert.equal(await warningOf(PAID, scoped), undefined);
-    assert.match((await warningOf({ ...PAID, namespace: '/visits/7/paid' }, scoped)) ?? '', ADVICE);
+    const others = [older, { namespace: '/visits/1/seen' }, { namespace: '/a' }];
+    assert.equal((await post(node, operator, 'visits/events', others)).status, 201);
   });
 
   test(`node ${node} refuses an event without a version from every caller`, async () => {
@@ -140,48 +128,33 @@ for (const node of [1, 2]) {
     }
   });
 
-  test(`atomic=false and WebSockets on node ${node} warn in their results`, async () => {
-    const each = (secret: string) => post(node, secret, 'visits/events?atomic=false', [COMPLETE, PAID, PAID]);
-    const lines = (await each(operator)).text.split('\n').filter((line) => line.includes('warning'));
-    assert.equal(lines.length, 1);
-    assert.match(lines[0] ?? '', ADVICE);
-    assert.doesNotMatch((await each(producer)).text, /warning/);
-
+  test(`WebSockets on node ${node} publish only an event that states its version`, async () => {
     const options = { ca, servername: NODE_NAME, headers: { authorization: `Bearer ${operator}` } };
     const socket = new WebSocket(`wss://127.0.0.1:${cluster.node(node).port + 1000}/v1/streams/visits/socket`, options);
     const messages: string[] = [];
     socket.on('message', (message) => messages.push(String(message)));
     await once(socket, 'open');
     socket.send(JSON.stringify({ op: 'publish', ref: '1', events: [PAID] }));
-    const published = await until('it is published', () => messages.find((message) => message.includes('published')));
+    await until('it is published', () => messages.find((message) => message.includes('published')));
     socket.send(JSON.stringify({ op: 'publish', ref: '2', events: [BARE] }));
     await until('it is refused', () => messages.some((message) => REFUSAL.test(message)));
     socket.close();
-    assert.match(published, ADVICE);
+    assert.equal((await newest())?.metadata.get('flotilla-version'), '2');
   });
 
-  test(`flotilla produce on node ${node} names the flags with which the event is read as meant`, async () => {
-    const produce = ['produce', '-n', PAID.namespace, '-d', PAID.data, ...VERSION_2.split(' ')];
-    const { code, stderr } = await cli(node, produce);
-    assert.equal(code, 0);
-    assert.match(stderr, /^warning: [^\n]*--tag till:VALUE and --tag visit:VALUE.*\n$/);
-    const flags = [...stderr.matchAll(/(--\w+) ([\w-]+[=:]\w+)/g)].flatMap((match) => match.slice(1));
-    assert.equal((await cli(node, [...produce, ...flags])).stderr, '');
+  test(`flotilla produce on node ${node} stores an event with its version, which is read as meant`, async () => {
+    const { code, stderr } = await cli(node, [
+      'produce',
+      '-n',
+      PAID.namespace,
+      '-d',
+      PAID.data,
+      ...VERSION_2.split(' '),
+    ]);
+    assert.deepEqual([code, stderr], [0, '']);
     assert.deepEqual((await admin.typed(events).get((await newest())?.id ?? '')).data, { method: 'cash' });
   });
 }
-
-test('lines, imports and recurring schedules warn once', async () => {
-  const lines = [COMPLETE, PAID, PAID].map((event) => `${JSON.stringify(event)}\n`).join('');
-  for (const [args, input, flag] of [
-    ['produce --ndjson', lines, '--tag till:VALUE'],
-    ['import - --dry-run', lines, 'tag=till:'],
-    [`recurring set nightly --every 1d -n /visits/1/paid ${VERSION_2}`, undefined, '--tag till:VALUE'],
-  ] as const) {
-    const { code, stderr } = await cli(1, args.split(' '), input);
-    assert.deepEqual([code, stderr.split(flag).length], [0, 2], stderr);
-  }
-});
 
 test('flotilla produce with a key that may only append succeeds without a warning', async () => {
   const args = ['produce', '-n', PAID.namespace, '--stream', 'visits', '--api-key', producer, ...VERSION_2.split(' ')];
@@ -190,10 +163,10 @@ test('flotilla produce with a key that may only append succeeds without a warnin
   assert.deepEqual([code, stderr], [0, '']);
 });
 
-test('an append needs no other call for its warning, also on a node that forwards it', async (context) => {
+test('an append needs no other call for its check, also on a node that forwards it', async (context) => {
   holdLookups(context, () => Promise.reject(new FlotillaError('INVALID_ARGUMENT', 'not expected')));
   for (const node of [1, 2]) {
-    assert.match((await post(node, operator, 'visits/events', PAID)).warning ?? '', ADVICE);
+    assert.equal((await post(node, operator, 'visits/events', PAID)).status, 201);
     for (const line of [
       'produce --ndjson',
       'import -',
@@ -201,25 +174,9 @@ test('an append needs no other call for its warning, also on a node that forward
       `recurring set a --every 1d -n /visits/1/paid ${VERSION_2}`,
     ]) {
       const { code, stderr } = await cli(node, line.split(' '), `${JSON.stringify(PAID)}\n`);
-      assert.equal(code, 0, stderr);
-      assert.match(stderr, /^warning: [^\n]*till:.*\n$/, line);
+      assert.deepEqual([code, stderr], [0, ''], line);
     }
   }
-});
-
-test('a warning is printed once, although every receipt repeats it', async () => {
-  // Two such lines do not fit into one batch.
-  const line = `${JSON.stringify({ ...PAID, data: 'x'.repeat(600_000) })}\n`;
-  const { code, stderr } = await cli(1, ['produce', '--ndjson'], line.repeat(2));
-  assert.equal(code, 0);
-  assert.match(stderr, /^warning: [^\n]*--tag till:.*\n$/);
-});
-
-test('a check that fails does not fail its stored batch', async (context) => {
-  const refuse = () => Promise.reject(new FlotillaError('TOO_MANY_REQUESTS', 'busy'));
-  context.mock.getter(Stream.prototype, 'slices', () => ({ isDue: true, next: refuse }));
-  const { status, warning } = await post(1, operator, 'visits/events', new Array(100).fill(PAID));
-  assert.deepEqual([status, warning], [201, undefined]);
 });
 
 function holdLookups(context: TestContext, hold: () => Promise<unknown>): void {
@@ -232,14 +189,14 @@ function holdLookups(context: TestContext, hold: () => Promise<unknown>): void {
 test('a dry run does not wait for a lookup that hangs', async (context) => {
   const ended = new Promise<void>((resolve) => context.after(() => resolve()));
   holdLookups(context, () => ended);
-  const { code, stderr } = await cli(1, ['import', '-', '--dry-run'], `${JSON.stringify(PAID)}\n`);
+  const { code, stderr } = await cli(1, ['import', '-', '--dry-run'], `${JSON.stringify(BARE)}\n`);
   assert.equal(code, 0, stderr);
   assert.match(stderr, /^warning: could not check .*: no response in time\n$/);
 });
 
 test('a dry run succeeds if the lookup fails, and reports that it could not check', async (context) => {
   holdLookups(context, () => Promise.reject(new FlotillaError('INVALID_ARGUMENT', 'lost')));
-  const { code, stderr } = await cli(1, ['import', '-', '--dry-run'], `${JSON.stringify(PAID)}\n`);
+  const { code, stderr } = await cli(1, ['import', '-', '--dry-run'], `${JSON.stringify(BARE)}\n`);
   assert.equal(code, 0, stderr);
   assert.match(stderr, /^warning: could not check .*lost\n$/);
 });
