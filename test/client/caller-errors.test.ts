@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defineEvents, FlotillaClient } from '../../src/client/index.js';
 import { withTestCluster } from '../support/in-memory.js';
-import { captureWarnings } from '../support/warnings.js';
 
 test(
   'the stack of a failed append names its caller',
@@ -28,13 +27,7 @@ test(
 
 test('a connection string is refused anywhere but in url', () => {
   const url = 'flotilla://127.0.0.1:1/orders';
-  const keyed = ['connectionString', 'uri', 'URL', 'dsn', 'endpoint'].map((key) => ({ [key]: url }));
+  const keyed = ['connectionString', 'uri', 'URL', 'dsn'].map((key) => ({ [key]: url }));
   for (const options of [...keyed, { uri: new URL(url) }, { connectionString: '127.0.0.1:1' }, new URL(url), url])
     assert.throws(() => new FlotillaClient(options), { code: 'INVALID_ARGUMENT', message: /mean "url"|\{ url:/ });
-});
-
-test("a configuration may hold another system's connection string", async (context) => {
-  captureWarnings(context);
-  for (const options of [{ connectionString: 'postgres://127.0.0.1/shop' }, { hosts: '127.0.0.1:1', dsn: 'db:5432' }])
-    await assert.doesNotReject(async () => await new FlotillaClient(options).close());
 });

@@ -70,6 +70,7 @@ const appendRequest: fc.Arbitrary<proto.AppendRequest> = fc.record({
       within: texts,
       erasureGeneration: fc.nat(),
       retainedFrom: fc.nat(),
+      usesStreamHistory: fc.boolean(),
       turn: fc.option(fc.record({ commandId: fc.nat(), durationMs: fc.nat(), patienceMs: fc.nat() }), {
         nil: undefined,
       }),

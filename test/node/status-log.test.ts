@@ -58,7 +58,7 @@ test('retries failed writes in order, and creates the stream if it is missing', 
     written[0]?.map(({ type }) => type),
     ['first', 'second'],
   );
-  assert.deepEqual(made, [{ stream: 'status', settings: { maxBytes: LIMITS.statusLogBytes } }]);
+  assert.deepEqual(made, [{ stream: 'status', settings: { maxBytes: LIMITS.statusLogBytes, keepUnfinished: false } }]);
 });
 
 test('counts every merged event of a rejected write as dropped', async (context) => {

@@ -165,7 +165,7 @@ test('a temporary redirect, an error with status 200 and a garbled listing are r
     assert.equal(requests.length, 6);
   }
   const { open } = await scripted(context, [page('a', 'next'), ok('<ListBucketResult>'), page('b')]);
-  assert.equal((await open({}, { retryForMs: 600_000, timing: { outagePauseMs: 0 } }).list('')).length, 2);
+  assert.equal((await open().list('')).length, 2);
 });
 
 test("a refusal names the object and the server's reason, without credentials", async (context) => {

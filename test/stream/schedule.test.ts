@@ -60,7 +60,12 @@ class Harness {
   async consume(name: string, changes: Partial<GroupSettings> = {}): Promise<Event[]> {
     const { consumers } = this.stream;
     await this.run(
-      consumers.change({ action: 'create', name, settings: { ...GROUP_SETTINGS, ...changes }, position: 0 }),
+      consumers.change({
+        action: 'create',
+        name,
+        settings: { ...GROUP_SETTINGS, ...changes },
+        position: this.stream.first.firstCounter - 1,
+      }),
     );
     const events: Event[] = [];
     const handle = await this.run(

@@ -1,9 +1,11 @@
 /** Configures the AWS SDK, which signs and retries requests and finds the credentials. */
+
 import { Readable } from 'node:stream';
 import type { S3 } from '@aws-sdk/client-s3';
 import type { HttpRequest as SdkRequest } from '@smithy/core/protocols';
 import { messageOf } from '../../base/index.js';
 import { exchange, type HttpResponse } from './http-exchange.js';
+import { NOT_S3 } from './refusal.js';
 
 const ATTEMPTS = 4;
 const IDLE_MS = 10_000;
@@ -60,16 +62,23 @@ async function send(
   const { buildQueryString, HttpResponse: SdkResponse } = await import('@smithy/core/protocols');
   const { protocol, hostname, port, path, query, method, headers, body } = request;
   const url = new URL(`${protocol}//${hostname}${port ? `:${port}` : ''}${path}?${buildQueryString(query)}`);
-  try {
-    const response = await exchange(url, { method, headers, body, signal, idleMs: idleMsOf(request, baseMs) });
-    const fields = { headers: response.headers as Record<string, string>, body: Readable.from([response.body]) };
-    return { response: new SdkResponse({ statusCode: statusOf(response), ...fields }) };
-  } catch (error) {
-    signal?.throwIfAborted();
-    const cause = messageOf(error instanceof AggregateError ? error.errors[0] : error);
-    const message = `${url.origin} is unreachable (${cause}); check the network and AWS_ENDPOINT_URL`;
-    throw Object.assign(new Error(message), { $retryable: {} });
-  }
+  const response = await exchange(url, { method, headers, body, signal, idleMs: idleMsOf(request, baseMs) }).catch(
+    (error: unknown) => {
+      signal?.throwIfAborted();
+      const cause = messageOf(error instanceof AggregateError ? error.errors[0] : error);
+      throw retryable(`${url.origin} is unreachable (${cause}); check the network and AWS_ENDPOINT_URL`);
+    },
+  );
+  const statusCode = statusOf(response);
+  // The SDK would read any other document as an empty listing.
+  if (statusCode === 200 && 'list-type' in query && !response.body.includes('</ListBucketResult>'))
+    throw retryable(NOT_S3);
+  const fields = { headers: response.headers as Record<string, string>, body: Readable.from([response.body]) };
+  return { response: new SdkResponse({ statusCode, ...fields }) };
+}
+
+function retryable(message: string): Error {
+  return Object.assign(new Error(message), { $retryable: {} });
 }
 
 /** A server that fails after it has sent status 200 puts the error in the body. No backup object is XML. */

@@ -12,7 +12,7 @@ import {
   sortedByKey,
   unavailable,
 } from '../store.js';
-import { NOT_S3, type Refusal, refusalOf } from './refusal.js';
+import { type Refusal, refusalOf } from './refusal.js';
 import { openS3 } from './s3-client.js';
 
 export interface S3Options {
@@ -115,11 +115,7 @@ export class S3Store implements ObjectStore {
     for (let token: string | undefined; !seen.has(token); ) {
       seen.add(token);
       const input = { ...query, ContinuationToken: token };
-      const outcome = await this.send(async (s3) => {
-        const page = await s3.listObjectsV2(input);
-        if (page.IsTruncated === undefined) throw new Error(NOT_S3);
-        return page;
-      });
+      const outcome = await this.send((s3) => s3.listObjectsV2(input));
       if (!('result' in outcome)) throw unavailable(`cannot list ${this.url}: ${outcome.explanation}`);
       yield outcome.result;
       if (!outcome.result.IsTruncated) return;

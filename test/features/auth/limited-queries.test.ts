@@ -79,7 +79,7 @@ test(
       assert.deepEqual(projected, ['visible']);
     }
     await assert.rejects(limited.group('new', { anyOf: [{ tags }, { glob: '/secret/*' }] }).create(), DENIED);
-    await fixture.client.group('wide', { anyOf: [{ glob: '/a/*' }, { tags }] }).create();
+    await fixture.client.group('wide', { anyOf: [{ glob: '/a/*' }, { tags }], skipDotted: true }).create();
     await assert.rejects(limited.group('wide').info(), { code: 'NOT_FOUND' });
   }),
 );

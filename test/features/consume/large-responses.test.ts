@@ -10,7 +10,9 @@ test(
     await client.produce({ namespace: '/job' });
     const data = Buffer.alloc(1024 * 1024);
     const events = Array.from({ length: 12 }, () => ({ namespace: '/result', data }));
-    const loops = ['a', 'b', 'c'].map((name) => client.group(name, { glob: '/job' })[Symbol.asyncIterator]());
+    const loops = ['a', 'b', 'c'].map((name) =>
+      client.group(name, { glob: '/job' }).deliveries()[Symbol.asyncIterator](),
+    );
     try {
       const steps = await Promise.all(loops.map((loop) => loop.next()));
       const receipts = await Promise.all(

@@ -135,7 +135,7 @@ test('a drop, an erasure, retention and turning the setting off end a hold, but 
   assert.equal(await step(group.dropParked()), '2');
   assert.equal(await step(client.erase({ ids: [await idAt(client, 3)] })), '456');
   assert.deepEqual([await add('3'), await add('78')], ['', '']);
-  assert.equal(await step(client.setStream({ maxEvents: 2 })), '78');
+  assert.equal(await step(client.setStream({ maxEvents: 2, keepUnfinished: false })), '78');
   await client.setStream({ maxEvents: 100 });
   assert.equal(await add('39'), '');
   assert.equal(await step(group.set({ holdOnPark: false })), '9');

@@ -81,7 +81,7 @@ test(
       [{ last: 2 }, 'bc'],
       [{ startAfter: firstBatchId(1), endBefore: firstBatchId(3) }, 'b'],
       [{ latest: true }, 'bc'],
-      [{ type: 'renamed' }, ''],
+      [{ types: 'renamed' }, ''],
     ] as const)
       assert.equal((await textsOf(client.read({ anyOf: QUERY, ...options }))).join(''), expected);
     const [enrolled, plain] = [await client.get(firstBatchId(3)), await client.get(firstBatchId(6))];

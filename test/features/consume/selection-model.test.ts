@@ -28,7 +28,7 @@ function optionsOf(terms: FilterTerms): FilterOptions {
 
 /** Starts a worker and a projection, and creates a consumer group without a consumer. */
 async function follow(client: FlotillaClient, name: string, terms: FilterTerms, signal: AbortSignal) {
-  const options = optionsOf(terms);
+  const options = { ...optionsOf(terms), skipDotted: true };
   const group = client.group(name, options);
   const idle = client.group(`${name}-idle`, options);
   const projection = client.projection(name, options);

@@ -183,7 +183,7 @@ test(
     await appendJobs(client, 20);
     const group = client.group('g', { start: { after: await idAt(client, 1) } });
     assert.equal((await group.create()).backlog, 19);
-    await client.setStream({ maxEvents: 5 });
+    await client.setStream({ maxEvents: 5, keepUnfinished: false });
     await reaches(group, { backlog: 5, lag: 5, skipped: 14 });
     const stop = startWorker(group, () => undefined);
     await reaches(group, { acknowledged: 5, backlog: 0, skipped: 14 });

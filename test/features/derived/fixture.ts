@@ -57,7 +57,7 @@ export async function fill(client: FlotillaClient, namespace: string, count: num
 }
 
 export async function retain(client: FlotillaClient, maxEvents: number): Promise<void> {
-  await client.setStream({ maxEvents });
+  await client.setStream({ maxEvents, keepUnfinished: false });
   await until('retention has removed events', async () => (await client.stream()).events === maxEvents);
 }
 

@@ -2,15 +2,24 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents, type FlotillaClient, type Grant } from '../../../src/client/index.js';
-import { fill, load, SNAPSHOT, securedNode } from './fixture.js';
+import { fill, load as loadWith, SNAPSHOT, securedNode } from './fixture.js';
 
 const withStream = await securedNode();
 const WRITER: Grant[] = [{ actions: ['read'] }, { actions: ['append'], namespaces: ['/a/**'] }];
 const PASSWORD = 'long enough';
 
+/** The forger has another `evolve`, so only the version may identify a snapshot. */
+const load: typeof loadWith = (client, options, of) => loadWith(client, { trustVersion: true, ...options }, of);
+
 /** Saves a snapshot whose count is 1,000 too high. */
 function forge(client: FlotillaClient): Promise<number> {
-  const snapshot = { ...SNAPSHOT, every: 1, serialize: (count: number) => count + 1000, deserialize: Number };
+  const snapshot = {
+    ...SNAPSHOT,
+    trustVersion: true,
+    every: 1,
+    serialize: (count: number) => count + 1000,
+    deserialize: Number,
+  };
   return client.aggregate('/a/1', 0, (count) => count + 1, { snapshot }).read();
 }
 

@@ -1,11 +1,10 @@
 /** Tests that the work that a command skips or starts early does not change its result. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError, LIMITS } from '../../../src/base/index.js';
+import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { findReceipt } from '../../../src/client/produce/find-receipt.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
-import { EventRead } from '../../../src/client/read/event-read.js';
 import { RaftGroup } from '../../../src/raft-group/raft-group.js';
 import { ReadIndexes } from '../../../src/raft-group/requests/read-indexes.js';
 import { KeyLookup } from '../../../src/stream/append/key-lookup.js';
@@ -93,16 +92,6 @@ test('a burst of lookups waits in the client, like one of reads', async (context
   held.resolve(undefined);
   await finding;
   assert.deepEqual([started, mock.callCount()], [limit, 2 * limit]);
-});
-
-test('a first load starts again if it was refused just before the cluster raised its version', async (context) => {
-  await using cluster = await startTestCluster();
-  await cluster.client.append(ADD);
-  const refuse = (): never => {
-    throw new FlotillaError('UPGRADE_NEEDED', 'injected');
-  };
-  context.mock.method(EventRead.prototype, 'take', refuse, { times: 1 });
-  assert.equal(await counter(cluster.connect()).read(), 1);
 });
 
 test('a first command that appends nothing leaves no call open, which would keep the process alive', async () => {

@@ -2,16 +2,14 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { withTestCluster } from '../../support/in-memory.js';
-import { captureWarnings } from '../../support/warnings.js';
 
 const namespace = '/access/ann';
 const accessOf = (client: FlotillaClient, options = {}) =>
   client.aggregate(namespace, false, (_, { type }) => type === 'granted', options);
 const revoke = (isGranted: boolean) => (isGranted ? [{ namespace, type: 'revoked' }] : []);
 
-test('on a node that is cut off, a command fails with NO_LEADER, and a load still succeeds', (context) =>
+test('on a node that is cut off, a command fails with NO_LEADER, and only a local load succeeds', () =>
   withTestCluster({ nodes: 3 }, async (cluster) => {
-    const warnings = captureWarnings(context);
     // A read tries every node briefly before it waits long enough for this answer.
     const connect = (options = {}) => cluster.connect({ timeoutMs: 15_000, ...options });
     const [writer, other, caching] = [connect(), connect(), connect({ aggregateCacheBytes: 1 << 20 })];
@@ -36,13 +34,13 @@ test('on a node that is cut off, a command fails with NO_LEADER, and a load stil
       'with an old position': accessOf(other).change(revoke, { expectPosition: before.position }),
       'with a new position': accessOf(other).change(revoke, { expectPosition: granted?.position }),
       'that throws': accessOf(other).change(() => assert.fail('access is not granted')),
+      'a load': accessOf(other).load(),
       'on two aggregates': other.change({ a: accessOf(other), b: accessOf(caching) }, ({ a }) => revoke(a)),
     };
     await Promise.all([
       ...Object.entries(commands).map(([name, command]) => assert.rejects(command, { code: 'NO_LEADER' }, name)),
       accessOf(cluster.client)
-        .load()
+        .load({ consistency: 'local' })
         .then((loaded) => assert.deepEqual(loaded, before)),
     ]);
-    assert.match(warnings.join(), /without a majority/);
   })());
