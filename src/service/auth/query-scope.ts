@@ -36,7 +36,8 @@ export function narrowedToScope(terms: FilterTerms, scope: Scope): FilterTerms {
   if (subtrees.length > 0) return { ...terms, ...withSubtreeGlobs(terms) };
   const isEverything = templates.length === 0 && globs.every((glob) => compileGlob(glob).everything);
   const exceeds = anyOf.some((item) => selectsNamespaces(item) && !areWithin(withSubtreeGlobs(item), scope));
-  return isEverything && !exceeds ? { ...terms, globs: scope.globs } : terms;
+  // What these globs skip is outside the caller's permission, and so is not overlooked.
+  return isEverything && !exceeds ? { ...terms, globs: scope.globs, skipDotted: true } : terms;
 }
 
 /**

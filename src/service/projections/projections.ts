@@ -128,7 +128,7 @@ async function acquire(context: LeaseContext, request: AcquireProjectionRequest)
   if (definitions !== undefined) await recordDefinitions(stream, find(), definitions);
   const found = find();
   requireResumable(stream, found, grown ?? wanted);
-  requireSameDots(`projection "${name}"`, wanted, found.filter);
+  requireSameDots(`projection "${name}"`, request.filter, found.filter);
   // Keep an instance without replay support on standby, or it would repeat the events after the checkpoint.
   if (isReplaying(found) && request.replays === undefined)
     return { ...(await statusFor(context, found)), instance: '' };

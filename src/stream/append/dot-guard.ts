@@ -18,7 +18,7 @@ import { FEATURES } from '../../operations/index.js';
 import type { EventSchema, StoredFilter } from '../../state-machines/stream/index.js';
 import type { NamespaceCount } from '../base/ports.js';
 import type { StreamOptions } from '../context/stream-options.js';
-import type { EventIndex } from '../event-index/index.js';
+import { type EventIndex, lacksIndex } from '../event-index/index.js';
 import { scanLog } from '../lookup/log-scan.js';
 import type { NamespaceListing } from '../lookup/namespace-list.js';
 
@@ -48,7 +48,7 @@ export class DotGuard {
     this.lookups = lookups;
   }
 
-  /** The filters and schemas that an earlier release stored, and that may overlook events. */
+  /** The filters and schemas that were stored by an earlier release or without an index, and may overlook events. */
   unguarded(): GlobOwner[] {
     return this.isActive ? this.owners().filter(({ stored }) => isUnguarded(stored)) : [];
   }
@@ -95,6 +95,8 @@ export class DotGuard {
     remedy: string,
   ): Promise<boolean> {
     if (!isUnguarded(wanted)) return false;
+    // A search would wait for the build, and so fail a worker's start. `doctor` lists an unguarded filter.
+    if (lacksIndex(this.lookups.index.state)) return unchanged?.guardsDots === true;
     const id = unchanged?.guardsDots ? undefined : await this.findOverlooked(overlookedBy(termsOf(wanted)));
     // A program that passes what an earlier release stored must keep running.
     if (id === undefined || (unchanged !== undefined && isUnguarded(unchanged))) return id === undefined;

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { seededRandom } from '../../../src/base/index.js';
 import type { Event, FilterOptions, FlotillaClient } from '../../../src/client/index.js';
-import type { FilterTerms } from '../../../src/codecs/index.js';
+import { type FilterTerms, skipsDots } from '../../../src/codecs/index.js';
 import type { NewEvent, QueryItem } from '../../../src/event/index.js';
 import { startTestCluster } from '../../support/in-memory.js';
 import { scaled } from '../../support/scale.js';
@@ -28,7 +28,7 @@ function optionsOf(terms: FilterTerms): FilterOptions {
 
 /** Starts a worker and a projection, and creates a consumer group without a consumer. */
 async function follow(client: FlotillaClient, name: string, terms: FilterTerms, signal: AbortSignal) {
-  const options = { ...optionsOf(terms), skipDotted: true };
+  const options = { ...optionsOf(terms), skipDotted: skipsDots(terms) };
   const group = client.group(name, options);
   const idle = client.group(`${name}-idle`, options);
   const projection = client.projection(name, options);
@@ -99,9 +99,11 @@ for (let seed = 1; seed <= scaled(2, 100); seed++)
 
     const erased = new Set<number>();
     for (const { terms } of followers) {
-      await client.erase(optionsOf(terms));
-      for (const number of selectedBy(terms)) erased.add(number);
+      const refusal = await client.erase(optionsOf(terms)).then(() => undefined, String);
+      if (refusal === undefined) for (const number of selectedBy(terms)) erased.add(number);
+      else assert.match(refusal, /nothing was erased, because the glob would skip/);
     }
+    assert.ok(erased.size > 0);
     const left = await toArray(client.read({ glob: ['/**/*', '/$*', '/$*/**', '/$*/**/.*', '/$*/**/.*/**'] }));
     const kept = [...events.keys()].filter((number) => !erased.has(number));
     assert.deepEqual(
