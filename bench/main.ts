@@ -12,6 +12,7 @@ const BENCHMARKS = new Map<string, () => Promise<{ benchmark: Benchmark }>>([
   ['history', () => import('./history/compare.js')],
   ['groups', () => import('./groups.js')],
   ['job-retention', () => import('./job-retention.js')],
+  ['job-results', () => import('./job-results.js')],
   ['erasure', () => import('./erasure.js')],
   ['routine-erasures', () => import('./routine-erasures.js')],
   ['backup', () => import('./backup.js')],

@@ -3,16 +3,18 @@ import { FlotillaError, oneLine } from '../../src/base/index.js';
 import type { GroupJob } from '../../src/client/index.js';
 import { checkGroupName, parseEventId } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
-import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
-import { printResult, tableOf } from '../io/output.js';
+import { printerFor } from '../events/event-printer.js';
+import { clientCommand, durationOf, Settings, withClient, withReader } from '../io/options.js';
+import { Output, printResult, tableOf } from '../io/output.js';
 import { type Family, NOUNS } from './group-parked.js';
 
 /** `flotilla group jobs …`: manages the jobs of a consumer group. */
 export function jobsCommand(family: Family = 'group'): Command {
   return new Command('jobs')
-    .description('list, find, retry, park and cancel jobs')
+    .description('list, find, wait for, retry, park and cancel jobs')
     .addCommand(listCommand(family))
     .addCommand(showCommand(family))
+    .addCommand(waitCommand(family))
     .addCommand(changeCommand(family, 'retry'))
     .addCommand(changeCommand(family, 'park'))
     .addCommand(cancelCommand(family));
@@ -124,6 +126,28 @@ or finished.`;
     });
     const shown = rows.flatMap(([title, value]) => (value === '' ? [] : [[title, oneLine(value)]]));
     await printResult(settings.flag('json') ? job : tableOf(shown));
+  });
+}
+
+function waitCommand(family: Family): Command {
+  const help = `Prints the events of the job's response, if it has one. Exits with code 1 if the job
+is parked, cancelled or deleted, and with code 4 if it has not ended in time.
+
+Example:
+  $ flotilla ${family} jobs wait billing 12345.1 --wait 1m`;
+  const command = clientCommand('wait', 'wait until a job has finished', help)
+    .argument('<name>', `${NOUNS[family]} name`)
+    .argument('<id>', 'event id')
+    .option('--wait <duration>', 'maximum time to wait (default: no limit)')
+    .option('--json', 'print one JSON object per event');
+  return command.action(async (name: string, id: string) => {
+    const settings = checkedJob(command, name, id);
+    const timeoutMs = settings.parsed('wait', durationOf);
+    const output = new Output();
+    const print = printerFor({ json: settings.flag('json'), verbose: settings.flag('verbose') }, output);
+    for (const event of await withClient(settings, (client) => client.group(name).waitFor(id, { timeoutMs })))
+      await print(event);
+    await output.flush();
   });
 }
 

@@ -57,6 +57,10 @@ export const CONSUMER_LIMITS = {
   dropMarkers: 4096,
   /** The calls to find or cancel a job that a stream queues. */
   singleJobCalls: 16_384,
+  /** The waits for jobs on one node. Each takes about 2 KiB. */
+  jobWaiters: 100_000,
+  /** How long a removal waits for callers that are reading the outcomes of its jobs. */
+  waiterRemovalDelayMs: 5000,
   /** How long a cancellation waits for an outcome of its job that is being committed. */
   cancelWaitMs: 5000,
   /** A deferred acknowledgement joins the first append after the minimum, and is written alone after the maximum. */

@@ -137,6 +137,8 @@ export const ERRORS = {
       'The consumer no longer holds this delivery, because it was reassigned or the consumer group was reset. ' +
       'Nothing was appended.',
   },
+  JOB_PARKED: { ...FAILED_PRECONDITION, meaning: 'The awaited job is parked. The message ends with the reason.' },
+  JOB_CANCELLED: { ...FAILED_PRECONDITION, meaning: 'The awaited job was cancelled or dropped.' },
   MIGRATION_NEEDED: {
     ...FAILED_PRECONDITION,
     meaning: 'A call selects by a tag that stored events lack. Run `migrate()`.',

@@ -78,6 +78,7 @@ export type { GroupInfo, GroupMember } from './consumers/group-info.js';
 export type { GroupJob, JobInfo, JobSelection, JobsOptions } from './consumers/group-jobs.js';
 export type { GroupChanges, GroupOptions, GroupStart, OrderKey } from './consumers/group-options.js';
 export type { EnqueueOptions } from './consumers/job-producer.js';
+export type { JobWaitOptions } from './consumers/job-waits.js';
 export type { ParkedEvent, ParkedOptions, UnparkOptions } from './consumers/parked-events.js';
 export type { ReleaseOptions } from './consumers/release-options.js';
 export type {

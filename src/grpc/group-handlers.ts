@@ -1,4 +1,5 @@
 import {
+  errorFromRecord,
   GROUP_ORDERS,
   GROUP_SETTING_NAMES,
   invalidArgument,
@@ -9,6 +10,7 @@ import {
 } from '../base/index.js';
 import {
   eventToProto,
+  failureToProto,
   filterToProto,
   orderRulesFromProto,
   orderRulesToProto,
@@ -89,6 +91,17 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
     cancelJob: async (request, { caller }) => ({
       state: JOB_STATES.indexOf(await groups.jobs.cancel(caller, request)) + 1,
     }),
+    waitForJobs: (stream, { caller, signal }) =>
+      groups.waits.serve(caller, {
+        signal,
+        receive: (onRequest) => stream.receive(onRequest),
+        answer: ({ waitId, incarnation = '', events = [], hasMore = false, failure }) =>
+          stream.send({
+            ...{ waitId, incarnation, hasMore },
+            events: events.map((event) => eventToProto(event)),
+            failure: failure && failureToProto(errorFromRecord(failure)),
+          }),
+      }),
     listParked: async (request, stream, call) => {
       call.sendHeaders();
       for await (const events of groups.parked(call.caller, request, call.signal))

@@ -46,6 +46,9 @@ export const FEATURES = {
   // Enqueueing
   enqueue: { version: VERSION_9, name: 'enqueueing jobs' },
 
+  // Outcomes of jobs
+  awaitedJobs: { version: VERSION_9, name: 'waiting for a job' },
+
   // Selections and settings
   guardedDots: { version: VERSION_9, name: 'refusing events that a stored glob would overlook' },
 

@@ -27,6 +27,7 @@ export { ExpiredDeliveries } from './consumers/base/consumer.js';
 export type { Job, JobInfo } from './consumers/base/jobs.js';
 export { outcomesIn } from './consumers/base/ledger-filter.js';
 export type { ConsumerGroupStats } from './consumers/consumers.js';
+export type { JobWatch } from './consumers/outcomes/job-watch.js';
 export { unknownGroup } from './consumers/running/local-group.js';
 export type { PullLimits } from './consumers/running/pull-consumer.js';
 export type { StreamObserver } from './context/observers.js';

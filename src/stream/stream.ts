@@ -44,6 +44,7 @@ import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED }
 import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup } from './base/stream-group.js';
 import { parkedCopies } from './consumers/base/parked.js';
 import { Consumers } from './consumers/consumers.js';
+import { withEarlierResponse } from './consumers/outcomes/job-responses.js';
 import { UniqueJobs } from './consumers/unique-jobs.js';
 import { Webhooks } from './consumers/webhooks.js';
 import type { StreamOptions } from './context/stream-options.js';
@@ -161,7 +162,7 @@ export class Stream {
     const appendUpdate: AppendUpdate = (schedule, body) =>
       this.appender.append(group.self, { body, schedule, isOwn: true }, (command) => group.propose(command));
     this.recurring = new RecurringSchedules(options, this, appendUpdate);
-    const scheduler = new Scheduler(options, this, appendUpdate);
+    const scheduler = new Scheduler(options, this, appendUpdate, (counters) => consumers.waiters.changed(counters));
     this.schedule = scheduler;
     const retention = this.newRetention(scheduler);
     this.retention = retention;
@@ -326,7 +327,8 @@ export class Stream {
     const actor = batch.receivedBy ?? group.self;
     const place = await this.appender.append(actor, { progress, ...batch }, (command) => group.propose(command));
     // An earlier append stored the events, but the deliveries must still be settled.
-    if (place.isDuplicate) await this.settle(progress);
+    if (place.isDuplicate)
+      await this.settle(withEarlierResponse(progress, [place.firstCounter, place.firstCounter + batch.body.count - 1]));
     return place;
   }
 

@@ -204,6 +204,12 @@ const CHECKS: Record<string, () => Promise<void>> = {
     assertFigures(rows, { hiddenMs: 2, purgedMs: 2, peakMiB: 2 });
   },
 
+  async 'job-results'() {
+    const rows = await rowsOf('job-results --jobs 5 --warmup 1 --nodes 1');
+    assert.deepEqual(column(rows, 'ending'), ['respond', 'return']);
+    assertFigures(rows, { medianMs: 2 });
+  },
+
   async 'routine-erasures'() {
     const rows = await rowsOf('routine-erasures --customers 100 --erasures 10 --window 1 --idle 0.1');
     assert.deepEqual(column(rows, 'erasures'), [10]);

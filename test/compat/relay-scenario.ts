@@ -283,7 +283,7 @@ async function singleJobs(node: Node, named: { name: string }): Promise<void> {
   const { service, stream } = node;
   const { groups } = service;
   const { receipt } = await node.call('append', { events: [newEvent(node), newEvent(node)] });
-  const [{ id: deliveryId }] = await groups.pull(ADMIN, { stream, ...named, limit: 1, waitMs: 10_000 });
+  const [{ id: deliveryId, event }] = await groups.pull(ADMIN, { stream, ...named, limit: 1, waitMs: 10_000 });
   const events = [{ namespace: '/e', data: Uint8Array.of(1) }];
   await groups.respond(ADMIN, {
     stream,
@@ -295,6 +295,13 @@ async function singleJobs(node: Node, named: { name: string }): Promise<void> {
   await groups.jobs.ofEvent(ADMIN, { stream, id: job.id });
   await node.call('getJob', job);
   await node.call('cancelJob', job);
+  if (groups.waits === undefined) return;
+  const finished = `${event.id.counter}.${event.id.actor}`;
+  await groups.waits.result(ADMIN, { stream, ...named, id: finished, waitMs: 10_000 });
+  const waits = [finished, job.id].map((id, at) => ({ waitId: at + 1, id }));
+  const request = { stream, ...named, incarnation: '', leaderOnly: false, waits, abandoned: [] };
+  const { signal } = new AbortController();
+  await groups.waits.serve(ADMIN, { signal, receive: (onRequest) => onRequest(request), answer: () => undefined });
 }
 
 async function webhooks(node: Node, url: string): Promise<void> {

@@ -127,6 +127,13 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   RetryJobsRequest: { target: 'stream name', checked: 'ids' },
   ParkJobsRequest: { target: 'stream name', checked: 'ids' },
   GetJobRequest: { target: 'stream name', checked: 'id' },
+  WaitForJobsRequest: {
+    target: 'stream name',
+    checked: 'waits',
+    narrows: 'incarnation abandoned',
+    transport: 'leader_only',
+  },
+  JobWait: { checked: 'id', transport: 'wait_id' },
   CancelJobRequest: { target: 'stream name', checked: 'id', stored: 'metadata' },
   'CancelJobRequest.MetadataEntry': { stored: 'key value' },
   ReplayMissedRequest: { target: 'stream name' },
@@ -304,6 +311,7 @@ export const HTTP_FIELDS: Readonly<Record<string, Decisions>> = {
   'ErasureService/Erase': { unrestricted: 'accept' },
   'GroupService/CreateGroup': { position: 'startAfter since fromNow' },
   'GroupService/ResetGroup': { position: 'startAfter since fromNow' },
+  'GroupService/WaitForJobs': { transport: 'waitMs' },
   'GroupService/Consume': {
     target: 'name',
     checked: 'glob subtree',

@@ -100,6 +100,8 @@ export const REQUESTS: Partial<Record<keyof typeof OPERATIONS, Record<string, Re
   listGroups: PLAIN,
   listJobs: { 'caught up': call({ name: 'mail', limit }), 'never started': call({ name: 'idle', limit }) },
   getJob: { oldest: call(({ job }) => ({ name: 'mail', id: job.id })) },
+  waitForJobs: { oldest: ({ client, job }) => client.group('mail').waitFor(job.id) },
+  awaitJob: { oldest: ({ get, job }) => get(`/v1/streams/default/groups/mail/jobs/${job.id}/result`) },
   listWaitingJobs: { none: ({ get }) => get('/v1/streams/default/groups/mail/waiting') },
   listEventJobs: { oldest: ({ get, job }) => get(`/v1/streams/default/events/${job.id}/jobs`) },
   listParked: { page: call({ group: 'mail', limit: 1 }), none: call({ group: 'idle' }) },

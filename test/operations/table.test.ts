@@ -24,7 +24,7 @@ const PERMISSIONS = {
   'read, scoped': `getEvent getProjection getScheduled listDefinitions listNamespaces listProjections listScheduled read
     listImportRanges sampleTags saveSnapshot trace getRecurring listRecurring`,
   'read, scoped, any group': 'listEventJobs listGroups',
-  'read, scoped, named group': 'getGroup getJob listJobs listParked listWaitingJobs',
+  'read, scoped, named group': 'awaitJob getGroup getJob listJobs listParked listWaitingJobs waitForJobs',
   'consume, scoped': 'acquireProjection readChannel updateProjection',
   'consume, scoped, named group': 'consume createGroup pull respond settle',
   manage: `addTags deleteImport

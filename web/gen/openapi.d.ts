@@ -448,6 +448,22 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/streams/{stream}/groups/{name}/jobs/{id}/result": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["waitForJob"];
+        put?: never;
+        post?: never;
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/streams/{stream}/groups/{name}/jobs/{id}/cancel": {
         parameters: {
             query?: never;
@@ -3510,6 +3526,55 @@ export interface operations {
                         nextTry?: string;
                         reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer";
                         copyId?: string;
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    waitForJob: {
+        parameters: {
+            query?: {
+                waitMs?: number;
+            };
+            header?: never;
+            path: {
+                stream: string;
+                name: string;
+                id: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        state: "running" | "retrying" | "declined" | "waiting" | "scheduled" | "parked" | "missed" | "cancelled" | "finished";
+                        events?: {
+                            id: string;
+                            timestamp: string;
+                            occurredAt?: string;
+                            deliverAt?: string;
+                            namespace: string;
+                            type?: string;
+                            tags?: string[];
+                            contentType?: string;
+                            parentId?: string;
+                            metadata?: {
+                                [key: string]: string;
+                            };
+                            data?: string;
+                            dataBase64?: string;
+                        }[];
                     };
                 };
             };

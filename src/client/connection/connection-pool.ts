@@ -150,6 +150,15 @@ export class ConnectionPool {
     return duplexIn(this.session(address), CARRIED.consume, timeoutMs, events);
   }
 
+  /** Starts a WaitForJobs call. */
+  waitForJobs(
+    address: string,
+    timeoutMs: number,
+    events: DuplexEvents<proto.WaitForJobsResponse>,
+  ): DuplexCall<proto.WaitForJobsRequest> {
+    return duplexIn(this.session(address), CARRIED.waitForJobs, timeoutMs, events);
+  }
+
   /**
    * Call this after a failed plain call. Without it, grpc-js would redial a dead node forever and reject calls between
    * two dials.

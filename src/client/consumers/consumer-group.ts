@@ -42,6 +42,7 @@ import {
   startOf,
 } from './group-options.js';
 import { type EnqueueOptions, JobProducer, type JobTarget } from './job-producer.js';
+import { type JobWaitOptions, waitForJob } from './job-waits.js';
 import { durationOf } from './numbers.js';
 import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions, unpark } from './parked-events.js';
 import { type ReleaseOptions, releaseTermsOf } from './release-options.js';
@@ -98,7 +99,7 @@ const checkLoopOptions = optionsCheck<LoopOptions>({
 const CONCURRENCY = 16;
 
 /** A consumer group shares events among consumers in any number of processes, with at-least-once delivery. */
-export class ConsumerGroup<Out = Event, In = EventInput> {
+export class ConsumerGroup<Out = Event, In = EventInput, Result = [Out] extends [Event] ? Event : unknown> {
   readonly name: string;
   private readonly context: ClientContext;
   private readonly options: GroupOptions;
@@ -261,6 +262,22 @@ export class ConsumerGroup<Out = Event, In = EventInput> {
    */
   async job(id: string, options: CallOptions = {}): Promise<JobInfo> {
     return await getJob(this.context, this.name, id, options);
+  }
+
+  /**
+   * Waits until a job has finished, and returns the events of its response that the caller may read. There are none
+   * after a plain acknowledgement. The job may have ended before the call, and the wait survives a change of leader.
+   *
+   * Rejects with JOB_PARKED or JOB_CANCELLED. Rejects with NOT_FOUND if the job was erased or deleted unfinished, or
+   * its consumer group was deleted, and with POSITION_REMOVED if retention has left no trace of the outcome.
+   *
+   * @example
+   * const [result] = await client.group('ocr').waitFor(id, { timeoutMs: 60_000 });
+   */
+  async waitFor(id: string, options: JobWaitOptions = {}): Promise<Result[]> {
+    const events = await waitForJob(this.context, this.name, id, options);
+    // A response can have any definition, whereas `Out` has only those that the consumer group selects.
+    return events.map((event) => this.form.decode(event, this.context.stream) as unknown as Result);
   }
 
   /**

@@ -285,11 +285,18 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   group<const Glob extends string = string>(
     name: string,
     options?: TypedFilter<GroupOptions, Schemas, IsStrict, Glob>,
-  ): ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>> {
+  ): ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>, EventAt<Schemas>> {
     const { options: settings, kinds } = this.follow<GroupOptions>(options, checkGroupOptions);
     const followed = new FollowedKinds(this.catalog, kinds, settings);
     const form = this.formOf<Glob>(kinds);
-    const group = new ConsumerGroup(this.target, name, settings, form, followed.orderKeys, followed);
+    const group = new ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>, EventAt<Schemas>>(
+      this.target,
+      name,
+      settings,
+      form,
+      followed.orderKeys,
+      followed,
+    );
     const { start } = settings;
     const check = this.coverage.checkOf(this.catalog, settings, typeof start === 'object' ? start : {});
     if (check !== undefined && start !== 'end')

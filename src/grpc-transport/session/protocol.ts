@@ -37,6 +37,7 @@ export const CARRIED = {
   saveSnapshot: carried(Id.SAVE_SNAPSHOT, proto.AggregateServiceDefinition, 'saveSnapshot'),
   listMembers: carried(Id.LIST_MEMBERS, proto.ClusterServiceDefinition, 'listMembers'),
   findReceipt: carried(Id.FIND_RECEIPT, EVENTS, 'findReceipt'),
+  waitForJobs: carried(Id.WAIT_FOR_JOBS, proto.GroupServiceDefinition, 'waitForJobs'),
 } as const;
 
 /** The memory that a queued message takes in addition to its bytes. */

@@ -313,6 +313,7 @@ const JOB_DETAILS = { ...JOB_WAIT, copyId: text("the id of a parked job's copy, 
 export const JOB_INFO = object({ ...JOB_KEYS, state: JOB_STATE }, JOB_DETAILS);
 export const WAITING_JOBS = object({ jobs: listOf(JOB_INFO) });
 export const EVENT_JOBS = object({ jobs: listOf(object({ group: TEXT, ...JOB_KEYS, state: JOB_STATE }, JOB_DETAILS)) });
+export const JOB_RESULT = object({ state: JOB_STATE }, { events: listOf(EVENT) });
 export const CANCELLATION = object({ state: JOB_STATE });
 export const CHANGED_JOBS = object({ count: COUNT });
 export const PARKED_EVENT = object({ event: EVENT, attempts: COUNT, reason: TEXT, copyId: ID, parked: TIME });

@@ -1,4 +1,5 @@
 import { LIMITS } from '../../base/index.js';
+import { eventToJson } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Service } from '../../service/index.js';
 import type { Job, JobInfo } from '../../stream/index.js';
@@ -73,7 +74,7 @@ export function jobRoutes({ groups: { jobs, replayMissed, dropMissed } }: Servic
 }
 
 /** The console's two routes have no gRPC method, so they are recorded as the calls that they resemble. */
-export function singleJobRoutes({ groups: { jobs } }: Service): Route[] {
+export function singleJobRoutes({ groups: { jobs, waits } }: Service): Route[] {
   return [
     apiRoute(
       'GET',
@@ -82,6 +83,7 @@ export function singleJobRoutes({ groups: { jobs } }: Service): Route[] {
       { summary: "Get the state of any job by its event's id", response: responses.JOB_INFO },
       async ({ caller, names }) => infoToJson(await jobs.get(caller, names)),
     ),
+    resultRoute(waits),
     apiRoute(
       'POST',
       `${JOBS}/{id}/cancel`,
@@ -113,6 +115,25 @@ export function singleJobRoutes({ groups: { jobs } }: Service): Route[] {
       }),
     ),
   ];
+}
+
+function resultRoute(waits: Service['groups']['waits']): Route {
+  const description = 'time to wait for the outcome; afterwards, the result has the state and no events (default: 0)';
+  return apiRoute(
+    'GET',
+    `${JOBS}/{id}/result`,
+    OPERATIONS.waitForJobs,
+    {
+      id: 'waitForJob',
+      summary: "Wait until a job has finished, and get its response's events",
+      response: responses.JOB_RESULT,
+      query: { waitMs: { type: 'integer', minimum: 0, maximum: LIMITS.httpPullMs, description } },
+    },
+    async ({ caller, names, signal }, { waitMs = 0 }) => {
+      const { state, events } = await waits.result(caller, { ...names, waitMs }, signal);
+      return jsonOf(responses.JOB_RESULT, { state, events: events?.map((event) => eventToJson(event)) });
+    },
+  );
 }
 
 function infoToJson(job: JobInfo): Json<typeof responses.JOB_INFO> {

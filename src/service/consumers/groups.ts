@@ -32,6 +32,7 @@ import {
 } from './group-info.js';
 import { MemberSession, type MemberStream, relayedMember } from './group-member.js';
 import { filterWithin, isListedFor, requireAccess } from './group-scope.js';
+import { JobWaits } from './job-waits.js';
 import { JobUseCases } from './jobs.js';
 import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
 import { type JobResponse, respond } from './responses.js';
@@ -100,12 +101,14 @@ export class GroupUseCases {
   readonly replayMissed: Call<GroupName, number>;
   readonly dropMissed: Call<GroupName, number>;
   readonly jobs: JobUseCases;
+  readonly waits: JobWaits;
   private readonly options: GroupUseCasesOptions;
 
   constructor(options: GroupUseCasesOptions) {
     const { readResources, dispatcher } = options;
     this.options = options;
     this.jobs = new JobUseCases(dispatcher);
+    this.waits = new JobWaits(options);
     this.create = dispatcher.register(OPERATIONS.createGroup, create);
     this.show = dispatcher.register(OPERATIONS.getGroup, show);
     this.list = dispatcher.register(OPERATIONS.listGroups, list);

@@ -169,6 +169,12 @@ export class Dispatcher {
     };
   }
 
+  /** For a call that is not registered here. Rejects with UPGRADE_NEEDED if the request needs a later version. */
+  async requireFeatures(operation: Operation, request: object): Promise<void> {
+    const needed = requirementOf(operation, request);
+    if (needed !== undefined) await requireCluster(this.view()).requireFeature(needed);
+  }
+
   private async forwardStreaming<Part>(
     to: ActorId,
     name: string,

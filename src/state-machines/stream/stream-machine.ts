@@ -451,7 +451,7 @@ export class StreamMachine implements StateMachine {
           this.recentKeys.add(key, record, producersMs);
         }
         if (!this.groups.isUntouched || this.state.projections !== undefined)
-          for (const progress of progressIn(payload)) this.progress(decodeProgress(progress), sha256);
+          for (const progress of progressIn(payload)) this.progress(decodeProgress(progress), firstCounter, sha256);
         return;
       case 'group':
         this.changeGroup(record, sha256);
@@ -573,7 +573,8 @@ export class StreamMachine implements StateMachine {
     this.state.corrections = this.state.corrections.filter((correction) => correction.index > begin.index);
   }
 
-  private progress(progress: GroupProgress, sha256: Sha256): void {
+  private progress(progress: GroupProgress, firstCounter: Counter, sha256: Sha256): void {
+    if (progress.responded?.isUnlinked) this.groups.respondedAt(progress, firstCounter);
     if (progress.projection === undefined) this.groups.progress(progress, sha256);
     else this.state.projections &&= withSharedCheckpoint(this.state.projections, progress.projection);
     // The start of the log may have advanced since the parked events were selected.

@@ -47,6 +47,7 @@ import type { AppendProgress } from './base/progress-committer.js';
 import { type CountedLog, findsMatch } from './base/tally.js';
 import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
 import { LeaseHolders } from './lease-holders.js';
+import { JobWaiters } from './outcomes/job-waiters.js';
 import { ParkedMoves } from './parked-moves.js';
 import { Handover } from './running/handover.js';
 import { haveSameFilterAndOrder, LocalGroup, unknownGroup } from './running/local-group.js';
@@ -87,6 +88,7 @@ export class Consumers {
   readonly handover: Handover;
   readonly unfinished: UnfinishedEvents;
   readonly single: SingleJobs;
+  readonly waiters: JobWaiters;
   readonly moves: ParkedMoves;
   readonly holders: LeaseHolders;
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun' | 'activeVersion'> & {
@@ -135,6 +137,15 @@ export class Consumers {
       catchUp: (name) => this.catchUp(name),
       serially: (run) => this.unparks.run(run),
       commit: (...entry) => this.commit(...entry),
+      onCancelled: (jobCounters) => this.waiters.changed(jobCounters),
+    });
+    this.waiters = new JobWaiters({
+      ...options,
+      log: this.log,
+      singles: this.single.events,
+      find: (name, id) => this.single.find(name, id),
+      flushed: (name) => this.localOf(this.stateOf(name)).flushed(),
+      catchUp: (name) => this.catchUp(name),
     });
   }
 
@@ -196,6 +207,7 @@ export class Consumers {
   async removing(begin: LogBeginContent, remove: () => Promise<unknown>): Promise<void> {
     const { group, clock } = this.options;
     const { firstCounter: firstKept } = begin;
+    await this.waiters.beforeRemoval(firstKept);
     const mayLose = firstKept > (begin.finishedBefore ?? 0);
     const untilMs = clock.nowMs() + LIMITS.skipCountMs;
     const lagging = (): ConsumerGroup[] =>
@@ -233,6 +245,7 @@ export class Consumers {
   /** Removes erased events from the consumer groups' memory and counts. */
   erase(counters: CounterSet): void {
     for (const local of this.groups.values()) local.erase(counters);
+    this.waiters.erase(counters);
   }
 
   /** Resolves when the progress entries and parked copies that are in flight have been applied or have failed. */
@@ -257,6 +270,7 @@ export class Consumers {
         batch?.isOwn === true ? this.moves.park(this.append, progress, batch) : this.append(progress, batch),
       electedMs: () => this.electedMs ?? this.options.clock.nowMs(),
       handover: this.handover,
+      outcomes: this.waiters.listenerOf(name),
       onAhead: this.running.schedulePositions,
       onStopped: () => this.running.all.delete(name),
     });
@@ -537,6 +551,7 @@ export class Consumers {
       this.prune();
     }
     this.running.onTurn();
+    this.waiters.onTurn();
     const { group } = this.options;
     if (!isLeader || group.term === this.establishedTerm || !group.isEstablishedLeader) return;
     this.establishedTerm = group.term;
@@ -544,7 +559,9 @@ export class Consumers {
   }
 
   stop(): void {
-    this.running.stop(new FlotillaError('SHUTTING_DOWN', 'the node is stopping; continue on another node'));
+    const stopping = new FlotillaError('SHUTTING_DOWN', 'the node is stopping; continue on another node');
+    this.running.stop(stopping);
+    this.waiters.stop(stopping);
     this.single.events.clear();
     for (const { workers } of this.groups.values()) workers.stop();
   }

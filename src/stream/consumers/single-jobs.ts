@@ -33,6 +33,7 @@ export interface SingleJobsOptions extends Omit<JobSource, 'singles'>, Pick<Stre
   readonly log: CountedLog;
   readonly localOf: (name: string) => LocalGroup;
   readonly catchUp: (name: string) => Promise<unknown> | undefined;
+  readonly onCancelled: (jobCounters: readonly number[]) => void;
   readonly serially: <Result>(run: () => Promise<Result>) => Promise<Result>;
   readonly commit: (
     term: Term,
@@ -189,7 +190,8 @@ export class SingleJobs {
     return found.map((event) => infoOf({ ...event, ...event.original }, status));
   }
 
-  private async find(name: string, id: EventId): Promise<FoundJob | undefined> {
+  /** Like {@link get}, but the caller limits its calls and checks the result's visibility. */
+  async find(name: string, id: EventId): Promise<FoundJob | undefined> {
     const state = this.stateOf(name);
     const local = this.options.localOf(name);
     const statusInMemory = (): Status | undefined => local.runner?.statusOf(state, id.counter);
@@ -244,6 +246,7 @@ export class SingleJobs {
     await log.group.state.reachedByProposal(index);
     const { generation } = log.group.state.machine.groups.get(group.name) ?? {};
     const jobCounters = [...jobs.keys()].map(({ id }) => id.counter);
+    this.options.onCancelled(jobCounters);
     if (generation === group.generation) localOf(group.name).runner?.cancel(jobCounters, cancelled);
   }
 

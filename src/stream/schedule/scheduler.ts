@@ -36,12 +36,20 @@ export class Scheduler {
   private readonly options: SchedulerOptions;
   private readonly source: ScheduleSource;
   private readonly append: AppendUpdate;
+  private readonly onDeparted: (counters: readonly number[]) => void;
   private readonly timer: DueTimer;
   /** Serializes changes, so that each one reads the schedule that the previous one produced. */
   private readonly changes = new Semaphore(1);
   private hold: RetentionHold | undefined;
 
-  constructor(options: SchedulerOptions, source: ScheduleSource, append: AppendUpdate) {
+  /** `onDeparted` gets the counters of events that were released or cancelled. */
+  constructor(
+    options: SchedulerOptions,
+    source: ScheduleSource,
+    append: AppendUpdate,
+    onDeparted: Scheduler['onDeparted'],
+  ) {
+    this.onDeparted = onDeparted;
     this.options = options;
     this.source = source;
     this.append = append;
@@ -170,6 +178,7 @@ export class Scheduler {
   ): Promise<void> {
     const { index } = await this.append({ freesSpace, ...encodeScheduleUpdate(update) }, body);
     await this.options.group.state.reachedByProposal(index);
+    this.onDeparted(update.keys.map(([, departed]) => departed));
   }
 }
 

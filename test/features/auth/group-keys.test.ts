@@ -56,6 +56,45 @@ describe('a permission that names consumer groups', () => {
     assert.deepEqual([receipt?.count, receipt?.replicas], [1, 1]);
   });
 
+  it('tells a waiter nothing about hidden jobs, and returns only the events that it may read', async () => {
+    const group = admin.group('tenant', { glob: ['/ann/*', '/bob/*'], order: 'none' });
+    await group.create();
+    const ids: string[] = [];
+    for (const name of ['/ann/job', '/bob/finished', '/bob/parked'])
+      ids.push((await admin.produce({ namespace: name })).id);
+    for await (const job of group.deliveries()) {
+      if (job.event.id === ids[2]) await job.park('secret');
+      else await job.respond([{ namespace: '/ann/results/1' }, { namespace: '/bob/results/1' }]);
+      if (job.event.id === ids[2]) break;
+    }
+    ids.push((await admin.produce({ namespace: '/bob/waiting' })).id);
+    const { client, secret } = await keyWith({ actions: ['read'], namespaces: ['/ann/**'] });
+    const refusalOf = (name: string, id: string): Promise<unknown> =>
+      client
+        .group(name)
+        .waitFor(id)
+        .catch(({ code, message }) => [code, message.replace(/\d{25}/, 'ID').replace(name, 'NAME')]);
+    assert.deepEqual(await refusalOf('tenant', ids[1]), await refusalOf('missing', ids[1]));
+
+    await group.set({ glob: '/ann/*' });
+    const unknown = await refusalOf('tenant', FUTURE_ID);
+    assert.match(String(unknown), /^NOT_FOUND/);
+    for (const id of ids.slice(1)) {
+      assert.deepEqual(await refusalOf('tenant', id), unknown);
+      for (const actor of [1, 2])
+        assert.equal((await http(actor, secret, `streams/jobs/groups/tenant/jobs/${id}/result`)).status, 404);
+    }
+    const readable = await client.group('tenant').waitFor(ids[0]);
+    assert.deepEqual(
+      readable.map(({ namespace }) => namespace),
+      ['/ann/results/1'],
+    );
+    const ofGroup = (await keyWith({ actions: ['read'], groups: ['tenant'] })).client;
+    assert.deepEqual(await ofGroup.group('tenant').waitFor(ids[0]), []);
+    await assert.rejects(ofGroup.group('other').waitFor(ids[0]), DENIED);
+    await group.delete();
+  });
+
   it('allows calls on its consumer groups and denies all others', async () => {
     const { client } = await keyWith({ actions: ['consumer', 'manage'], groups: ['own', 'billing'] });
     for (const call of ['create', 'info', 'pause', 'resume', 'delete'] as const) {

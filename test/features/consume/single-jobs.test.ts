@@ -1,10 +1,12 @@
-/** Tests finding, cancelling and responding to one job through the client, the CLI, HTTP and WebSockets. */
+/** Tests finding, awaiting, cancelling and responding to one job through the client, the CLI, HTTP and WebSockets. */
 import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
 import { defineEvents, FlotillaClient } from '../../../src/client/index.js';
+import { proto } from '../../../src/codecs/index.js';
+import { RpcClient } from '../../../src/grpc-transport/index.js';
 import { aborted, gate, reaches, startWorker } from '../../cluster/workers/jobs.js';
 import { FUTURE_ID } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
@@ -223,6 +225,45 @@ for (const node of cluster.nodes) {
     assert.equal((await http(port, `/groups/${name}/jobs/nonsense`)).status, 400);
     const metric = new RegExp(`flotilla_consumer_group_acknowledged_total{[^}]*"${name}"[^}]*} 1\n`);
     assert.match((await (await cluster.leader()).http('/metrics'))?.text ?? '', metric);
+  });
+
+  test(`the CLI, HTTP and gRPC wait for jobs on node ${node.actor}`, async (context) => {
+    const name = `wait-${port}`;
+    const ids: string[] = [];
+    for (const at of [1, 2, 3]) ids.push((await client.produce({ namespace: `/${name}/${at}` })).id);
+    const group = client.group(name, { glob: `/${name}/*` });
+    await group.create();
+    const cli = (id: string, ...flags: string[]) =>
+      cluster.command(node, ['group', 'jobs', 'wait', name, id, ...flags]);
+    const result = (id: string, query = '') => http(port, `/groups/${name}/jobs/${id}/result${query}`);
+    assert.deepEqual(await result(ids[0]), { status: 200, body: { state: 'waiting' } });
+    assert.equal((await cli(ids[0], '--wait', '200ms')).code, 4);
+
+    const connection = new RpcClient(proto.GroupServiceDefinition, `127.0.0.1:${port}`);
+    context.after(() => connection.close());
+    const call = connection.duplex('waitForJobs');
+    const waits = [...ids, 'nonsense'].map((id, at) => ({ waitId: at + 1, id }));
+    void call.send({ stream: '', name, incarnation: '', leaderOnly: false, waits, abandoned: [] });
+    call.end();
+    const outcomes: unknown[] = [];
+    const ended = call.receive(({ waitId, events, failure }) => {
+      outcomes[waitId] = failure?.code ?? events.map(({ namespace }) => namespace);
+    });
+    const [polled, printed] = [result(ids[0], '?waitMs=20000'), cli(ids[0], '--json')];
+    await group.cancel(ids[2]);
+    const stop = startWorker(group, (job) =>
+      job.event.id === ids[0] ? job.respond([{ namespace: '/texts/1', data: { pages: 2 } }]) : job.park('blurred'),
+    );
+    await ended;
+    await stop();
+    assert.deepEqual(outcomes.slice(1), [['/texts/1'], 'JOB_PARKED', 'JOB_CANCELLED', 'INVALID_ARGUMENT']);
+    const { state, events } = (await polled).body;
+    assert.deepEqual([state, events.map(({ data }) => data)], ['finished', ['{"pages":2}']]);
+    assert.deepEqual(JSON.parse((await printed).stdout), events[0]);
+    const parked = await cli(ids[1]);
+    assert.deepEqual([parked.code, /was parked: blurred/.test(parked.stderr)], [1, true]);
+    const cancelled = await result(ids[2]);
+    assert.deepEqual([cancelled.status, cancelled.body.code], [409, 'JOB_CANCELLED']);
   });
 
   test(`an HTTP worker responds atomically on node ${node.actor}`, async () => {

@@ -134,6 +134,7 @@ export function everyCall(client: FlotillaClient): Calls {
       set: [{ maxDeliveries: 2 }],
       reset: ['end'],
       job: [ID],
+      waitFor: [ID],
       cancel: [ID],
       parkNow: [{ ids: [ID] }],
     }),

@@ -80,6 +80,7 @@ export class ClientSession implements Carrier {
   private lastIdAtResponse = 0;
   private producers = 0;
   private consumers = 0;
+  private jobWaits = 0;
 
   constructor(address: string, options: SessionOptions) {
     const { cluster, isBulk } = options;
@@ -112,7 +113,7 @@ export class ClientSession implements Carrier {
 
   /** Whether it has a read or a unary call. */
   get isReading(): boolean {
-    return this.calls.size > this.producers + this.consumers;
+    return this.calls.size > this.producers + this.consumers + this.jobWaits;
   }
 
   nextCallId(): number {
@@ -352,6 +353,7 @@ export class ClientSession implements Carrier {
   private count({ terms }: SessionCall, change: number): void {
     if (terms.method === CARRIED.produce) this.producers += change;
     else if (terms.method === CARRIED.consume) this.consumers += change;
+    else if (terms.method === CARRIED.waitForJobs) this.jobWaits += change;
   }
 
   private timeOut(call: SessionCall): void {

@@ -243,6 +243,14 @@ export class ConsumerGroups {
     this.groups.set(key, withCompactLedger(withCancellations(afterMove(dropped, progress), progress)));
   }
 
+  /** Call for an unlinked response in the record that starts at `firstCounter`. */
+  respondedAt({ group: name, responded }: GroupProgress, firstCounter: number): void {
+    const group = this.groups.get(groupKey(name));
+    if (group === undefined || responded === undefined) return;
+    const responseReach = Math.max(group.responseReach ?? 0, ...responded.jobs.map((job) => firstCounter - job));
+    this.groups.set(groupKey(name), { ...group, responseReach });
+  }
+
   /** Returns a lookup of the generations in which a scheduled job is cancelled. */
   scheduledCancellations(): (counter: number) => number[] {
     const groups = [...this.groups.values()].filter(({ cancelledScheduled }) => cancelledScheduled !== undefined);

@@ -21,6 +21,16 @@ export interface Unparking {
   readonly recordsDrop?: true;
 }
 
+/** Marks the batch after a progress update as the response of the acknowledged jobs. */
+export interface Responded {
+  /** The counters in the ids that the producers received. Empty for an update that only resembles a response. */
+  readonly jobs: readonly number[];
+  /** No event of the response is a child of a job, or the events are in another record. */
+  readonly isUnlinked?: true;
+  /** Replaces the batch, if an earlier append had the same idempotency key. */
+  readonly events?: CounterRange;
+}
+
 /** The outcomes of deliveries since the previous progress update. */
 export interface GroupProgress {
   readonly group: string;
@@ -58,6 +68,7 @@ export interface GroupProgress {
   /** The cancelled jobs that this update settles. */
   readonly discarded?: readonly CounterRange[];
   readonly reports?: readonly AttemptReport[];
+  readonly responded?: Responded;
   /** Replaces all other fields if `group` is empty. */
   readonly projection?: SharedCheckpoint;
 }

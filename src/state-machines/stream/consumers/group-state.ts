@@ -111,6 +111,8 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   /** When `skipped` last grew, in UTC milliseconds. */
   readonly skippedMs?: number;
   readonly rateUsage?: RateUsage;
+  /** The largest difference between the counters of a job and of the record with its unlinked response. */
+  readonly responseReach?: number;
   readonly parkedLoss?: ParkedLoss;
   readonly plannedLoss?: PlannedLoss;
   /**

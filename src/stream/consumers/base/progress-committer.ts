@@ -1,5 +1,5 @@
-import { ignoreFailure, LIMITS, type Term } from '../../../base/index.js';
-import { sha256Hex } from '../../../codecs/index.js';
+import { FlotillaError, ignoreFailure, LIMITS, type Term } from '../../../base/index.js';
+import { type PackedBody, sha256Hex } from '../../../codecs/index.js';
 import type { Proposed } from '../../../state-machines/index.js';
 import {
   type AttemptReport,
@@ -15,6 +15,7 @@ import {
   purgedReport,
   type RangeTree,
   type RateUsage,
+  type Responded,
   withoutRange,
   withRange,
 } from '../../../state-machines/stream/index.js';
@@ -24,6 +25,18 @@ import type { OpenEvent } from './open-event.js';
 
 /** Appends a progress entry, optionally together with a batch. */
 export type AppendProgress = (progress: Progress, batch?: SubmittedBatch) => Promise<Proposed>;
+
+/** Serves the callers that wait for jobs. */
+export interface OutcomeListener {
+  /** The mark for progress that acknowledges these events with a response, or without one. */
+  markOf(events: readonly OpenEvent[], response?: PackedBody): Responded | undefined;
+  isAwaited(events: readonly OpenEvent[]): boolean;
+  /** Called after the commit, like `parked`. */
+  acknowledged(events: readonly OpenEvent[], response?: CounterRange): void;
+  parked(events: readonly OpenEvent[]): void;
+  /** Called if the result of the commit is unknown. */
+  mayHaveSettled(events: readonly OpenEvent[]): void;
+}
 
 /** The outcomes of deliveries. */
 interface Changes {
@@ -116,6 +129,7 @@ export class ProgressCommitter {
    * Set once the stream has an erasure. Cursors are then stored under the hashes of their keys instead of the names.
    */
   hidesNames = false;
+  outcomes: OutcomeListener | undefined = undefined;
   /** Called when events are skipped. */
   onSkipped: (() => void) | undefined = undefined;
   /** The time to record with skipped events, in UTC milliseconds. */
@@ -207,7 +221,7 @@ export class ProgressCommitter {
 
   /** Like {@link commit}, but waits for another change, an append, {@link hurry} or a time limit. */
   defer(changes: Changes): Promise<void> {
-    if (this.isDue) return this.commit(changes);
+    if (this.isDue || this.outcomes?.isAwaited(changes.settled) === true) return this.commit(changes);
     const minMs = this.eagerWrites > 0 ? 0 : LIMITS.acknowledgementDelayMsMin;
     this.deferred.add(this.hurry, minMs, LIMITS.acknowledgementDelayMsMax);
     this.lastDeferred = this.enqueue(changes);
@@ -243,12 +257,17 @@ export class ProgressCommitter {
   async commitWithBatch(changes: Changes, batch: SubmittedBatch): Promise<Proposed> {
     // The events remain unsettled until the commit, so that concurrent progress records cannot move past them.
     const { ranges, count, settled } = settlementOf([changes]);
-    const appended = this.append(this.encoded([changes], settled, 0, NOTHING_PASSED), batch);
+    const responded = changes.acknowledged > 0 ? this.outcomes?.markOf(changes.settled, batch.body) : undefined;
+    const appended = this.append(this.encoded([changes], settled, 0, NOTHING_PASSED, responded), batch);
     this.batches.add(appended);
     try {
       const place = await appended;
       this.closed(ranges, count);
+      this.report(changes, [place.firstCounter, place.firstCounter + batch.body.count - 1]);
       return place;
+    } catch (error) {
+      this.reportFailure([changes], error);
+      throw error;
     } finally {
       this.batches.delete(appended);
     }
@@ -271,7 +290,10 @@ export class ProgressCommitter {
       this.closed(ranges, count);
       const { position } = this;
       try {
-        await this.append(this.encoded(changes, settled, position, passed));
+        // Unmarked progress without a position would pass for a response from before cluster version 9.
+        const responded = position === 0 && count > 0 ? this.outcomes?.markOf([]) : undefined;
+        await this.append(this.encoded(changes, settled, position, passed, responded));
+        for (const each of changes) this.report(each);
         if (passes > 0) this.passes.splice(0, passes);
         this.committed = position;
         for (const { resolve } of written) resolve();
@@ -280,10 +302,21 @@ export class ProgressCommitter {
         this.open = ranges.reduce(withRange, this.open);
         this.openCount += count;
         if (passes > 1) this.passes.splice(0, passes, passed);
+        this.reportFailure(changes, error);
         for (const { reject } of written) reject(error);
       }
     }
     this.isWriting = false;
+  }
+
+  private report({ settled, acknowledged, parked }: Changes, batch?: CounterRange): void {
+    if (acknowledged > 0) this.outcomes?.acknowledged(settled, batch);
+    else if (parked > 0) this.outcomes?.parked(settled);
+  }
+
+  private reportFailure(changes: readonly Changes[], error: unknown): void {
+    if (error instanceof FlotillaError && error.uncertain)
+      for (const { settled } of changes) this.outcomes?.mayHaveSettled(settled);
   }
 
   /** Everything up to this counter is settled. */
@@ -296,7 +329,13 @@ export class ProgressCommitter {
     this.openCount -= count;
   }
 
-  private encoded(changes: readonly Changes[], settled: CounterRange[], position: number, passed: Passed): Progress {
+  private encoded(
+    changes: readonly Changes[],
+    settled: CounterRange[],
+    position: number,
+    passed: Passed,
+    responded?: Responded,
+  ): Progress {
     const { name, generation } = this.group;
     const replayed = [...passed.replayed];
     const deferred: NamespaceCursor[] = [];
@@ -347,6 +386,7 @@ export class ProgressCommitter {
       ...(detached.length > 0 && { detached: mergeRanges(detached) }),
       ...(postponed > 0 && { postponed }),
       ...(reports.length > 0 && { reports }),
+      ...(responded && { responded }),
     });
     return { term: this.term, group: name, generation, payload };
   }

@@ -30,6 +30,7 @@ export interface LocalGroupOptions
   readonly matcher: RunnerOptions['matcher'];
   readonly onAhead: RunnerOptions['onAhead'];
   readonly append: AppendProgress;
+  readonly outcomes: RunnerOptions['outcomes'];
   /** When this node last became the leader, on the monotonic clock. */
   readonly electedMs: () => number;
   readonly onStopped: () => void;
@@ -251,6 +252,7 @@ export class LocalGroup {
       append: (...entry) => this.appendFor(runner, ...entry),
       memory: new GroupShare(state.webhook === undefined ? budget.groupMemory : budget.webhookMemory),
       cancelling: () => this.cancelling,
+      outcomes: this.options.outcomes,
       rateWindow: (current) => this.rateWindowOf(current),
       onStopped: () => {
         this.running = undefined;

@@ -27,7 +27,7 @@ import {
 } from '../base/consumer.js';
 import { type Job, selecting } from '../base/jobs.js';
 import type { OpenEvent } from '../base/open-event.js';
-import { type AppendProgress, ProgressCommitter } from '../base/progress-committer.js';
+import { type AppendProgress, type OutcomeListener, ProgressCommitter } from '../base/progress-committer.js';
 import { SpacePause } from '../base/space-pause.js';
 import { type WorkerRecords, workerLeaseMsOf } from '../base/worker-records.js';
 import { claimFor } from '../dispatch/claims.js';
@@ -49,6 +49,7 @@ export interface RunnerOptions extends SourceOptions {
   readonly firstDelivery: number;
   readonly append: AppendProgress;
   readonly deferred: DeferredProgress;
+  readonly outcomes: OutcomeListener;
   readonly workers: WorkerRecords;
   /** While it is active, nothing is delivered. */
   readonly handover: { readonly isActive: boolean };
@@ -110,6 +111,7 @@ export class Runner {
     this.options = options;
     this.dispatchTask = new CoalescedTask(() => this.dispatch(), clock);
     this.progress = new ProgressCommitter(group, options.term, options.append, options.deferred);
+    this.progress.outcomes = options.outcomes;
     this.progress.hidesNames = options.log.group.state.machine.erasureIndex > 0;
     this.leases = new DeliveryLeases(options.firstDelivery);
     const plan = (): void => this.plan();

@@ -27,6 +27,7 @@ export enum SessionMethod {
   SAVE_SNAPSHOT = 8,
   LIST_MEMBERS = 9,
   FIND_RECEIPT = 10,
+  WAIT_FOR_JOBS = 11,
 }
 
 export interface SessionRequest {

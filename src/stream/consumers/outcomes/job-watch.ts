@@ -1,0 +1,54 @@
+import { callerGone, type FlotillaError, ignoreFailure, type JobState } from '../../../base/index.js';
+import type { AwaitedJob, Finding, Knowledge } from './find-outcome.js';
+import type { StoredResponse } from './job-responses.js';
+
+/** One caller's wait for one job. */
+export class JobWatch {
+  readonly job: AwaitedJob;
+  /** Resolves when the job has finished. Rejects with any other outcome, or if the wait must continue elsewhere. */
+  readonly finished: Promise<StoredResponse | undefined>;
+  /** Resolves after the first lookup. */
+  checked: Promise<void> = Promise.resolve();
+  /** As of the last lookup. */
+  state: JobState | undefined;
+  known: Knowledge = 'nothing';
+  /** If one of these counters is deleted, the job may be lost. */
+  places: readonly number[];
+  hasEnded = false;
+  private settle: (finding: Exclude<Finding, { kind: 'pending' }>) => void = () => undefined;
+  private onClosed: (() => void) | undefined;
+
+  constructor(job: AwaitedJob, onClosed: () => void) {
+    this.job = job;
+    this.places = [job.id.counter];
+    this.onClosed = onClosed;
+    this.finished = new Promise((resolve, reject) => {
+      this.settle = (finding) => (finding.kind === 'finished' ? resolve(finding.response) : reject(finding.error));
+    });
+    this.finished.catch(ignoreFailure);
+  }
+
+  /** The first outcome counts. */
+  report(finding: Finding): void {
+    if (this.hasEnded) return;
+    if (finding.kind === 'pending') {
+      this.state = finding.state;
+      this.places = finding.places;
+      if (this.known === 'nothing') this.known = 'unfinished';
+    } else {
+      this.hasEnded = true;
+      this.settle(finding);
+    }
+  }
+
+  fail(error: FlotillaError): void {
+    this.report({ kind: 'failed', error });
+  }
+
+  /** Must be called when the response has been read, or the caller has left. */
+  close(): void {
+    if (!this.hasEnded) this.fail(callerGone());
+    this.onClosed?.();
+    this.onClosed = undefined;
+  }
+}
