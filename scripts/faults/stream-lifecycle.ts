@@ -47,9 +47,7 @@ export async function streamLives(
       }
       await producers.stop();
       const texts: string[] = [];
-      // Use a confirmed read. By default, a node without a leader returns only the events that it knows to be
-      // committed.
-      for await (const event of there.read({ consistency: 'confirmed' })) texts.push(event.text());
+      for await (const event of there.read()) texts.push(event.text());
       for (const text of producers.acknowledged.keys()) assert.ok(texts.includes(text), `${name} has lost ${text}`);
       await there.close();
       await insist(() => client.deleteStream(name), 'NOT_FOUND');

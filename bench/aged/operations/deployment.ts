@@ -26,6 +26,8 @@ export interface DeploymentState {
   readonly releases: Readonly<Record<number, string | undefined>>;
   /** The prefix of the continuous backup in the bucket. */
   readonly backup?: string | undefined;
+  /** Whether an earlier backup was turned off, which a node must be told. */
+  readonly hadBackup?: boolean;
 }
 
 export interface DeploymentOptions {
@@ -100,9 +102,10 @@ export class Deployment implements AsyncDisposable {
 
   /** Starts those of the nodes that are not running. */
   async launch(actors: readonly number[]): Promise<void> {
-    const { releases, segmentBytes, backup } = this.state;
+    const { releases, segmentBytes, backup, hadBackup } = this.state;
     const shared = ['-d', this.path('data'), '--segment-bytes', String(segmentBytes)];
     if (backup !== undefined) shared.push('--backup-url', ...(await this.backupArguments()));
+    else if (hadBackup) shared.push('--backup-url', 'none');
     for (const actor of actors.filter((each) => !this.running.includes(each))) {
       const port = this.options.port + actor - 1;
       await Promise.all([port, port + HTTP_OFFSET].map(requireFree));

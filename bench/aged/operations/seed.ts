@@ -1,5 +1,6 @@
 /** Turns an aged store into a stopped cluster of three voters, without replicating its history. */
 import { cpSync, existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
+import { forgetOrigin } from '../store.js';
 import { ACTORS, Deployment, type DeploymentOptions, type DeploymentState } from './deployment.js';
 
 const JOINING = ACTORS.slice(1);
@@ -27,6 +28,7 @@ export async function cachedAgedCluster(
     deployment.signal = signal;
     copyFiles(store, deployment.path('data'));
     await seed(deployment);
+    for (const actor of ACTORS) forgetOrigin(deployment.path('data'), actor);
     if (!existsSync(path)) renameSync(deployment.path('data'), path);
   } finally {
     process.off('exit', remove);

@@ -82,7 +82,7 @@ export const TASKS = {
     const { deployment, mark } = trial;
     if (deployment.state.backup !== undefined) {
       await deployment.stop(ACTORS, 'SIGKILL');
-      deployment.update({ backup: undefined });
+      deployment.update({ backup: undefined, hadBackup: true });
     }
     await beginUnderLoad(trial);
     deployment.update({ backup: String(Date.now()) });
