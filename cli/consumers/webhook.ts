@@ -179,14 +179,17 @@ function setCommand(): Command {
   const command = addSettings(clientCommand('set', 'change the settings of a webhook', SET_HELP))
     .argument('<name>', 'webhook name')
     .option('--url <url>', 'target URL')
-    .option('--clear-headers', 'remove all custom request headers');
+    .option('--clear-headers', 'remove all custom request headers')
+    .option(...LOSS_FLAG);
   return command.action(async (name: string) => {
     const settings = new Settings(command);
     if (!SETTINGS.some((option) => settings.isGiven(option)))
       settings.fail(`specify a setting to change: --${SETTINGS.join(', --')}`);
     const changes = { ...(await settingsOf(settings)), url: settings.text('url') };
     if (settings.flag('clear-headers')) changes.headers ??= {};
-    await change(settings, name, (client) => client.webhook(name).set(changes));
+    await change(settings, name, (client) =>
+      confirmingLoss(settings, (options) => client.webhook(name).set(changes, options)),
+    );
   });
 }
 

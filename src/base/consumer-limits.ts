@@ -81,6 +81,8 @@ export const CONSUMER_LIMITS = {
   /** A move must also free this much, or a quarter of max-bytes. */
   parkedMoveFreesBytes: 1024 * 1024,
   parkedMoveBatchBytes: 1024 * 1024,
+  /** How long parking and listing wait for an incomplete move. */
+  parkedMoveWaitMs: 3000,
   /** A refused change of a consumer group stops counting the jobs that it would lose at this number. */
   releasedJobs: 10_000,
   /** Concurrent log reads for counting, per node. */

@@ -5,6 +5,7 @@ import type { Deadline } from '../raft-group/index.js';
 import {
   changedSettings,
   hasRetention,
+  keepsEarlierJobRules,
   LIMIT_NAMES,
   type LogBeginContent,
   mergeRanges,
@@ -112,7 +113,12 @@ export class Retention {
 
   /** Returns changes as they are stored under the active cluster version. */
   marked(changes: SettingsChanges): SettingsChanges {
-    return this.options.activeVersion.has(FEATURES.keptJobs) ? withJobRules(changes) : changes;
+    return this.canProtectJobs && !keepsEarlierJobRules(this.state.settings, changes) ? withJobRules(changes) : changes;
+  }
+
+  /** Whether the active cluster version has the current rules for unfinished jobs. */
+  get canProtectJobs(): boolean {
+    return this.options.activeVersion.has(FEATURES.keptJobs);
   }
 
   stop(): void {
@@ -154,8 +160,7 @@ export class Retention {
   /** Rejects with CONDITION_FAILED if a change of a consumer group would let the limits delete its unfinished jobs. */
   async requireNoLoss(name: string, release: Release): Promise<void> {
     const { settings = {}, groups } = this.state;
-    if (!hasRetention(settings) || !waitsForJobs(settings) || !this.options.activeVersion.has(FEATURES.keptJobs))
-      return;
+    if (!hasRetention(settings) || !waitsForJobs(settings) || !this.canProtectJobs) return;
     const waitsForNext = settings.keepUnfinished === true && release.action === 'delete' && groups.size === 1;
     const { maxBytes } = settings;
     const limits = waitsForNext ? { ...(maxBytes !== undefined && { maxBytes }) } : settings;
@@ -173,6 +178,13 @@ export class Retention {
     return this.options.group.state.machine;
   }
 
+  /** The consumer groups whose parked copies have begun to move. That must end even if the limits are removed. */
+  private get incompleteMoves(): readonly string[] {
+    const { settings, groups } = this.state;
+    if (settings?.jobRules === undefined) return [];
+    return groups.all().flatMap(({ name, movingThrough }) => (movingThrough === undefined ? [] : [name]));
+  }
+
   private get lacksSettings(): boolean {
     return this.state.settings === undefined && this.options.initialSettings !== undefined;
   }
@@ -183,8 +195,7 @@ export class Retention {
     if (group.role !== 'leader' || this.isChecking) return Number.POSITIVE_INFINITY;
     const hasChanged = state.appliedIndex !== this.checkedIndex;
     if (this.lacksSettings) return hasChanged ? clock.nowMs() : this.nextCheckMs;
-    const { maxEvents, maxBytes, maxAgeMs } = state.settings ?? {};
-    if (maxEvents === undefined && maxBytes === undefined && maxAgeMs === undefined) return Number.POSITIVE_INFINITY;
+    if (!hasRetention(state.settings) && this.incompleteMoves.length === 0) return Number.POSITIVE_INFINITY;
     return hasChanged
       ? Math.max(clock.nowMs(), Math.min(this.checkedMs + intervalMs, this.nextCheckMs))
       : this.nextCheckMs;
@@ -246,7 +257,7 @@ export class Retention {
     // record, which triggers the next check. Parked copies, however, move once enough events have expired.
     if (maxAgeMs !== undefined && (firstCounter === wanted || this.hold?.state === 'parked'))
       await this.scheduleExpiry(maxAgeMs, wanted);
-    if (protectsJobs(settings)) await this.moveParked(settings, wanted, unheld, applied);
+    await this.moveParked(settings, wanted, unheld, applied);
   }
 
   private async allowance(settings: StreamSettings, wanted: number, applied: Applied): Promise<Allowance> {
@@ -262,9 +273,9 @@ export class Retention {
 
   private async moveParked(settings: StreamSettings, wanted: number, held: number, applied: Applied): Promise<void> {
     const { moves } = this.removal.consumers;
-    const interrupted = this.state.groups.all().filter(({ movingThrough }) => movingThrough !== undefined);
-    let names: readonly string[] = interrupted.map(({ name }) => name);
-    if (names.length === 0 && held < wanted) {
+    const interrupted = this.incompleteMoves;
+    let names = interrupted;
+    if (names.length === 0 && held < wanted && protectsJobs(settings)) {
       const reachable = (await this.removal.oldestPendingBelow(wanted)) ?? wanted;
       names = (await this.holds.planMove({ settings, wanted: reachable, applied }, held))?.groups ?? [];
     }

@@ -100,7 +100,10 @@ export class Stream {
   readonly projectionMonitor: ProjectionMonitor;
   readonly eraser: Eraser;
   readonly tagger: Tagger;
-  readonly retention: Pick<Retention, 'preview' | 'hold' | 'initialize' | 'marked' | 'requireNoLoss'>;
+  readonly retention: Pick<
+    Retention,
+    'preview' | 'hold' | 'initialize' | 'marked' | 'canProtectJobs' | 'requireNoLoss'
+  >;
   readonly purge: Pick<Purger, 'progress'>;
   private readonly options: StreamOptions;
   private readonly positions: LogPositions;
@@ -317,8 +320,10 @@ export class Stream {
   }
 
   /** Changes an import atomically with a batch, which may be empty. Must be called on the leader. */
-  appendToImport(actor: ActorId, step: ProposedImportStep, body: PackedBody): Promise<Proposed> {
-    return this.appender.append(actor, { body }, (command) => this.group.propose(withImportStep(command, step)));
+  appendToImport(actor: ActorId, step: ProposedImportStep, body: PackedBody, client?: string): Promise<Proposed> {
+    return this.appender.append(actor, { body, ...(client && { client }) }, (command) =>
+      this.group.propose(withImportStep(command, step)),
+    );
   }
 
   /** Appends a consumer group's progress, atomically with a batch if there is one. */

@@ -43,7 +43,7 @@ async function setUp(t: TestContext) {
 }
 
 async function limit(client: FlotillaClient, maxEvents: number): Promise<void> {
-  await client.setStream({ maxEvents });
+  await client.setStream({ maxEvents, keepUnfinished: false });
   await until('retention has run', async () => (await client.stream()).events === maxEvents);
 }
 

@@ -217,7 +217,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   'WebhookHeaders.ValuesEntry': { unrestricted: 'key value' },
   GetWebhookRequest: { target: 'stream', unrestricted: 'name' },
   ListWebhooksRequest: { target: 'stream', narrows: 'limit after' },
-  SetWebhookRequest: { target: 'stream', unrestricted: 'name settings' },
+  SetWebhookRequest: { target: 'stream', unrestricted: 'name settings drop_unfinished' },
   PauseWebhookRequest: { target: 'stream', unrestricted: 'name' },
   ResumeWebhookRequest: { target: 'stream', unrestricted: 'name' },
   DeleteWebhookRequest: { target: 'stream', unrestricted: 'name drop_unfinished' },

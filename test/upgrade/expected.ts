@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Event, EventInput, FlotillaClient, ReadOptions } from '../../src/client/index.js';
+import type { Event, EventInput, FlotillaClient, ReadOptions, StreamInfo } from '../../src/client/index.js';
 import { toArray } from '../support/to-array.js';
 import { assertContains, assertNoOtherKeys } from './assertions.js';
 import { FIXTURES } from './fixtures.js';
@@ -16,7 +16,7 @@ export interface ExpectedStream {
   readonly nextCounter: number;
   readonly firstId: string;
   readonly lastId: string;
-  readonly settings?: { readonly writer?: string | null };
+  readonly settings?: Partial<StreamInfo['settings']>;
   readonly globs?: Readonly<Record<string, number>>;
   readonly producers?: Readonly<Record<string, number>>;
   readonly pending?: Readonly<Record<string, readonly string[]>>;
@@ -187,8 +187,14 @@ export async function assertStream(client: FlotillaClient, stream: ExpectedStrea
     channels: await client.channels(),
     webhooks: webhooks.map((webhook) => ({ ...webhook, paused: webhook.pausedFor !== '' })),
   };
-  assertContains(actual, expected);
+  assertContains(actual, { ...expected, ...(expected.settings && { settings: currentSettings(expected.settings) }) });
   if (refuses !== undefined) await assert.rejects(client.append([refuses]), /schema/);
+}
+
+/** A stream without limits has the default, which 0.7.0 reported as `false`. */
+function currentSettings(settings: Partial<StreamInfo['settings']>): object {
+  const hasLimits = (settings.maxEvents ?? settings.maxBytes ?? settings.maxAgeMs ?? null) !== null;
+  return settings.keepUnfinished === false && !hasLimits ? { ...settings, keepUnfinished: null } : settings;
 }
 
 export function digest(lines: readonly string[]): string {

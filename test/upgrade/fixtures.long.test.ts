@@ -248,7 +248,7 @@ test('the fixture 5289e1b/thinned keeps its keys if retention meets a skipped ch
 });
 
 async function assertKeysSurvive(fixture: Unpacked, { tagged }: Expected, maxEvents: number): Promise<void> {
-  await fixture.client().setStream({ maxEvents });
+  await fixture.client().setStream({ maxEvents, keepUnfinished: false });
   const first = join(fixture.dataDir, 'node-1/groups/1/segments/0000000001');
   await until('the first segment is deleted', () => !existsSync(first));
   await fixture.stop();

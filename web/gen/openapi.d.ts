@@ -4024,7 +4024,9 @@ export interface operations {
     };
     setWebhook: {
         parameters: {
-            query?: never;
+            query?: {
+                dropUnfinished?: boolean;
+            };
             header?: never;
             path: {
                 stream: string;

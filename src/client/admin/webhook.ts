@@ -182,12 +182,12 @@ export class Webhook {
   }
 
   /** Changes the given settings. */
-  async set(changes: WebhookChanges, options: CallOptions = {}): Promise<WebhookInfo> {
+  async set(changes: WebhookChanges, options: ReleaseOptions = {}): Promise<WebhookInfo> {
     checkChanges(changes, 'changes', this.context.stream);
-    const request = { ...this.named(), settings: settingsOf(this.form.plainTerms?.(changes) ?? changes) };
-    const callOptions = { signal: signalOf(options) };
-    const response = await callWithRetry(this.context, WEBHOOK, 'setWebhook', request, callOptions);
-    return infoOf(response);
+    const settings = settingsOf(this.form.plainTerms?.(changes) ?? changes);
+    const { signal, dropUnfinished } = releaseTermsOf(options);
+    const request = { ...this.named(), settings, dropUnfinished };
+    return infoOf(await callWithRetry(this.context, WEBHOOK, 'setWebhook', request, { signal }));
   }
 
   /** Pauses delivery. Requests in flight are completed. */

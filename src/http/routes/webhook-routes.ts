@@ -117,11 +117,12 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
       {
         summary: 'Update a webhook; omitted settings are unchanged',
         response: responses.WEBHOOK,
+        query: RELEASE_QUERY,
         body: { [JSON_TYPE]: CHANGES },
       },
-      async ({ caller, names, body }) => {
+      async ({ caller, names, body }, query) => {
         const settings = await body.json(CHANGES);
-        const webhook = await webhooks.change(caller, { ...names, settings });
+        const webhook = await webhooks.change(caller, { ...names, ...query, settings });
         return webhookToJson(webhook);
       },
     ),

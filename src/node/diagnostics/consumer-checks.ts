@@ -48,13 +48,14 @@ function checkDots(stream: string, { dots }: Stream): Finding[] {
   return [{ check: 'dotted-names', severity: 'warning', stream, evidence, command }];
 }
 
-function checkJobRules(stream: string, { state: { settings, groups } }: Stream): Finding[] {
-  if (groups.size === 0 || !hasRetention(settings) || !hasEarlierJobRules(settings)) return [];
+function checkJobRules(stream: string, { state: { settings, groups }, retention }: Stream): Finding[] {
+  if (groups.size === 0 || !hasRetention(settings) || !hasEarlierJobRules(settings) || !retention.canProtectJobs)
+    return [];
   const isKept = settings?.keepUnfinished === true;
-  if (isKept && settings.maxBytes === undefined) return [];
+  const effect = isKept ? 'parked jobs hold the log, and a max-bytes deletes' : 'they delete';
   const evidence =
-    `the stream's limits predate cluster version 9, so ${isKept ? 'max-bytes deletes' : 'they delete'} the ` +
-    'unfinished jobs of its consumer groups; set keepUnfinished again, to false if that is intended';
+    `the stream's limits predate cluster version 9, so ${effect} the unfinished jobs of its consumer groups; ` +
+    'set keepUnfinished again, to false if that is intended';
   const command = `${shellCommand`flotilla stream set ${stream}`} --${isKept ? '' : 'reset-'}keep-unfinished`;
   return [{ check: 'retention', severity: 'warning', stream, evidence, command }];
 }

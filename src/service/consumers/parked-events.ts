@@ -1,15 +1,10 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import {
-  compileNamespaces,
-  type EventId,
-  formatEventId,
-  type ParkedEvent,
-  parkedEventOf,
-  parseEventId,
-} from '../../event/index.js';
+import { withTimeout } from '../../async/index.js';
+import { FlotillaError, LIMITS, logIndex } from '../../base/index.js';
+import { compileNamespaces, formatEventId, type ParkedEvent, parkedEventOf, parseEventId } from '../../event/index.js';
 import {
   type ConsumerGroup,
   type CounterRange,
+  isIn,
   mergeRanges,
   type Unparking,
   without,
@@ -62,18 +57,61 @@ export async function* listParked(
   access: GroupAccess,
 ): AsyncGenerator<readonly ParkedEvent[], void, undefined> {
   const isRequested = selectionOf(request);
-  const after = request.afterCopyId ? parseEventId(request.afterCopyId, 'after_copy_id') : undefined;
+  let after: number = request.afterCopyId ? parseEventId(request.afterCopyId, 'after_copy_id').counter : 0;
   let left = countOf(request.limit, 'limit');
   await stream.group.confirmReadIndex();
-  const group = groupOf(stream, request.group);
+  groupOf(stream, request.group);
   const scope = requireAccess(stream, request.group, access);
   const selects = (namespace: string): boolean => isRequested(namespace) && (scope?.matches(namespace) ?? true);
-  for await (const page of standing(stream, group, reader, after)) {
-    const events = page.map(({ parked }) => parked).filter(({ event }) => selects(event.namespace));
-    yield* inMessages(events.slice(0, left));
-    left -= events.length;
-    if (left <= 0) return;
+  // After a move, retention can delete the copies that have yet to be listed, so the list continues with the new ones.
+  for (;;) {
+    await betweenMoves(stream, request.group);
+    const group = groupOf(stream, request.group);
+    const end = stream.state.lastCounter;
+    const hasMoved = (): boolean => {
+      const { movingThrough, moved } = stream.state.groups.get(group.name) ?? {};
+      return movingThrough !== undefined || (moved?.at(-1)?.[1] ?? 0) > end;
+    };
+    for await (const page of standing(stream, group, reader, await followMoves(stream, group, reader, after))) {
+      if (hasMoved()) break;
+      const events = page.map(({ parked }) => parked).filter(({ event }) => selects(event.namespace));
+      yield* inMessages(events.slice(0, left));
+      left -= events.length;
+      if (left <= 0) return;
+      after = page.at(-1)?.parked.copyId.counter ?? after;
+    }
+    if (!hasMoved()) return;
   }
+}
+
+/** During a move, the copies are out of order. */
+async function betweenMoves({ group: { state } }: Stream, name: string): Promise<void> {
+  const isMoving = (): boolean => state.machine.groups.get(name)?.movingThrough !== undefined;
+  let isLate = false;
+  const wait = async (): Promise<void> => {
+    while (isMoving() && !isLate) await state.reached(logIndex(state.appliedIndex + 1));
+  };
+  if (isMoving()) await withTimeout(LIMITS.parkedMoveWaitMs, wait());
+  isLate = true;
+  if (isMoving()) throw new FlotillaError('NOT_READY', `the parked events of "${name}" are being moved; try again`);
+}
+
+/** Returns the counter after which a list continues, although the copy `after` may have moved since it was listed. */
+async function followMoves(stream: Stream, group: ConsumerGroup, reader: Reader, after: number): Promise<number> {
+  if (after === 0 || (after >= stream.first.firstCounter && !isIn(group.unparked, after))) return after;
+  // If the copy was replayed or dropped before the move, its place is known only from those that followed it.
+  let beforeNext: number | undefined;
+  let lastMoved = after;
+  for await (const page of standing(stream, group, reader, after))
+    for (const { parked } of page) {
+      const [previous, first] = parked.formerIds?.map((id): number => id.counter) ?? [];
+      if (previous === undefined || first === undefined) return beforeNext ?? after;
+      if (previous === after || first === after) return parked.copyId.counter;
+      if (previous > after) beforeNext ??= lastMoved;
+      if (first > after) return beforeNext ?? after;
+      lastMoved = parked.copyId.counter;
+    }
+  return beforeNext ?? after;
 }
 
 /** Replays or drops parked events and returns their number. Runs on the leader. */
@@ -145,9 +183,9 @@ async function* standing(
   stream: Stream,
   { name, unparked }: ConsumerGroup,
   reader: Reader,
-  after?: EventId,
+  after = 0,
 ): AsyncGenerator<readonly Found[], void, undefined> {
-  const begin = (after?.counter ?? 0) + 1;
+  const begin = after + 1;
   const end = stream.state.lastCounter;
   if (begin > end) return;
   for (const range of without([[begin, end]], unparked)) {

@@ -39,8 +39,8 @@ import {
   type GroupStart,
   isPausedIn,
   type NewGroupSettings,
-  positionOf,
   settingsOf,
+  startOf,
 } from './group-info.js';
 import type { GroupRelease } from './groups.js';
 
@@ -65,7 +65,7 @@ export interface NewWebhook extends GroupName {
   readonly secret?: string;
 }
 
-export interface WebhookChanges extends GroupName {
+export interface WebhookChanges extends GroupRelease {
   readonly settings: WebhookSettings;
 }
 
@@ -201,22 +201,23 @@ async function create(
       'LIMIT_REACHED',
       `the stream has reached its limit of ${LIMITS.consumerGroups} consumer groups; delete one first`,
     );
-  const position = await positionOf(stream, start);
-  if (refuseBacklog && (await stream.consumers.hasMatch(groupSettings.filter, position)))
+  const origin = await startOf(stream, start);
+  if (refuseBacklog && (await stream.consumers.hasMatch(groupSettings.filter, origin.position)))
     throw invalidArgument(NO_START);
   const filter = await filterToStore(stream, groupSettings.filter);
-  await stream.consumers.change({ action: 'create', name, settings: { ...groupSettings, filter }, position, webhook });
+  await stream.consumers.change({ action: 'create', name, settings: { ...groupSettings, filter }, ...origin, webhook });
   return withSecret(context, name, own);
 }
 
 async function change(
   context: StreamContext,
-  { name, settings }: WebhookChanges,
+  { name, settings, dropUnfinished }: WebhookChanges,
   isSecured: boolean,
 ): Promise<WebhookInfo> {
   const { stream } = context;
   const filter =
     settings.filter && (await filterToStore(stream, settings.filter, webhookOf(stream, name).settings.filter));
+  if (filter !== undefined && !dropUnfinished) await stream.retention.requireNoLoss(name, { action: 'set', filter });
   await stream.consumers.update(webhookOf(stream, name).name, () => {
     const before = webhookOf(stream, name);
     const target = targetOf(before.webhook, settings);

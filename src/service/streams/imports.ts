@@ -1,4 +1,4 @@
-import { counter, FlotillaError, invalidArgument, LIMITS, logIndex } from '../../base/index.js';
+import { clientOf, counter, FlotillaError, invalidArgument, LIMITS, logIndex } from '../../base/index.js';
 import { type LogRecord, type PackedBody, type proto, sha256Hex } from '../../codecs/index.js';
 import { checkProjectionName, formatEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
@@ -158,7 +158,8 @@ async function append(
   const { checksLabels = false, versionExemptions } = request;
   const checks = { checksLabels, ...(versionExemptions && { versionExemptions }) };
   const batch = { stream: request.stream, ...checks, content: { kind: 'checked', body } } as const;
-  return await admission.append(caller, batch, stream, () => stream.appendToImport(actor, step, body)).receipt;
+  return await admission.append(caller, batch, stream, () => stream.appendToImport(actor, step, body, clientOf(caller)))
+    .receipt;
 }
 
 async function remove(context: StreamContext, request: proto.DeleteImportRequest): Promise<void> {

@@ -127,6 +127,7 @@ export class Consumers {
     this.holders = new LeaseHolders(options.group, this.groups);
     this.moves = new ParkedMoves({
       log: this.log,
+      clock: options.clock,
       exclusively: (run) => options.withoutRevisions(() => this.unparks.run(run)),
       commit: (...entry) => this.commit(...entry),
     });

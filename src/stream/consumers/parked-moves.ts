@@ -1,4 +1,4 @@
-import { SerialQueue } from '../../async/index.js';
+import { SerialQueue, withTimeout } from '../../async/index.js';
 import { ignoreFailure, LIMITS, type Term } from '../../base/index.js';
 import { openBody, packBody } from '../../codecs/index.js';
 import {
@@ -11,6 +11,7 @@ import {
   sizeOf,
   withAddedTags,
 } from '../../event/index.js';
+import type { Clock } from '../../raft-group/index.js';
 import type { Proposed } from '../../state-machines/index.js';
 import {
   type ConsumerGroup,
@@ -29,6 +30,7 @@ import { type CountedLog, overlap, scanToCount } from './base/tally.js';
 
 interface ParkedMovesOptions {
   readonly log: CountedLog;
+  readonly clock: Clock;
   /** Runs while no parked copy is replayed, dropped, cancelled, erased, tagged or removed. */
   readonly exclusively: (run: () => Promise<void>) => Promise<void>;
   readonly commit: (
@@ -96,8 +98,20 @@ export class ParkedMoves {
 
   /** Appends a new parked copy, but not between two batches of a move. */
   park(append: AppendProgress, ...[progress, batch]: Required<Parameters<AppendProgress>>): Promise<Proposed> {
+    const { log, clock } = this.options;
+    const parkNow = (): Promise<Proposed> => this.parkBetweenMoves(append, progress, batch);
+    if (log.group.state.machine.groups.get(progress.group)?.movingThrough === undefined) return parkNow();
+    // The caller may hold a lock that the move needs. After the timeout, only the order of replays suffers.
+    const completed = this.complete(progress.group).catch(ignoreFailure);
+    return withTimeout(LIMITS.parkedMoveWaitMs, completed, clock).then(parkNow);
+  }
+
+  private parkBetweenMoves(
+    append: AppendProgress,
+    ...[progress, batch]: Required<Parameters<AppendProgress>>
+  ): Promise<Proposed> {
     if (this.running?.key === groupKey(progress.group))
-      return this.running.ended.then(() => this.park(append, progress, batch));
+      return this.running.ended.then(() => this.parkBetweenMoves(append, progress, batch));
     const { links, settings } = this.options.log.group.state.machine;
     const mayLoseTags = links !== undefined && hasRetention(settings) && protectsJobs(settings);
     const parked = mayLoseTags

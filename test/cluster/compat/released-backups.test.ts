@@ -11,36 +11,44 @@ import type { FlotillaClient } from '../../../src/client/index.js';
 import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
 import { NODE_NAME } from '../../../src/grpc-transport/index.js';
 import { restoreInto } from '../../../src/offline/index.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { CommandProcess } from '../../support/processes/command-process.js';
+import { withCluster } from '../../support/processes/cluster.js';
+import { COMMAND, CommandProcess } from '../../support/processes/command-process.js';
 import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
-import { versionActive } from '../upgrade/releases.js';
+import { start, versionActive } from '../upgrade/releases.js';
 import { LAST_RELEASE, releaseBuild, releasedClient } from './release-build.js';
 
 const ARGS = [...LOOPBACK_WEBHOOKS, '--segment-bytes', '1MiB'];
+/** A limit that is never reached. */
+const MANY = { maxEvents: 1_000_000 };
 const STREAMS = ['whole', 'trimmed'];
 
 for (const isSecure of [false, true])
   test(
     `the last release backs up what its client wrote to a current ${isSecure ? 'secured' : 'unsecured'} node`,
-    withEmbeddedCluster({ nodes: 1, isSecure, args: ARGS }, async (cluster) => {
+    withCluster({ nodes: 1, isSecure, args: ARGS }, async (cluster) => {
       const node = cluster.node(1);
       const cwd = dirname(cluster.dataDir);
       const ca = isSecure ? cluster.key.ca : undefined;
       const asAdmin = isSecure ? { ca, identity: cluster.key.identity } : {};
       const program = join(await releaseBuild(LAST_RELEASE), 'cli/flotilla.cjs');
       const Client = await releasedClient(LAST_RELEASE);
-      await versionActive(node, SUPPORTED_VERSIONS.highest);
+      await start(cluster, LAST_RELEASE);
       await using admin = new Client({ hosts: node.address, ...asAdmin });
+      await versionActive(node, SUPPORTED_VERSIONS.highest - 1);
+      await admin.createStream('trimmed', MANY);
+      await node.kill('SIGTERM');
+      await start(cluster, 'current');
+      await versionActive(node, SUPPORTED_VERSIONS.highest);
+      await admin.createStream('whole');
       const { secret } = await admin.access.createKey('app', [
         { actions: ['read', 'append', 'consume'], namespaces: ['/app/**'] },
       ]);
       const asApp = isSecure ? { ca, apiKey: secret } : {};
 
-      const backUp = () => {
+      const backUp = (command = program) => {
         const key = isSecure ? ['--cluster-key', cluster.key.path] : [];
-        const args = [program, 'backup', '--all', 'backup', '-H', node.address, ...key];
+        const args = [command, 'backup', '--all', 'backup', '-H', node.address, ...key];
         return new CommandProcess(process.execPath, args, { cwd }).result();
       };
       const post = async (stream: string, key: string): Promise<boolean> => {
@@ -73,10 +81,7 @@ for (const isSecure of [false, true])
       };
 
       // The first backup of `trimmed` gets the early state in a checkpoint instead of in records.
-      for (const stream of STREAMS) {
-        await admin.createStream(stream);
-        await use(stream, 'early');
-      }
+      for (const stream of STREAMS) await use(stream, 'early');
       await trim(cluster.client({ ...asAdmin, stream: 'trimmed' }));
       for (const name of ['first', 'incremental']) {
         for (const stream of STREAMS) await use(stream, name);
@@ -93,6 +98,14 @@ for (const isSecure of [false, true])
         assert.deepEqual(await contentsOf(cluster.client({ ...asAdmin, stream: copy })), await contentsOf(client));
         await replayed(cluster.client({ ...asApp, stream: copy }), 'first');
       }
+
+      // New limits wait for jobs, which a restore by the last release would not do.
+      await admin.forStream('whole').setStream(MANY);
+      const refused = await backUp();
+      assert.notEqual(refused.code, 0);
+      assert.match(refused.stdout + refused.stderr, /whole.*newer version of Flotilla; upgrade/s);
+      const continued = await backUp(COMMAND);
+      assert.equal(continued.code, 0, continued.stdout + continued.stderr);
     }),
   );
 
@@ -141,7 +154,7 @@ async function trim(client: FlotillaClient): Promise<void> {
     const parts = await toArray(client.readLog()).catch(() => []);
     return (parts.flatMap((part) => (part.kind === 'records' ? part.records : []))[0]?.index ?? 0) > 1;
   });
-  await client.setStream({ maxEvents: null });
+  await client.setStream(MANY);
 }
 
 async function contentsOf(client: FlotillaClient): Promise<object> {

@@ -98,3 +98,13 @@ for (const isErased of [false, true])
     assert.deepEqual(await group.work(member), [2, 3]);
     assert.equal(group.state.parked, isErased ? 0 : 1);
   });
+
+test('the refusal of a nearly full disk names the consumer group that holds retention', async () => {
+  const group = await TestGroup.create();
+  await group.run(group.stream.changeSettings({ maxEvents: 1 }));
+  await group.append(jobs(3));
+  await group.cluster.advance(1500);
+  await fill(group, 'low');
+  const message = /disk.*consumer group "a" keeps 3 events.*event \d+ is unsettled/;
+  await assert.rejects(group.append(jobs(1)), { code: 'DISK_NEARLY_FULL', message });
+});

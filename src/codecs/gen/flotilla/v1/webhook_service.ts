@@ -100,6 +100,7 @@ export interface SetWebhookRequest {
   stream: string;
   name: string;
   settings: WebhookSettings | undefined;
+  dropUnfinished: boolean;
 }
 
 export interface SetWebhookResponse {
@@ -972,7 +973,7 @@ export const ListWebhooksResponse: MessageFns<ListWebhooksResponse> = {
 };
 
 function createBaseSetWebhookRequest(): SetWebhookRequest {
-  return { stream: "", name: "", settings: undefined };
+  return { stream: "", name: "", settings: undefined, dropUnfinished: false };
 }
 
 export const SetWebhookRequest: MessageFns<SetWebhookRequest> = {
@@ -985,6 +986,9 @@ export const SetWebhookRequest: MessageFns<SetWebhookRequest> = {
     }
     if (message.settings !== undefined) {
       WebhookSettings.encode(message.settings, writer.uint32(26).fork()).join();
+    }
+    if (message.dropUnfinished !== false) {
+      writer.uint32(32).bool(message.dropUnfinished);
     }
     return writer;
   },
@@ -1024,6 +1028,14 @@ export const SetWebhookRequest: MessageFns<SetWebhookRequest> = {
             }
 
             message.settings = WebhookSettings.decode(reader, reader.uint32());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.dropUnfinished = reader.bool();
             continue;
           }
         }

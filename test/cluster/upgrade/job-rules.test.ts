@@ -1,0 +1,157 @@
+/** What the limits of a stream of 0.7.0 do to unfinished jobs after an upgrade, a rollback and a restore. */
+import assert from 'node:assert/strict';
+import { randomBytes } from 'node:crypto';
+import { readdirSync, rmSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { test } from 'node:test';
+import type { FlotillaClient } from '../../../src/client/index.js';
+import { restoreInto } from '../../../src/offline/index.js';
+import { type Cluster, withCluster } from '../../support/processes/cluster.js';
+import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { CommandProcess, commandOf, flotilla } from '../../support/processes/command-process.js';
+import { until } from '../../support/until.js';
+import { LAST_RELEASE, releaseBuild, releasedClient } from '../compat/release-build.js';
+import { appendJobs, reaches } from '../workers/jobs.js';
+import { killAll, start, versionActive } from './releases.js';
+
+const LIMITS = { maxEvents: 5, maxBytes: 200_000 };
+const STREAMS = { plain: LIMITS, off: { ...LIMITS, keepUnfinished: false }, kept: { ...LIMITS, keepUnfinished: true } };
+const UPGRADE_NEEDED = { code: 'UPGRADE_NEEDED' };
+const FULL = { code: 'LIMIT_REACHED', reason: 'STREAM_FULL' };
+
+async function populate(client: FlotillaClient): Promise<void> {
+  for (const [name, settings] of Object.entries({ ...STREAMS, free: {}, unused: LIMITS })) {
+    await client.createStream(name, settings);
+    if (name !== 'unused') await client.forStream(name).group('g').create();
+  }
+}
+
+async function reported(client: FlotillaClient, suffix = ''): Promise<unknown[]> {
+  const infos = [...Object.keys(STREAMS), 'free'].map((name) => client.forStream(name + suffix).stream());
+  return (await Promise.all(infos)).map(({ settings }) => settings.keepUnfinished);
+}
+
+async function listed(client: FlotillaClient): Promise<unknown[]> {
+  const findings = await client.diagnose();
+  return findings
+    .flatMap(({ stream, evidence }) => (/predate cluster version 9/.test(evidence) ? [stream] : []))
+    .sort();
+}
+
+/** Appends twice max-bytes. */
+async function flood(client: FlotillaClient): Promise<void> {
+  for (let count = 0; count < 8; count++) await client.produce({ namespace: '/large', data: randomBytes(50_000) });
+}
+
+async function assertLosesJobs(client: FlotillaClient, append: (client: FlotillaClient) => unknown): Promise<void> {
+  const { skipped } = await client.group('g').info();
+  await append(client);
+  await until('jobs are deleted', async () => (await client.group('g').info()).skipped > skipped);
+}
+
+async function assertEarlierRules(client: FlotillaClient, suffix = ''): Promise<void> {
+  for (const name of ['plain', 'off'])
+    await assertLosesJobs(client.forStream(name + suffix), (each) => appendJobs(each, 8));
+  await assertLosesJobs(client.forStream(`kept${suffix}`), flood);
+}
+
+async function assertKeepsJobs(client: FlotillaClient): Promise<void> {
+  const { skipped } = await client.group('g').create();
+  await appendJobs(client, 8);
+  await assert.rejects(flood(client), FULL);
+  await until('retention is held', async () => (await client.stream()).retentionHold?.group === 'g');
+  await reaches(client.group('g'), { skipped });
+}
+
+async function replace(cluster: Cluster, release: 'current' | typeof LAST_RELEASE, node: ClusterNode): Promise<void> {
+  await node.kill('SIGTERM');
+  await start(cluster, release, [node]);
+}
+
+async function lead(client: FlotillaClient, { actor }: ClusterNode): Promise<void> {
+  for (const name of Object.keys(STREAMS)) await client.forStream(name).transferLeadership(actor);
+}
+
+test(
+  'limits keep their meaning through a rolling upgrade and a rollback, until keepUnfinished is set again',
+  withCluster({}, async (cluster) => {
+    const [one, two, three] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    await start(cluster, LAST_RELEASE);
+    await versionActive(one, 8);
+    await using old = new (await releasedClient(LAST_RELEASE))({ hosts: cluster.nodes.map(({ address }) => address) });
+    await populate(old);
+
+    await replace(cluster, 'current', one);
+    const client = cluster.client({ hosts: one.address, followLeader: false });
+    await lead(client, one);
+    assert.deepEqual([await reported(client), await listed(client)], [[false, false, true, false], []]);
+    await assertEarlierRules(client);
+    const kept = client.forStream('kept');
+    await assert.rejects(kept.setStream({ keepUnfinished: null }), UPGRADE_NEEDED);
+    const { id } = await kept.produce({ namespace: '/later', delayMs: 3_600_000 });
+    await lead(client, one);
+    await assert.rejects(kept.group('g').cancel(id), UPGRADE_NEEDED);
+    assert.equal((await kept.group('g').job(id)).state, 'scheduled');
+    await kept.cancelScheduled(id);
+    await client.createStream('mixed', LIMITS);
+    await client.forStream('mixed').group('g').create();
+    await kept.setStream({ keepUnfinished: true });
+
+    await replace(cluster, LAST_RELEASE, one);
+    await lead(old, one);
+    assert.deepEqual(await reported(old), [false, false, true, false]);
+    await assertEarlierRules(old);
+
+    for (const node of [one, two, three]) await replace(cluster, 'current', node);
+    for (const node of cluster.nodes) await versionActive(node, 9);
+    assert.deepEqual(await reported(client), [false, false, true, null]);
+    assert.deepEqual(await reported(old), [false, false, true, false]);
+    await client.forStream('plain').setStream({ maxEvents: null, maxBytes: null });
+    for (const name of Object.keys(STREAMS)) await client.forStream(name).setStream(LIMITS);
+    assert.deepEqual(await listed(client), ['kept', 'mixed', 'off', 'plain']);
+    await assertEarlierRules(client);
+
+    await old.forStream('free').setStream(LIMITS);
+    await old.createStream('new', LIMITS);
+    assert.equal((await cluster.command(two, ['stream', 'set', 'plain', '--reset-keep-unfinished'])).code, 0);
+    await kept.setStream({ keepUnfinished: true });
+    await client.forStream('off').setStream({ keepUnfinished: false });
+    assert.deepEqual([await reported(client), await listed(client)], [[null, false, true, null], ['mixed']]);
+    for (const name of ['free', 'new', 'plain']) await assertKeepsJobs(client.forStream(name));
+    await assert.rejects(flood(kept), FULL);
+    await assertLosesJobs(client.forStream('off'), flood);
+  }),
+);
+
+test(
+  'the limits in a backup of 0.7.0 keep their meaning, in a new cluster and in a running one',
+  withCluster({ nodes: 1 }, async (cluster) => {
+    const node = cluster.node(1);
+    const backup = join(dirname(cluster.dataDir), 'backup');
+    await start(cluster, LAST_RELEASE);
+    await versionActive(node, 8);
+    await using old = new (await releasedClient(LAST_RELEASE))({ hosts: node.address });
+    await populate(old);
+    const args = [commandOf(await releaseBuild(LAST_RELEASE)), 'backup', '--all', backup, '-H', node.address];
+    assert.equal((await new CommandProcess(process.execPath, args, {}).result()).code, 0);
+    await killAll(cluster);
+    rmSync(cluster.dataDir, { recursive: true });
+    const { code, stderr } = await flotilla(['restore', backup, '-d', cluster.dataDir, '-A', '1']);
+    assert.equal(code, 0, stderr);
+    await start(cluster, 'current');
+    await versionActive(node, 9);
+
+    const client = cluster.client();
+    for (const name of [...Object.keys(STREAMS), 'free']) {
+      const folder = readdirSync(backup).find((each) => each.startsWith(`${name}@`)) ?? assert.fail(name);
+      await restoreInto({ client, backupDirectory: join(backup, folder), stream: `${name}-copy` });
+    }
+    for (const suffix of ['', '-copy']) {
+      assert.deepEqual(await reported(client, suffix), [false, false, true, null]);
+      await assertEarlierRules(client, suffix);
+      await client.forStream(`free${suffix}`).setStream(LIMITS);
+      await assertKeepsJobs(client.forStream(`free${suffix}`));
+    }
+    assert.deepEqual(await listed(client), ['kept', 'kept-copy', 'off', 'off-copy', 'plain', 'plain-copy']);
+  }),
+);
