@@ -259,7 +259,7 @@ export class Simulation {
     if (leader === undefined || stream === undefined) return false;
     const { first } = stream;
     const { settings } = stream.state;
-    if (settings?.maxAgeMs === undefined || (settings.keepUnfinished && stream.retention.hold)) return true;
+    if (settings?.maxAgeMs === undefined || stream.retention.hold !== undefined) return true;
     const isKept = (record: LogRecord): boolean =>
       record.kind === 'events' && record.firstCounter + record.eventCount > first.firstCounter;
     const oldest = leader.records.find(isKept);

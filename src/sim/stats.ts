@@ -8,7 +8,7 @@ export function emptyStats() {
     truncations: 0,
     /** Committed records that advanced the start of the log. */
     retentions: 0,
-    /** Those of them that `keepUnfinished` allowed. */
+    /** Those of them that a search for unfinished jobs allowed. */
     finishedRetentions: 0,
     /** Log compactions on a replica. */
     cuts: 0,

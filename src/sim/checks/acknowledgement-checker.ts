@@ -164,7 +164,7 @@ export class AcknowledgementChecker {
     } else if (CONDITION_REJECTIONS.has(error.code)) {
       this.stats.conditionsBroken++;
       this.conditions.refused(body, error);
-    } else if (!REJECTIONS.has(error.code)) {
+    } else if (!REJECTIONS.has(error.code) && error.reason !== 'STREAM_FULL') {
       throw new Violation('errors have a code', `a producer received ${error.code}: ${error.message}`);
     }
     if (batch.inFlight > 0 || batch.doubtful || batch.fate === 'acknowledged') return;

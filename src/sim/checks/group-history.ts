@@ -14,6 +14,7 @@ import {
   isIn,
   type LogBeginContent,
   mergeRanges,
+  protectsJobs,
   type SettingsCommand,
   type StreamSettings,
   type Unparking,
@@ -123,7 +124,7 @@ export class GroupHistory {
   /** Checks that no retained event before a counter is unsettled, parked or being replayed. */
   private requireFinished(before: number): void {
     const property = 'retention keeps unfinished events';
-    if (this.state === undefined) throw new Violation(property, 'events were removed without a consumer group');
+    if (this.state === undefined) return;
     const unfinished = [...this.open, ...this.parked.keys(), ...this.replayed.keys()];
     const lost = unfinished.filter((each) => each < before && !this.isRemoved(each));
     if (lost.length > 0) throw new Violation(property, `a removal lost ${lost}`);
@@ -131,7 +132,10 @@ export class GroupHistory {
 
   private beginAt({ firstCounter, finishedBefore }: LogBeginContent): void {
     if (firstCounter <= this.firstCounter) return;
-    if (this.settings?.keepUnfinished && this.settings.maxBytes === undefined) this.requireFinished(firstCounter);
+    const { settings } = this;
+    if (this.state === undefined && settings?.keepUnfinished && settings.maxBytes === undefined)
+      throw new Violation('retention keeps unfinished events', 'events were removed without a consumer group');
+    if (protectsJobs(settings)) this.requireFinished(firstCounter);
     if (finishedBefore !== undefined) {
       this.requireFinished(finishedBefore);
       // An erased event can still be acknowledged.
@@ -152,18 +156,18 @@ export class GroupHistory {
     this.groups.progress(progress, sha256Hex);
     if (progress.unparking !== undefined) this.groups.beginAt(counter(this.firstCounter));
     if (progress.generation !== this.state?.generation) return;
-    this.requireAcknowledgements(progress);
+    if (progress.movingThrough === undefined) this.requireAcknowledgements(progress);
     if (progress.unparking !== undefined) this.unpark(progress.unparking);
     for (const copy of this.replayed.keys())
       if (isIn(mergeRanges(progress.replayed ?? []), copy)) this.replayed.delete(copy);
   }
 
-  private unpark({ copies, count, lost }: Unparking): void {
+  private unpark({ copies, count, lost, isReplay }: Unparking): void {
     const left = this.parked.size - count - lost;
     for (const [copy, id] of this.parked) {
       if (!isIn(copies, copy)) continue;
       this.parked.delete(copy);
-      this.replayed.set(copy, id);
+      if (isReplay) this.replayed.set(copy, id);
     }
     // Removed copies count as parked until a scan fails to find them. Copies that were parked after the scan remain.
     for (const copy of this.parked.keys())

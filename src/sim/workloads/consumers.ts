@@ -1,7 +1,13 @@
 import { FlotillaError, type Random } from '../../base/index.js';
 import { type PackedBody, packBody } from '../../codecs/index.js';
 import { DEFAULT_GLOB } from '../../event/index.js';
-import { type CounterRange, type GroupSettings, without } from '../../state-machines/stream/index.js';
+import {
+  type CounterRange,
+  type GroupSettings,
+  hasRetention,
+  waitsForJobs,
+  without,
+} from '../../state-machines/stream/index.js';
 import { type ConsumerHandle, type Delivery, type Stream, UNSLICED } from '../../stream/index.js';
 import { GROUP, ORDER_TEMPLATES, orderingKeyOf, RESPONSE_NAMESPACE } from '../checks/group-history.js';
 import { Violation } from '../checks/violation.js';
@@ -116,7 +122,8 @@ class GroupMember {
     try {
       if (stream === undefined) throw new FlotillaError('NOT_READY', 'the process is still starting');
       const { consumers } = stream;
-      const position = stream.state.settings?.keepUnfinished ? stream.first.firstCounter - 1 : 0;
+      const { settings } = stream.state;
+      const position = hasRetention(settings) && waitsForJobs(settings) ? stream.first.firstCounter - 1 : 0;
       if (stream.state.groups.get(GROUP) === undefined)
         await consumers.change({ action: 'create', name: GROUP, settings: SETTINGS, position });
       const handle = await consumers.join(GROUP, {

@@ -63,9 +63,8 @@ export class Operators {
       maxBytes: cluster.random() < 0.3 ? cluster.between(1, 10_000) : NO_BOUND,
       maxAgeMs: cluster.random() < 0.3 ? cluster.between(50, 3000) : NO_BOUND,
     };
-    // The checks of a consumer group's history do not follow moved copies, which small sizes would cause.
-    const keepUnfinished = (this.options.holds?.() ?? 1) < 0.8 && limits.maxBytes === NO_BOUND;
-    const changes: SettingsChanges = { ...limits, keepUnfinished };
+    const drawn = this.options.holds?.() ?? 1;
+    const changes: SettingsChanges = { ...limits, keepUnfinished: drawn < 0.5 ? null : drawn < 0.8 };
     cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => {
       stream?.changeSettings(changes).catch(cluster.expectRefusal);
     });

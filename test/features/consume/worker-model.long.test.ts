@@ -27,8 +27,10 @@ class Model {
   readonly below: (count: number) => number;
   private readonly startsMs: number[] = [];
   private readonly now: () => number;
+  private readonly lifeMs: number;
 
-  constructor(seed: number, now: () => number) {
+  constructor(seed: number, now: () => number, lifeMs: number) {
+    this.lifeMs = lifeMs;
     const random = seededRandom(seed);
     this.below = (count) => Math.floor(random() * count);
     this.now = now;
@@ -39,7 +41,7 @@ class Model {
       const namespace = `/${this.below(20)}`;
       return {
         namespace,
-        data: String(this.plans.push({ namespace, expiresMs: this.now() + MAX_AGE_MS, dueMs: 0 }) - 1),
+        data: String(this.plans.push({ namespace, expiresMs: this.now() + this.lifeMs, dueMs: 0 }) - 1),
       };
     });
   }
@@ -79,13 +81,15 @@ class Model {
   }
 }
 
-for (let seed = 1; seed <= scaled(2, 20); seed++)
-  test(`over months, every job is handled, parked or reported as expired (seed ${seed})`, async (context) => {
+for (let seed = 1; seed <= scaled(4, 20); seed++) {
+  const expires = seed % 4 === 1 || seed % 4 === 2;
+  const fate = expires ? 'reported as expired' : 'kept by default';
+  test(`over months, every job is handled, parked or ${fate} (seed ${seed})`, async (context) => {
     const warnings = captureCodedWarnings(context);
     await using cluster = await startTestCluster({ nodes: seed % 2 === 0 ? 3 : 1 });
     const { client } = cluster;
-    const model = new Model(seed, () => cluster.now());
-    await client.setStream({ keepUnfinished: false, maxAgeMs: MAX_AGE_MS });
+    const model = new Model(seed, () => cluster.now(), expires ? MAX_AGE_MS : Number.POSITIVE_INFINITY);
+    await client.setStream({ maxAgeMs: MAX_AGE_MS, ...(expires && { keepUnfinished: false }) });
     const rateLimit = { max: DAILY_LIMIT, perMs: DAY_MS };
     const group = client.group('g', { glob: '/*', rateLimit, backoffMs: 5 * HOUR_MS, backoffMaxMs: DAY_MS });
     await group.create();
@@ -121,11 +125,13 @@ for (let seed = 1; seed <= scaled(2, 20); seed++)
       await diagnose();
     }
     const { acknowledged, skipped, backlog } = await group.info();
-    const expired = model.count(undefined);
+    const open = model.count(undefined);
+    const lost = expires ? open : 0;
     assert.deepEqual(model.violations, []);
-    assert.deepEqual([acknowledged, skipped, reported, backlog], [model.count('handled'), expired, expired, 0]);
+    assert.deepEqual([acknowledged, skipped, reported, backlog], [model.count('handled'), lost, lost, open - lost]);
     assert.ok(
-      acknowledged > 0 && expired > 0 && model.plans.some(({ isReplay, outcome }) => isReplay && outcome === 'handled'),
+      acknowledged > 0 && open > 0 && model.plans.some(({ isReplay, outcome }) => isReplay && outcome === 'handled'),
     );
-    assert.match(warnings.join(), /FLOTILLA_SKIPPED_EVENTS/s);
+    assert.equal(/FLOTILLA_SKIPPED_EVENTS/.test(warnings.join()), expires);
   });
+}

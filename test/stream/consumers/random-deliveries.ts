@@ -1,7 +1,10 @@
+import assert from 'node:assert/strict';
 import { FlotillaError, LIMITS, present, seededRandom } from '../../../src/base/index.js';
-import { compileErasureSelector } from '../../../src/codecs/index.js';
-import { parseEventId } from '../../../src/event/index.js';
+import { compileErasureSelector, packBody } from '../../../src/codecs/index.js';
+import { type Event, parseEventId } from '../../../src/event/index.js';
 import type { Nack, Settlement } from '../../../src/stream/index.js';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
+import { AcceptedJobs } from './accepted-jobs.js';
 import { type TestConsumer, TestGroup } from './test-group.js';
 
 const NAMESPACES = ['/a', '/a', '/b', '/c', '/d', '/e'];
@@ -14,23 +17,39 @@ const NACKS: readonly Omit<Nack, 'id'>[] = [
   { isReleased: true, isDeclined: true },
 ];
 
-/** Runs overlapping random actions on a consumer group whose commits sometimes fail, and then drains it. */
+/**
+ * `limits` adds rate limits, held keys, replays and cancellations. `retention` also keeps the stream at its max-bytes,
+ * deletes consumer groups and repeats elections.
+ */
+export type Mix = 'plain' | 'limits' | 'retention';
+
+function ignoreRefusal(error: unknown): void {
+  if (!(error instanceof FlotillaError)) throw error;
+}
+
+/**
+ * Runs overlapping random actions on a consumer group whose commits sometimes fail, drains it, and checks that it has
+ * lost no job. `keepUnfinished` is never set.
+ */
 export async function randomDeliveries(
   seed: number,
   afterStep: (group: TestGroup) => void,
-  hasLimits = false,
+  mix: Mix,
 ): Promise<TestGroup> {
+  const hasLimits = mix !== 'plain';
+  const accepted = new AcceptedJobs();
   const random = seededRandom(seed);
   const below = (limit: number): number => Math.floor(random() * limit);
   const pick = <Item>(items: readonly Item[]): Item => present(items[below(items.length)], 'an item');
-  const group = await TestGroup.create({ ackTimeoutMs: 1000, maxDeliveries: 3, backoffMaxMs: pick([0, 500, 500]) });
+  const filter = mix === 'retention' && { filter: { ...GROUP_SETTINGS.filter, exclude: ['/other'] } };
+  const backoffMaxMs = pick([0, 500, 500]);
+  const group = await TestGroup.create({ ackTimeoutMs: 1000, maxDeliveries: 3, backoffMaxMs, ...filter });
+  const stored = group.state.settings;
+  const maxBytes = seed % 3 === 0 ? 600_000 : 30_000;
   const { cluster } = group;
   const members: TestConsumer[] = [];
   let hasFaults = true;
-  const start = (action: Promise<unknown>): void =>
-    void action.catch((error: unknown) => {
-      if (!(error instanceof FlotillaError)) throw error;
-    });
+  const start = (action: Promise<unknown>): void => void action.catch(ignoreRefusal);
   const injectFaults = (): void => {
     const { consumers } = group.stream;
     const { clock, budget } = consumers['options'];
@@ -61,7 +80,9 @@ export async function randomDeliveries(
       for (const delivery of inbox.splice(0, 1)) {
         if (below(5) === 0) inbox.push(delivery);
         handle.grant(pick([0, 1, 2]));
-        start(handle.settle({ acknowledged: [], refused: [], extended: [], ...to(delivery.id) }));
+        const answers = { acknowledged: [], refused: [], extended: [], ...to(delivery.id) };
+        const ended = answers.acknowledged.map(() => delivery.event.id.counter);
+        start(accepted.endBy(ended, handle.settle(answers)));
       }
   };
   const parkAll = async (): Promise<void> => {
@@ -78,19 +99,55 @@ export async function randomDeliveries(
     group.stream.consumers.update('a', ({ settings: { rateLimit: _, ...settings } }) => ({
       settings: max === 0 ? settings : { ...settings, rateLimit: { max, perMs: max === 1 ? 100 : 1100 } },
     }));
-  const erase = (): Promise<unknown> => {
-    const selector = compileErasureSelector({ filter: { globs: [pick(NAMESPACES)] } });
-    return group.stream.eraser.erase({ selector, account: '', reason: '' });
+  const erase = async (): Promise<void> => {
+    const namespace = pick(NAMESPACES);
+    const selector = compileErasureSelector({ filter: { globs: [namespace] } });
+    accepted.end(accepted.in(namespace));
+    // It also covers the jobs that are appended while it waits for its turn.
+    await group.stream.eraser.erase({ selector, account: '', reason: '' });
+    accepted.end(accepted.in(namespace));
   };
+  const append = async (): Promise<void> => {
+    const namespaces = NAMESPACES.map(() => pick(NAMESPACES));
+    const data = new Uint8Array(seed % 3 === 0 ? 20_000 : 0);
+    const appending = group.stream.submit(packBody(namespaces.map((namespace) => ({ namespace, data }))));
+    await group.run(appending.then(({ firstCounter }) => accepted.add(firstCounter, namespaces), ignoreRefusal));
+  };
+  const unpark = (isReplay: boolean): Promise<unknown> =>
+    group.unpark(isReplay, ({ id }: Event) => {
+      const isChosen = below(3) > 0;
+      if (isChosen && !isReplay) accepted.end([id.counter]);
+      return isChosen;
+    });
+  const cancel = (at: number): Promise<unknown> => accepted.endBy([at], group.cancel(at));
+  const change = (action: 'create' | 'reset' | 'delete', name: string): Promise<void> => {
+    const position = group.stream.first.firstCounter - 1;
+    const settings = name === 'a' ? stored : { ...GROUP_SETTINGS, filter: { ...stored.filter, globs: ['/a'] } };
+    return group.stream.consumers.change({ action, name, position, settings });
+  };
+  const recreate = async (): Promise<void> => {
+    const checking = group.stream.retention.requireNoLoss('a', { action: 'delete' });
+    const isRefused = await group.finish(checking.then(() => false).catch(() => true));
+    if (isRefused && below(4) > 0) return;
+    if (isRefused) accepted.end(accepted.in());
+    await group.finish(change('delete', 'a'));
+    while (group.stream.state.groups.get('a') === undefined)
+      await group.finish(change('create', 'a').catch(ignoreRefusal));
+  };
+  const appendOthers = async (): Promise<void> => {
+    const body = packBody([{ namespace: '/other', data: new Uint8Array(maxBytes / 3) }]);
+    await group.finish(group.stream.submit(body).catch(ignoreRefusal));
+  };
+  const finishAll = async (): Promise<void> => {
+    await group.finish(join().catch(ignoreRefusal));
+    for (let round = 0; round < 12; round++) {
+      respond((id) => (below(10) === 0 ? { refused: [{ id, parkedFor: 'invalid' }] } : { acknowledged: [id] }));
+      await cluster.advance(100);
+    }
+  };
+  const failOver = (): Promise<void> => group.failOver().then(injectFaults);
   const weighted: [weight: number, action: () => unknown][] = [
-    [
-      8,
-      () =>
-        group.append(
-          NAMESPACES.map(() => pick(NAMESPACES)),
-          seed % 3 === 0 ? 20_000 : 0,
-        ),
-    ],
+    [mix === 'retention' ? 2 : 8, append],
     [8, () => start(join())],
     [12, () => respond((id) => ({ acknowledged: [id] }))],
     [20, () => respond((id) => ({ refused: [{ id, ...pick(NACKS) }] }))],
@@ -100,21 +157,32 @@ export async function randomDeliveries(
     [5, () => start(reorder())],
     [2, () => start(erase())],
     [1, () => start(group.stream.changeSettings({ maxEvents: pick([5, 50]) }))],
-    [1, () => start(group.stream.consumers.change({ action: 'reset', name: 'a', position: 0 }))],
+    [1, () => start(change('reset', 'a'))],
   ];
   if (hasLimits)
     weighted.push(
       [4, () => respond((id) => ({ refused: [{ id, isPostponed: true, retryMs: pick([0, 300]) }] }))],
       [4, () => respond((id) => ({ refused: [{ id, parkedFor: 'invalid' }] }))],
-      [6, () => start(group.unpark(below(3) > 0, () => below(3) > 0))],
+      [6, () => start(unpark(below(3) > 0))],
       [3, () => start(limitRate(pick([0, 1, 5])))],
-      [6, () => start(group.cancel(group.stream.state.lastCounter - below(8)))],
+      [6, () => start(cancel(group.stream.state.lastCounter - below(8)))],
     );
+  if (mix === 'retention') {
+    await group.run(group.stream.changeSettings({ maxBytes }));
+    weighted.push(
+      [12, appendOthers],
+      [8, finishAll],
+      [1, () => start(change('create', 'b'))],
+      [6, () => start(change('delete', 'b'))],
+      [1, recreate],
+      [3, failOver],
+    );
+  }
   const actions = weighted.flatMap(([weight, action]) => new Array<typeof action>(weight).fill(action));
 
   injectFaults();
   for (let step = 0; step < 200; step++) {
-    if (step === 120) await group.failOver().then(injectFaults);
+    if (step === 120) await failOver();
     await pick(actions)();
     for (let turns = pick([0, 1, 3, 12]); turns > 0; turns--) await cluster.turn();
     afterStep(group);
@@ -124,9 +192,11 @@ export async function randomDeliveries(
   for (const { handle } of members) handle.leave(true);
   await cluster.advance(2000 + LIMITS.leaseGraceMs);
   const last = await group.join();
-  if (hasLimits) await group.finish(group.unpark(true));
+  await group.finish(group.unpark(true));
   // Longer than the period of a rate limit.
   const idleMs = 1200;
-  for (let round = 0; round < 5; round++) await group.work(last, undefined, undefined, idleMs);
+  for (let round = 0; round < 5; round++) accepted.end(await group.work(last, undefined, undefined, idleMs));
+  const { skipped, parkedLoss } = group.state;
+  assert.deepEqual({ lost: accepted.open, skipped, parkedLoss }, { lost: [], skipped: 0, parkedLoss: undefined });
   return group;
 }

@@ -49,7 +49,7 @@ test('random deliveries take exactly the allowed transitions, and each state mat
   };
   for (let seed = 1; seed <= scaled(30, 600); seed++)
     await context.test(`seed ${seed}`, async () => {
-      const group = await randomDeliveries(seed, checkHolders, seed > scaled(20, 400));
+      const group = await randomDeliveries(seed, checkHolders, seed > scaled(20, 400) ? 'limits' : 'plain');
       const { backlog, inFlight } = await group.stats();
       assert.deepEqual({ backlog, inFlight }, { backlog: 0, inFlight: 0 });
     });
@@ -57,4 +57,21 @@ test('random deliveries take exactly the allowed transitions, and each state mat
     Object.keys(next).map((to) => `${from} to ${to}`),
   );
   assert.deepEqual([...taken].sort(), allowed.sort());
+});
+
+test('no job is lost to retention through resets, replays, moves, deletions and elections', async (context) => {
+  const seen = new Set<string>();
+  const observe = (group: TestGroup): void => {
+    checkHolders(group);
+    const { moved, movingThrough, replays } = group.state;
+    if (moved !== undefined) seen.add(replays.length > 0 ? 'replay after a move' : 'move');
+    if (movingThrough !== undefined) seen.add('incomplete move');
+    if (group.stream.retention.hold !== undefined) seen.add('hold');
+  };
+  for (let seed = 1; seed <= scaled(12, 300); seed++)
+    await context.test(`seed ${seed}`, async () => {
+      const { backlog, inFlight } = await (await randomDeliveries(seed, observe, 'retention')).stats();
+      assert.deepEqual({ backlog, inFlight }, { backlog: 0, inFlight: 0 });
+    });
+  assert.deepEqual([...seen].sort(), ['hold', 'incomplete move', 'move', 'replay after a move']);
 });
