@@ -1,6 +1,13 @@
 import { withTimeout } from '../../async/index.js';
 import { FlotillaError, LIMITS, logIndex } from '../../base/index.js';
-import { compileNamespaces, formatEventId, type ParkedEvent, parkedEventOf, parseEventId } from '../../event/index.js';
+import {
+  compileNamespaces,
+  type EventId,
+  formatEventId,
+  type ParkedEvent,
+  parkedEventOf,
+  parseEventId,
+} from '../../event/index.js';
 import {
   type ConsumerGroup,
   type CounterRange,

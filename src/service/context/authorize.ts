@@ -114,6 +114,11 @@ export function isPermitted({ permissions }: Caller, action: Action, stream?: st
   return permissions.some((permission) => covers(permission, action, stream, group));
 }
 
+/** Whether the caller may read all namespaces of a stream. Counts against no rate limit. */
+export function mayReadAll({ permissions }: Caller, stream: string): boolean {
+  return permissions.some((permission) => permission.namespaces.length === 0 && covers(permission, 'read', stream));
+}
+
 /** Throws PERMISSION_DENIED if the caller has no permissions. */
 export function requireAnyPermission({ principal, permissions }: Caller): void {
   if (permissions.length === 0) throw new FlotillaError('PERMISSION_DENIED', `${principal} has no permissions`);

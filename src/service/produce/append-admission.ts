@@ -32,7 +32,7 @@ import { isFirstOfUnnamed, type JobTerms } from '../../state-machines/stream/ind
 import type { Stream, SubmittedBatch } from '../../stream/index.js';
 import type { Metrics } from '../../telemetry/index.js';
 import { conditionsWithin } from '../auth/query-scope.js';
-import { isPermitted, namespacesFor, requireWithin, type Scope } from '../context/authorize.js';
+import { mayReadAll, namespacesFor, requireWithin, type Scope } from '../context/authorize.js';
 import { requireIncarnation } from '../context/streams.js';
 import { AppendWindow } from './append-window.js';
 import { hashesOfKey } from './hashed-key.js';
@@ -236,7 +236,7 @@ export class AppendAdmission {
     const scope = mayBeKey ? namespacesFor(caller, 'append', batch.stream) : undefined;
     const place = scope === undefined ? proposal : placeWithin(stream, proposal, scope);
     const stored = this.receiptFor(stream, body, place, isCommand);
-    const receipt = isPermitted(caller, 'read', batch.stream) ? stored : stored.catch(throwWithoutHold);
+    const receipt = mayReadAll(caller, batch.stream) ? stored : stored.catch(throwWithoutHold);
     const check = batch.checksLabels ? labelCheckFor(caller, batch.stream, stream) : undefined;
     if (check === undefined) return { body, receipt };
     // The check runs beside the commit. It only serves a warning, so its failure must not fail a stored batch.

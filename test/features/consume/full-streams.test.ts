@@ -95,6 +95,7 @@ test(
     await fill(admin);
     const grants = {
       producer: [{ actions: ['append'] }],
+      tenant: [{ actions: ['append', 'read'], namespaces: ['/notes/**', '/notes'] }],
       reader: [{ actions: ['append', 'read'] }],
     } as const;
     for (const [name, permissions] of Object.entries(grants)) {

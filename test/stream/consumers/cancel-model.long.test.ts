@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { FlotillaError, LIMITS, logIndex, present, seededRandom } from '../../../src/base/index.js';
 import { batchesOf, eventsOf, type LogRecord, packBody } from '../../../src/codecs/index.js';
-import { type EventId, isDueNamespace, originalOf, progressIn } from '../../../src/event/index.js';
+import { type EventId, isDueNamespace, moveOf, originalOf, progressIn } from '../../../src/event/index.js';
 import { decodeGroupChange, decodeProgress, isIn } from '../../../src/state-machines/stream/index.js';
 import type { Delivery, Nack } from '../../../src/stream/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
@@ -75,6 +75,7 @@ class Model {
       } else if (job === undefined) continue;
       else if (isDueNamespace(namespace))
         Object.assign(job, { own: at, open: job.isCancelled ? undefined : at, newestPlace: at });
+      else if (moveOf(event) !== undefined) Object.assign(job, { parked: [...job.parked, at], newestPlace: at });
       else if (namespace === '/$cancelled/a') {
         const isUnfinished = job.own === undefined || job.open || job.parked.length > 0;
         assert.ok(job.isErased || isUnfinished, `finished job ${job.id.counter} was cancelled`);
@@ -110,7 +111,7 @@ async function race(seed: number, seen: Set<string>): Promise<void> {
   const settings = { filter, ackTimeoutMs: 1000, maxDeliveries: 3, backoffMaxMs: 500 };
   const group = await TestGroup.create({ ...settings, ...(seed % 5 === 0 && { holdOnPark: true }) });
   const { cluster } = group;
-  const [isTight, keepUnfinished] = [seed % 3 === 0, seed % 2 === 0];
+  const [isTight, losesJobs] = [seed % 3 === 0, seed % 4 === 1];
   const model = new Model();
   const members: TestConsumer[] = [];
   const running = new Set<Promise<unknown>>();
@@ -229,7 +230,11 @@ async function race(seed: number, seen: Set<string>): Promise<void> {
     [3, () => start(reorder())],
     [4, compare],
     [1, erase],
-    [1, () => start(group.stream.changeSettings({ maxEvents: pick([40, 100]), keepUnfinished }))],
+    [
+      1,
+      () =>
+        start(group.stream.changeSettings({ maxEvents: pick([40, 100]), keepUnfinished: losesJobs ? false : null })),
+    ],
     [1, reset],
     [1, failOver],
   ];
@@ -254,7 +259,7 @@ async function race(seed: number, seen: Set<string>): Promise<void> {
   }
   await compare();
   const { backlog, skipped } = await group.stats();
-  const left = { redelivered, backlog, cancelled: group.state.cancelled, skipped: keepUnfinished ? skipped : 0 };
+  const left = { redelivered, backlog, cancelled: group.state.cancelled, skipped: losesJobs ? 0 : skipped };
   assert.deepEqual(left, { redelivered: [], backlog: 0, cancelled: undefined, skipped: 0 });
 }
 
