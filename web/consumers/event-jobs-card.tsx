@@ -6,6 +6,7 @@ import { href } from '../state/route.js';
 import { Banner } from '../ui/feedback.js';
 import { Card, Facts } from '../ui/layout.js';
 import { ATTEMPT_COLUMN, ERROR_COLUMN, JobActions, STATE_COLUMN } from './job-parts.js';
+import { JobResponse } from './job-response.js';
 
 /** An event's job in each consumer group that selects it. */
 export function EventJobsCard({ path }: { path: { stream: string; id: string } }): VNode | null {
@@ -37,6 +38,7 @@ export function EventJobsCard({ path }: { path: { stream: string; id: string } }
             facts={{
               'Consumer group': <a href={href(['streams', stream, 'groups', name])}>{name}</a>,
               State: STATE_COLUMN.cell(job),
+              Response: job.state === 'finished' && <JobResponse path={{ stream, name, id: job.id }} />,
               Attempt:
                 job.attempt > 0 && job.state !== 'finished' && job.state !== 'cancelled' && ATTEMPT_COLUMN.cell(job),
               'Last error': job.lastError && ERROR_COLUMN.cell(job),

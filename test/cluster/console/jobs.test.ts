@@ -78,6 +78,18 @@ describe('jobs that change while the console shows them', () => {
     await tab.sees('/scans/1/read', tab.card('Causation'));
   });
 
+  it("links to a finished job's response, and not to its other children", async () => {
+    const { client, id } = await withJob('response');
+    await client.produce({ namespace: '/results/progress', parentId: id });
+    for await (const job of client.group('ocr').deliveries()) {
+      await job.respond([{ namespace: '/results/text' }]);
+      break;
+    }
+    await using tab = await open(`#/streams/response/events?event=${id}`);
+    await tab.sees('/results/text', tab.card('Job of ocr'));
+    assert.doesNotMatch(await tab.card('Job of ocr').textContent(), /progress/);
+  });
+
   it("shows refusals and confirmations inside an event's panel", async () => {
     const { client, id } = await withJob('panel');
     await parkNext(client, 'unreadable');

@@ -4,6 +4,7 @@ import { test } from 'node:test';
 import { z } from 'zod';
 import { ClientSession } from '../../../src/client/connection/session/client-session.js';
 import { type ConsumerGroup, type Delivery, defineEvents, type Event } from '../../../src/client/index.js';
+import { JobWaiters } from '../../../src/stream/consumers/outcomes/job-waiters.js';
 import { startWorker } from '../../cluster/workers/jobs.js';
 import { FUTURE_ID } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
@@ -58,6 +59,25 @@ for (const followLeader of [true, false])
       assert.deepEqual(await Promise.all(names.map((name) => outcomeOf(caller.group(name), id))), expected);
     }),
   );
+
+test('a response from before cluster version 9 is found without its mark', (context) => {
+  const { listenerOf } = JobWaiters.prototype;
+  const unmarked = context.mock.method(JobWaiters.prototype, 'listenerOf', function (this: JobWaiters, name: string) {
+    return { ...listenerOf.call(this, name), markOf: () => undefined };
+  });
+  return withTestCluster({}, async ({ client }) => {
+    const groups = ['first', 'second', 'plain'].map((name) => client.group(name, JOBS));
+    const { id } = await client.produce({ namespace: '/jobs/1' });
+    await client.produce({ namespace: '/results', data: 'progress', parentId: id });
+    for (const group of groups)
+      await runOne(
+        group,
+        (job) => group.name === 'plain' || job.respond([{ namespace: '/results', data: group.name }]),
+      );
+    assert.ok(unmarked.mock.callCount() > 0);
+    assert.deepEqual(await Promise.all(groups.map((group) => outcomeOf(group, id))), [['first'], ['second'], []]);
+  })(context);
+});
 
 test(
   'a response that repeats an idempotency key is the earlier events',

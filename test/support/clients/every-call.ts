@@ -134,7 +134,6 @@ export function everyCall(client: FlotillaClient): Calls {
       set: [{ maxDeliveries: 2 }],
       reset: ['end'],
       job: [ID],
-      waitFor: [ID],
       cancel: [ID],
       parkNow: [{ ids: [ID] }],
     }),
@@ -151,7 +150,11 @@ export function everyCall(client: FlotillaClient): Calls {
 export function endlessCalls(client: FlotillaClient, signal: AbortSignal): Calls {
   const handler = () => sleep(0);
   return {
-    ...callsOf('ConsumerGroup', client.group('workers'), { run: [handler, { signal }], deliveries: [{ signal }] }),
+    ...callsOf('ConsumerGroup', client.group('workers'), {
+      run: [handler, { signal }],
+      deliveries: [{ signal }],
+      waitFor: [ID, { signal }],
+    }),
     ...callsOf('Projection', client.projection('view'), { run: [handler, { signal }] }),
   };
 }

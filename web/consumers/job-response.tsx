@@ -1,0 +1,27 @@
+import type { VNode } from 'preact';
+import { api, dataOf } from '../api/client.js';
+import { EventLink } from '../events/event-table.js';
+import { Namespace } from '../events/namespace.js';
+import { useQuery } from '../state/query.js';
+
+const SHOWN_EVENTS = 10;
+
+/** Links to the events with which a consumer group responded to a finished job. */
+export function JobResponse({ path }: { path: { stream: string; name: string; id: string } }): VNode {
+  const { data, error } = useQuery([path], (signal) =>
+    dataOf(api.GET('/v1/streams/{stream}/groups/{name}/jobs/{id}/result', { params: { path }, signal })),
+  );
+  if (data === undefined) return <span>{error === undefined ? '…' : `Unavailable: ${error.message}`}</span>;
+  const { events = [] } = data;
+  return (
+    <>
+      {events.length === 0 && 'No events'}
+      {events.slice(0, SHOWN_EVENTS).map(({ id, namespace }) => (
+        <div key={id}>
+          <EventLink id={id} /> <Namespace name={namespace} />
+        </div>
+      ))}
+      {events.length > SHOWN_EVENTS && `and ${events.length - SHOWN_EVENTS} more`}
+    </>
+  );
+}
