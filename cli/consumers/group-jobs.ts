@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import { FlotillaError, oneLine } from '../../src/base/index.js';
-import type { GroupJob } from '../../src/client/index.js';
+import type { GroupJob, JobFailure } from '../../src/client/index.js';
 import { checkGroupName, parseEventId } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { printerFor } from '../events/event-printer.js';
@@ -115,7 +115,7 @@ function checkedJob(command: Command, name: string, id: string): Settings {
 function showCommand(family: Family): Command {
   const help = `A job is scheduled, waiting, running, retrying, declined, parked, missed, cancelled
 or finished.`;
-  const command = jobCommand(family, 'show', 'show the state of any job', help);
+  const command = jobCommand(family, 'show', 'show the state and the failures of any job', help);
   return command.action(async (name: string, id: string) => {
     const settings = checkedJob(command, name, id);
     const job = await withReader(settings, (client) => client.group(name).job(id));
@@ -125,8 +125,13 @@ or finished.`;
       ...{ 'next try': nextTryAt?.toISOString() ?? '', 'last error': lastError },
     });
     const shown = rows.flatMap(([title, value]) => (value === '' ? [] : [[title, oneLine(value)]]));
-    await printResult(settings.flag('json') ? job : tableOf(shown));
+    await printResult(settings.flag('json') ? job : tableOf(shown) + job.failures.map(failureText).join(''));
   });
+}
+
+function failureText({ attempt, at, consumer, error }: JobFailure): string {
+  const lines = error.split(/\r?\n/).map((line, number) => `${number === 0 ? '  ' : '    '}${oneLine(line.trim())}\n`);
+  return `\nAttempt ${attempt} failed at ${at.toISOString()} on ${oneLine(consumer)}:\n${lines.join('')}`;
 }
 
 function waitCommand(family: Family): Command {

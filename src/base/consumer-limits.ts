@@ -55,6 +55,15 @@ export const CONSUMER_LIMITS = {
   droppedRanges: 1024,
   /** The markers of dropped jobs per log entry. */
   dropMarkers: 4096,
+  /** The failures that are stored per job, and the size of each one's message and stack trace. */
+  jobFailures: 5,
+  jobErrorBytes: 2048,
+  /** The failures that wait to be stored, per stream. Further ones are discarded. */
+  queuedFailureBytes: 16 * 1024 * 1024,
+  /** A record takes no more failures once it has this size. */
+  failureRecordBytes: 128 * 1024,
+  /** How long `job()` waits for the job's latest failure to be stored. */
+  failureWaitMs: 1000,
   /** The calls to find or cancel a job that a stream queues. */
   singleJobCalls: 16_384,
   /** The waits for jobs on one node. Each takes about 2 KiB. */

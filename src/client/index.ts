@@ -75,7 +75,7 @@ export { ConsumerGroup, type RunOptions } from './consumers/consumer-group.js';
 export { Delivery, type RetryOptions } from './consumers/delivery.js';
 export type { LoopOptions } from './consumers/delivery-loop.js';
 export type { GroupInfo, GroupMember } from './consumers/group-info.js';
-export type { GroupJob, JobInfo, JobSelection, JobsOptions } from './consumers/group-jobs.js';
+export type { GroupJob, JobFailure, JobInfo, JobSelection, JobsOptions } from './consumers/group-jobs.js';
 export type { GroupChanges, GroupOptions, GroupStart, OrderKey } from './consumers/group-options.js';
 export type { EnqueueOptions } from './consumers/job-producer.js';
 export type { JobWaitOptions } from './consumers/job-waits.js';

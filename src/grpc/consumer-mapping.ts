@@ -45,7 +45,8 @@ function nackFromProto(
   if (outcome.$case === 'declineFor') return { id, isReleased: true, isDeclined: true, error: outcome.value };
   if (outcome.$case === 'postponeMs') return { id, retryMs: outcome.value || undefined, isPostponed: true };
   if (outcome.$case === 'release') return { id, retryMs: 0, isReleased: true };
-  return { id, retryMs: outcome.value.afterMs || undefined, error: outcome.value.error || undefined };
+  const { afterMs, error, stack } = outcome.value;
+  return { id, retryMs: afterMs || undefined, error: error || undefined, ...(stack && { stack }) };
 }
 
 /** `isPacked`: the consumer accepts first deliveries in the packed encoding. */

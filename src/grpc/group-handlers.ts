@@ -87,7 +87,11 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
     listJobs: async (request, { caller }) => ({ jobs: (await groups.jobs.list(caller, request)).map(jobToProto) }),
     retryJobs: async (request, { caller }) => ({ count: await groups.jobs.retry(caller, request) }),
     parkJobs: async (request, { caller }) => ({ count: await groups.jobs.park(caller, request) }),
-    getJob: async (request, { caller }) => ({ job: jobToProto(await groups.jobs.get(caller, request)), failures: [] }),
+    getJob: async (request, { caller }) => {
+      // A leader of the previous release sends no failures.
+      const { failures = [], ...job } = await groups.jobs.get(caller, request);
+      return { job: jobToProto(job), failures: [...failures] };
+    },
     cancelJob: async (request, { caller }) => ({
       state: JOB_STATES.indexOf(await groups.jobs.cancel(caller, request)) + 1,
     }),

@@ -36,6 +36,7 @@ export const FEATURES = {
 
   // Single jobs
   cancelledScheduledJobs: { version: VERSION_9, name: 'cancelling a scheduled job for one consumer group' },
+  jobFailures: { version: VERSION_9, name: 'storing the failures of jobs' },
   droppedJobs: { version: VERSION_9, name: 'reporting a dropped job as cancelled' },
   cancellationMetadata: {
     version: VERSION_9,

@@ -41,6 +41,7 @@ const STREAM_KINDS = {
   'snapshot-discard': { code: 28, since: 5, isTakenUnderPressure: true },
   'tag-links': { code: 61, since: 6, time: 'where known' },
   recurring: { code: 66, since: 6, time: 'where known', isTakenUnderPressure: true },
+  'job-failures': { code: 67, since: 9, isRoutine: true },
   ancestry: { code: 60, since: 6 },
   erasure: { code: 47, since: 5, time: 'where known', isTakenUnderPressure: true },
 } as const satisfies Readonly<Record<string, RecordKindTraits>>;

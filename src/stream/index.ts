@@ -24,7 +24,7 @@ export type {
   WorkerJoined,
 } from './consumers/base/consumer.js';
 export { ExpiredDeliveries } from './consumers/base/consumer.js';
-export type { Job, JobInfo } from './consumers/base/jobs.js';
+export type { Job, JobDetails, JobInfo } from './consumers/base/jobs.js';
 export { outcomesIn } from './consumers/base/ledger-filter.js';
 export type { ConsumerGroupStats } from './consumers/consumers.js';
 export type { JobWatch } from './consumers/outcomes/job-watch.js';

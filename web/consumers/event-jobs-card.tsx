@@ -1,10 +1,11 @@
 import type { VNode } from 'preact';
 import { useRights } from '../access/session.js';
 import { api, dataOf } from '../api/client.js';
+import type { JobFailure } from '../api/types.js';
 import { POLL_MS, useQuery } from '../state/query.js';
 import { href } from '../state/route.js';
 import { Banner } from '../ui/feedback.js';
-import { Card, Facts } from '../ui/layout.js';
+import { Card, Facts, Time } from '../ui/layout.js';
 import { ATTEMPT_COLUMN, ERROR_COLUMN, JobActions, STATE_COLUMN } from './job-parts.js';
 import { JobResponse } from './job-response.js';
 
@@ -42,10 +43,35 @@ export function EventJobsCard({ path }: { path: { stream: string; id: string } }
               Attempt:
                 job.attempt > 0 && job.state !== 'finished' && job.state !== 'cancelled' && ATTEMPT_COLUMN.cell(job),
               'Last error': job.lastError && ERROR_COLUMN.cell(job),
+              Failures: job.failures.length > 0 && <Failures failures={job.failures} />,
             }}
           />
         </Card>
       ))}
     </>
+  );
+}
+
+function Failures({ failures }: { failures: readonly JobFailure[] }): VNode {
+  return (
+    <ol class="failures">
+      {failures.map(({ attempt, at, consumer, error }) => {
+        const [message, ...stack] = error.split('\n');
+        return (
+          <li key={`${attempt} ${at}`}>
+            <small>
+              Attempt {attempt} on {consumer}, <Time value={at} />
+            </small>
+            <div class="error-text">{message}</div>
+            {stack.length > 0 && (
+              <details>
+                <summary>Details</summary>
+                <pre>{stack.join('\n')}</pre>
+              </details>
+            )}
+          </li>
+        );
+      })}
+    </ol>
   );
 }

@@ -3129,6 +3129,7 @@ export interface operations {
                         deliveryId: number;
                         afterMs?: number;
                         error?: string;
+                        stack?: string;
                     }[];
                     postpone?: {
                         deliveryId: number;
@@ -3523,6 +3524,12 @@ export interface operations {
                         lastError: string;
                         consumer: string;
                         state: "running" | "retrying" | "declined" | "waiting" | "scheduled" | "parked" | "missed" | "cancelled" | "finished";
+                        failures: {
+                            attempt: number;
+                            at: string;
+                            consumer: string;
+                            error: string;
+                        }[];
                         nextTry?: string;
                         reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer";
                         copyId?: string;
@@ -3689,6 +3696,12 @@ export interface operations {
                             lastError: string;
                             consumer: string;
                             state: "running" | "retrying" | "declined" | "waiting" | "scheduled" | "parked" | "missed" | "cancelled" | "finished";
+                            failures: {
+                                attempt: number;
+                                at: string;
+                                consumer: string;
+                                error: string;
+                            }[];
                             nextTry?: string;
                             reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer";
                             copyId?: string;

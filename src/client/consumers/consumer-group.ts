@@ -258,7 +258,7 @@ export class ConsumerGroup<Out = Event, In = EventInput, Result = [Out] extends 
    * the event, or if retention has deleted it.
    *
    * @example
-   * const { state, attempt, lastError } = await client.group('ocr').job(id);
+   * const { state, attempt, failures } = await client.group('ocr').job(id);
    */
   async job(id: string, options: CallOptions = {}): Promise<JobInfo> {
     return await getJob(this.context, this.name, id, options);

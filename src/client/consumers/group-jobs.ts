@@ -40,6 +40,16 @@ export interface GroupJob {
   readonly behindComplete: boolean;
 }
 
+/** A failed attempt of a job. */
+export interface JobFailure {
+  readonly attempt: number;
+  readonly at: Date;
+  /** The name or address of the consumer. */
+  readonly consumer: string;
+  /** The message, and then the stack trace, up to 2 KiB in all. */
+  readonly error: string;
+}
+
 /** The result of `group.job()`. */
 export interface JobInfo
   extends Omit<GroupJob, 'state' | 'attempt' | 'nextTryAt' | 'key' | 'behind' | 'behindComplete'> {
@@ -49,6 +59,8 @@ export interface JobInfo
   readonly attempt: number;
   /** The end of the backoff or postponement, or the delivery time of a scheduled job. */
   readonly nextTryAt?: Date;
+  /** The first five, without those that repeat the previous message. Every erasure in the stream removes them. */
+  readonly failures: readonly JobFailure[];
 }
 
 export interface JobsOptions extends CallOptions {
@@ -76,7 +88,7 @@ function jobOf(job: proto.Job): GroupJob {
   return { ...infoOf(job), state: LISTED_JOB_STATES[job.state - 1] ?? 'running', key, behind, behindComplete };
 }
 
-function infoOf(job: proto.Job): JobInfo {
+function infoOf(job: proto.Job): Omit<JobInfo, 'failures'> {
   const { id, namespace, type, state, attempt, lastError, nextTryMs, consumer } = job;
   const reason = JOB_REASONS[job.reason - 1];
   return {
@@ -94,9 +106,12 @@ export async function getJob(context: ClientContext, name: string, id: string, o
   checkText(id, 'id');
   parseEventId(id, 'id');
   const request = { stream: context.stream, name, id };
-  const { job } = await callWithRetry(context, GROUP, 'getJob', request, { signal: signalOf(options) });
+  const { job, failures } = await callWithRetry(context, GROUP, 'getJob', request, { signal: signalOf(options) });
   if (job === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the job");
-  return infoOf(job);
+  return {
+    ...infoOf(job),
+    failures: failures.map(({ attempt, atMs, consumer, error }) => ({ attempt, at: new Date(atMs), consumer, error })),
+  };
 }
 
 export async function cancelJob(

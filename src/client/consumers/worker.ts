@@ -1,6 +1,5 @@
-import { inspect } from 'node:util';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { excerpt, type NamespaceFilter, shorten } from '../../event/index.js';
+import { excerpt, type NamespaceFilter } from '../../event/index.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { RetryState } from '../connection/retry-state.js';
 import { onAbort, pause } from '../connection/signals.js';
@@ -10,6 +9,7 @@ import { registeredTelemetry } from '../tracing/telemetry.js';
 import { ConsumerSession, connectionLost, type Failures } from './consumer-session.js';
 import { type DeclineCause, DeclineWarning } from './decline-warning.js';
 import { Delivery } from './delivery.js';
+import { describe, failureOf } from './error-text.js';
 import type { FollowedDefinitions } from './followed-definitions.js';
 import type { Job } from './job.js';
 import { JobQueue } from './job-queue.js';
@@ -53,7 +53,6 @@ interface Acknowledgements<Out, In> {
   readonly deliveries: Delivery<Out, In>[];
 }
 
-const ERROR_LENGTH = 512;
 const STOP_POLL_MS = 50;
 
 /** The lifecycle of a consumer, for both `run()` and the loop: it follows the leader, runs handlers, and stops. */
@@ -322,7 +321,7 @@ export class Worker<Out, In> {
       job.release();
     } else {
       // If this fails, the event is redelivered anyway.
-      job.refuse({ error: describe(error) }).catch(() => undefined);
+      job.refuse(failureOf(error)).catch(() => undefined);
     }
   }
 
@@ -339,17 +338,4 @@ export class Worker<Out, In> {
 function isCancellation(error: unknown, causesLeft = 3): boolean {
   if (error instanceof FlotillaError && error.code === 'CANCELLED') return true;
   return error instanceof Error && causesLeft > 0 && isCancellation(error.cause, causesLeft - 1);
-}
-
-/**
- * Describes a value that a handler threw, which can be of any type. Causes are included, because a message such as
- * "fetch failed" explains nothing.
- */
-function describe(error: unknown, causesLeft = 3): string {
-  const message: unknown = error instanceof Error ? error.message || error.name : error;
-  const text = typeof message === 'string' ? message : inspect(message);
-  const first: unknown = error instanceof AggregateError ? error.errors[0] : undefined;
-  const cause = error instanceof Error ? (error.cause ?? first) : undefined;
-  const detail = cause instanceof Error && causesLeft > 0 ? describe(cause, causesLeft - 1) : '';
-  return shorten(text.includes(detail) ? text : `${text}: ${detail}`, ERROR_LENGTH);
 }

@@ -312,7 +312,15 @@ export const JOBS = object({ jobs: listOf(JOB) });
 const JOB_DETAILS = { ...JOB_WAIT, copyId: text("the id of a parked job's copy, which selects it for a replay") };
 export const JOB_INFO = object({ ...JOB_KEYS, state: JOB_STATE }, JOB_DETAILS);
 export const WAITING_JOBS = object({ jobs: listOf(JOB_INFO) });
-export const EVENT_JOBS = object({ jobs: listOf(object({ group: TEXT, ...JOB_KEYS, state: JOB_STATE }, JOB_DETAILS)) });
+const JOB_FAILURE = object({
+  attempt: COUNT,
+  at: TIME,
+  consumer: TEXT,
+  error: text('the message, and then the stack trace, up to 2 KiB in all'),
+});
+const SINGLE_JOB_KEYS = { ...JOB_KEYS, state: JOB_STATE, failures: listOf(JOB_FAILURE) };
+export const SINGLE_JOB = object(SINGLE_JOB_KEYS, JOB_DETAILS);
+export const EVENT_JOBS = object({ jobs: listOf(object({ group: TEXT, ...SINGLE_JOB_KEYS }, JOB_DETAILS)) });
 export const JOB_RESULT = object({ state: JOB_STATE }, { events: listOf(EVENT) });
 export const CANCELLATION = object({ state: JOB_STATE });
 export const CHANGED_JOBS = object({ count: COUNT });

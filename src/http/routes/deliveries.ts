@@ -23,7 +23,8 @@ export const ANSWERS = {
         properties: {
           deliveryId: DELIVERY_ID,
           afterMs: { type: 'integer', minimum: 0 },
-          error: { type: 'string', description: 'shown to operators, and recorded if the event is parked' },
+          error: { type: 'string', description: "the error's message, which is listed in the job's failures" },
+          stack: { type: 'string', description: "the error's stack trace" },
         },
         required: ['deliveryId'],
       },
@@ -70,7 +71,12 @@ export function settlementOf({
   extend: extended = [],
 }: ValueOf<typeof ANSWERS>): Omit<Settlement, 'batch'> {
   const refused = [
-    ...retry.map(({ deliveryId: id, afterMs: retryMs, error }) => ({ id, retryMs, ...(error && { error }) })),
+    ...retry.map(({ deliveryId: id, afterMs: retryMs, error, stack }) => ({
+      id,
+      retryMs,
+      ...(error && { error }),
+      ...(stack && { stack }),
+    })),
     ...postpone.map(({ deliveryId: id, afterMs: retryMs }) => ({ id, retryMs, isPostponed: true })),
     ...release.map((id) => ({ id, retryMs: 0, isReleased: true })),
     ...park.map(({ deliveryId: id, reason: parkedFor }) => ({ id, parkedFor })),

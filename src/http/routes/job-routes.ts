@@ -2,7 +2,7 @@ import { LIMITS } from '../../base/index.js';
 import { eventToJson } from '../../codecs/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Service } from '../../service/index.js';
-import type { Job, JobInfo } from '../../stream/index.js';
+import type { Job, JobDetails, JobInfo } from '../../stream/index.js';
 import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import { apiRoute } from './api-route.js';
@@ -80,8 +80,8 @@ export function singleJobRoutes({ groups: { jobs, waits } }: Service): Route[] {
       'GET',
       `${JOBS}/{id}`,
       OPERATIONS.getJob,
-      { summary: "Get the state of any job by its event's id", response: responses.JOB_INFO },
-      async ({ caller, names }) => infoToJson(await jobs.get(caller, names)),
+      { summary: "Get the state and the failures of any job by its event's id", response: responses.SINGLE_JOB },
+      async ({ caller, names }) => detailsToJson(await jobs.get(caller, names)),
     ),
     resultRoute(waits),
     apiRoute(
@@ -111,7 +111,7 @@ export function singleJobRoutes({ groups: { jobs, waits } }: Service): Route[] {
       OPERATIONS.getJob,
       { id: 'listEventJobs', summary: "List an event's job in each consumer group", response: responses.EVENT_JOBS },
       async ({ caller, names }) => ({
-        jobs: (await jobs.ofEvent(caller, names)).map(({ group, ...job }) => ({ group, ...infoToJson(job) })),
+        jobs: (await jobs.ofEvent(caller, names)).map(({ group, ...job }) => ({ group, ...detailsToJson(job) })),
       }),
     ),
   ];
@@ -141,6 +141,19 @@ function infoToJson(job: JobInfo): Json<typeof responses.JOB_INFO> {
   const nextTry = nextTryMs > 0 ? new Date(nextTryMs).toISOString() : undefined;
   const details = { nextTry, reason, copyId };
   return jsonOf(responses.JOB_INFO, { id, namespace, type, state, attempt, lastError, consumer, ...details });
+}
+
+/** A leader of the previous release sends no failures. */
+function detailsToJson({ failures = [], ...job }: JobDetails): Json<typeof responses.SINGLE_JOB> {
+  return jsonOf(responses.SINGLE_JOB, {
+    ...infoToJson(job),
+    failures: failures.map(({ attempt, atMs, consumer, error }) => ({
+      attempt,
+      at: new Date(atMs).toISOString(),
+      consumer,
+      error,
+    })),
+  });
 }
 
 function jobToJson(job: Job): Json<typeof responses.JOB> {

@@ -1,7 +1,7 @@
 import { FlotillaError, invalidArgument, type JobState, LIMITS } from '../../base/index.js';
 import { type EventId, parseEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
-import type { Job, JobInfo } from '../../stream/index.js';
+import type { Job, JobDetails, JobInfo } from '../../stream/index.js';
 import { namespacesFor, uncounted } from '../context/authorize.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { countOf } from '../read/read-request.js';
@@ -28,7 +28,7 @@ export interface CancelRequest extends JobRequest {
   readonly metadata?: ReadonlyMap<string, string>;
 }
 
-export interface EventJob extends JobInfo {
+export interface EventJob extends JobDetails {
   readonly group: string;
 }
 
@@ -41,7 +41,7 @@ export class JobUseCases {
   /** Parks the selected events if they are retrying or declined, and returns their number. */
   readonly park: Call<JobSelection, number>;
   /** Rejects with the same NOT_FOUND whether the job does not exist or is hidden from the caller, as does `cancel`. */
-  readonly get: Call<JobRequest, JobInfo>;
+  readonly get: Call<JobRequest, JobDetails>;
   readonly cancel: Call<CancelRequest, JobState>;
   /** Lists the oldest jobs that have not been delivered yet. */
   readonly waiting: Call<JobsRequest, readonly JobInfo[]>;
@@ -61,8 +61,8 @@ export class JobUseCases {
       return context.stream.consumers.parkNow(name, idsOf(ids), visibleTo(context, name));
     });
     this.get = dispatcher.register(OPERATIONS.getJob, async (context, request: JobRequest) => {
-      const [{ name, id }, { single }] = [request, context.stream.consumers];
-      return (await single.get(name, parseEventId(id, 'id'), visibleTo(context, name))) ?? unknownJob(request);
+      const { name, id } = request;
+      return (await detailsOf(context, name, parseEventId(id, 'id'), visibleTo(context, name))) ?? unknownJob(request);
     });
     this.cancel = dispatcher.register(OPERATIONS.cancelJob, async (context, request: CancelRequest) => {
       const [{ name, id, metadata }, { single }] = [request, context.stream.consumers];
@@ -85,6 +85,17 @@ function unknownJob({ name, id }: JobRequest): never {
   );
 }
 
+/** The failures are looked up only for a job that the caller may see. */
+async function detailsOf(
+  { stream: { consumers } }: Pick<StreamContext, 'stream'>,
+  name: string,
+  id: EventId,
+  isVisible: (event: { readonly namespace: string }) => boolean,
+): Promise<JobDetails | undefined> {
+  const job = await consumers.single.get(name, id, isVisible);
+  return job && { ...job, failures: await consumers.failures.of(name, id.counter) };
+}
+
 async function jobsOfEvent(
   { stream, streamName, caller }: StreamContext,
   request: Omit<JobRequest, 'name'>,
@@ -96,7 +107,7 @@ async function jobsOfEvent(
     if (stream.slices.isDue) await stream.slices.next();
     if (!isListedFor(caller, streamName, group) || stream.state.groups.get(name) === undefined) continue;
     const scope = namespacesFor(uncounted(caller), 'read', streamName, webhook === undefined ? name : undefined);
-    const job = await stream.consumers.single.get(name, id, ({ namespace }) => scope?.matches(namespace) ?? true);
+    const job = await detailsOf({ stream }, name, id, ({ namespace }) => scope?.matches(namespace) ?? true);
     if (job !== undefined) jobs.push({ group: name, ...job });
   }
   return jobs;

@@ -23,6 +23,7 @@ import { type AggregateSnapshot, encodeAggregateSnapshot } from './aggregate-sna
 import { type ChannelChange, encodeChannelChange } from './channels.js';
 import { encodeGroupChange, type GroupChange } from './consumers/group-records.js';
 import { groupKey } from './consumers/group-state.js';
+import { encodeFailuresRecord, type FailedJob, type FailuresHeader } from './consumers/job-failures.js';
 import type { Definition } from './definitions.js';
 import type { ErasureCommand } from './erasures.js';
 import type { ProposedImportStep } from './imports.js';
@@ -311,11 +312,19 @@ export interface GroupCommand extends Command {
   readonly payload: Uint8Array;
 }
 
+export interface FailuresCommand extends Command {
+  readonly kind: 'job-failures';
+  /** The index of the last erasure record when the jobs failed. The errors could quote the events of a later one. */
+  readonly erasureIndex: number;
+  readonly payload: Uint8Array;
+}
+
 /** A command for a stream's Raft group. */
 export type StreamCommand =
   | AppendCommand
   | OpenCommand
   | GroupCommand
+  | FailuresCommand
   | ChangeSettingsCommand
   | LogBeginCommand
   | SnapshotCommand
@@ -388,6 +397,16 @@ function bytesOf({ byteLength }: Uint8Array = NO_EVENTS.body): number {
 export function groupCommand(actor: ActorId, change: GroupChange): GroupCommand {
   const mayAddJobs = 'position' in change || 'settings' in change || 'ledger' in change;
   return { ...stateCommand('group', actor, encodeGroupChange(change)), key: groupKey(change.name), mayAddJobs };
+}
+
+export function failuresCommand(
+  actor: ActorId,
+  header: FailuresHeader,
+  jobs: readonly FailedJob[],
+  erasureIndex: number,
+): FailuresCommand {
+  const command = stateCommand('job-failures', actor, encodeFailuresRecord(header, jobs));
+  return { ...command, isUnconditional: false, erasureIndex };
 }
 
 /** Creates or deletes a channel. */

@@ -10,6 +10,7 @@ export * from './consumers/counter-tree.js';
 export * from './consumers/filter-ledger.js';
 export * from './consumers/group-records.js';
 export * from './consumers/group-state.js';
+export * from './consumers/job-failures.js';
 export * from './consumers/namespace-cursors.js';
 export type { RateUsage, Starts } from './consumers/rate-usage.js';
 export * from './consumers/webhooks.js';

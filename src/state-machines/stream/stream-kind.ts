@@ -102,6 +102,8 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
       return this.snapshots.decide(command, machine.settings, machine.snapshotLedger, this.lastErasure(machine) > 0);
     if (command.kind === 'log-begin') return this.removals.decide(command, this.term);
     if (command.kind === 'erasure') return this.decideErasure(command, machine);
+    if (command.kind === 'job-failures' && command.erasureIndex !== this.lastErasure(machine))
+      return reject('NOT_READY', 'the errors of jobs were not stored, because events have been erased since');
     if (command.kind === 'tag-links')
       return this.links.decide(command, machine.links?.index ?? 0, this.lastErasure(machine));
     if (command.kind !== 'events')

@@ -35,6 +35,7 @@ import {
 import { ConsumerGroups } from './consumers/consumer-groups.js';
 import { decodeGroupChange, decodeProgress, type GroupProgress } from './consumers/group-records.js';
 import type { ConsumerGroup } from './consumers/group-state.js';
+import { failuresHeaderOf } from './consumers/job-failures.js';
 import { type Definition, decodeDefinitions, mergedDefinitions } from './definitions.js';
 import { decodeErasure } from './erasures.js';
 import { importsAfter, type NamedImport } from './imports.js';
@@ -442,16 +443,7 @@ export class StreamMachine implements StateMachine {
         this.selectRules(record);
         return;
       case 'events':
-        this.changeSchedule(record);
-        this.state.imports = importsAfter(this.state.imports, record);
-        this.state.recurring &&= recurringAfterRuns(this.state.recurring, record);
-        for (const header of stampedBatches(payload)) (this.legacy ?? this.table).appended(header, record, producersMs);
-        for (const key of keysIn(payload)) {
-          this.recentKeys ??= new RecentKeys(index);
-          this.recentKeys.add(key, record, producersMs);
-        }
-        if (!this.groups.isUntouched || this.state.projections !== undefined)
-          for (const progress of progressIn(payload)) this.progress(decodeProgress(progress), firstCounter, sha256);
+        this.applyEvents(record, producersMs, sha256);
         return;
       case 'group':
         this.changeGroup(record, sha256);
@@ -470,6 +462,9 @@ export class StreamMachine implements StateMachine {
         return;
       case 'ancestry':
         this.state.ancestry = this.state.ancestry.after(record);
+        return;
+      case 'job-failures':
+        this.groups.noteFailures(failuresHeaderOf(payload));
         return;
       case 'aggregate-snapshot':
         return;
@@ -497,6 +492,20 @@ export class StreamMachine implements StateMachine {
         // The compiler checks that every stream record kind has a case. A missing one would otherwise go unnoticed.
         throw new AssertionFailure(`unexpected ${kind satisfies ClusterRecordKind} record in a stream's log`);
     }
+  }
+
+  private applyEvents(record: CommittedRecord, producersMs: number, sha256: Sha256): void {
+    const { index, payload, firstCounter } = record;
+    this.changeSchedule(record);
+    this.state.imports = importsAfter(this.state.imports, record);
+    this.state.recurring &&= recurringAfterRuns(this.state.recurring, record);
+    for (const header of stampedBatches(payload)) (this.legacy ?? this.table).appended(header, record, producersMs);
+    for (const key of keysIn(payload)) {
+      this.recentKeys ??= new RecentKeys(index);
+      this.recentKeys.add(key, record, producersMs);
+    }
+    if (!this.groups.isUntouched || this.state.projections !== undefined)
+      for (const progress of progressIn(payload)) this.progress(decodeProgress(progress), firstCounter, sha256);
   }
 
   private changeSchedule(record: CommittedRecord): void {

@@ -46,6 +46,7 @@ import type { Job } from './base/jobs.js';
 import type { AppendProgress } from './base/progress-committer.js';
 import { type CountedLog, findsMatch } from './base/tally.js';
 import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
+import { JobFailures } from './job-failures.js';
 import { LeaseHolders } from './lease-holders.js';
 import { JobWaiters } from './outcomes/job-waiters.js';
 import { ParkedMoves } from './parked-moves.js';
@@ -89,6 +90,7 @@ export class Consumers {
   readonly unfinished: UnfinishedEvents;
   readonly single: SingleJobs;
   readonly waiters: JobWaiters;
+  readonly failures: JobFailures;
   readonly moves: ParkedMoves;
   readonly holders: LeaseHolders;
   private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun' | 'activeVersion'> & {
@@ -125,6 +127,7 @@ export class Consumers {
     );
     this.unfinished = new UnfinishedEvents(this.log, options.clock);
     this.holders = new LeaseHolders(options.group, this.groups);
+    this.failures = new JobFailures({ ...options, log: this.log });
     this.moves = new ParkedMoves({
       log: this.log,
       clock: options.clock,
@@ -273,6 +276,7 @@ export class Consumers {
       handover: this.handover,
       outcomes: this.waiters.listenerOf(name),
       onAhead: this.running.schedulePositions,
+      onFailed: (group, failure) => this.failures.add(group, failure),
       onStopped: () => this.running.all.delete(name),
     });
     this.groups.set(name, local);

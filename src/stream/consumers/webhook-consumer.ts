@@ -142,7 +142,8 @@ export class WebhookConsumer {
   private nackFor(attempt: WebhookAttempt, retryAfterMs: number, { pausedFor }: AttemptReport): Omit<Nack, 'id'> {
     const { group, random } = this.options;
     const { settings } = group;
-    if (pausedFor === undefined && attempt.attempt >= settings.maxDeliveries) return { parkedFor: reasonFor(attempt) };
+    if (pausedFor === undefined && attempt.attempt >= settings.maxDeliveries)
+      return { parkedFor: reasonFor(attempt), error: outcomeOf(attempt) };
     const backoffMs = Math.min(settings.backoffMaxMs, settings.backoffMs * 2 ** (attempt.attempt - 1));
     // Jitter keeps deliveries that failed together from being retried together.
     const pauseMs = Math.max(retryAfterMs, backoffMs * (0.75 + random() / 2));

@@ -36,6 +36,7 @@ import {
   isPurgedSnapshot,
   purgedRecurringChange,
   purgedReport,
+  withoutFailures,
   withoutLinksOf,
 } from '../../state-machines/stream/index.js';
 import type { RecordPurge } from '../base/ports.js';
@@ -94,6 +95,8 @@ export function* purgingRecord(record: LogRecord, erased: Erased): Work<LogRecor
     return isPurgedSnapshot(payload)
       ? record
       : withPurgedPayload(record, [new Uint8Array(payload.byteLength)], through);
+  const emptied = kind === 'job-failures' ? withoutFailures(payload) : undefined;
+  if (emptied !== undefined) return withPurgedPayload(record, [emptied], through);
   const links = kind === 'tag-links' ? withoutLinksOf(payload, counters) : undefined;
   if (links !== undefined) return withPurgedPayload(record, [links], through);
   const change = kind === 'recurring' && recurring?.has(index) ? purgedRecurringChange(payload) : undefined;

@@ -14,7 +14,7 @@ const QUOTING_FIELDS = (['reports', 'deferred'] satisfies (keyof GroupProgress)[
  */
 export function mayQuoteEvents({ kind, payload, purgedBy }: LogRecord): boolean {
   if (purgedBy !== undefined || kind === 'aggregate-snapshot' || kind === 'attributed-snapshot') return true;
-  if (kind !== 'events') return false;
+  if (kind !== 'events') return kind === 'job-failures';
   return progressIn(payload).some((body) => {
     if (!hasQuotingField(body)) return false;
     try {

@@ -4,6 +4,7 @@ import type { FlotillaClient } from '../../../src/client/index.js';
 import { consoleFixture } from '../../support/browser/console-fixture.js';
 import { MARKUP, PHONE } from '../../support/browser/tab.js';
 import { until } from '../../support/until.js';
+import { startWorker } from '../workers/jobs.js';
 
 const HOUR_MS = 3_600_000;
 const SMALL_BUTTONS = `[...document.querySelectorAll('button, .button')]
@@ -123,6 +124,29 @@ describe('jobs that change while the console shows them', () => {
     await tab.sees(/Events\s+1\s+including erased events/);
     await tab.button('Dismiss').click();
     await tab.page.getByText('café').waitFor({ state: 'detached' });
+  });
+
+  it("lists a job's failures after a restart, and shows a dropped job as cancelled", async () => {
+    const { client, group, id } = await withJob('failed');
+    const brokenHandler = (): never => {
+      throw new Error(`no font ${MARKUP}`);
+    };
+    const stop = startWorker(group, brokenHandler, { consumerName: 'ocr-1' });
+    await until('the job has failed', async () => (await group.job(id)).failures.length > 0);
+    await stop();
+    await parkNext(client, 'unreadable');
+    await until('both failures are stored', async () => (await group.job(id)).failures.length === 2);
+    await cluster().node(1).close();
+    await cluster().start();
+    await using tab = await open(`#/streams/failed/events?event=${id}`);
+    const card = tab.card('Job of ocr');
+    await tab.sees(/Attempt 1 on ocr-1.*no font.*Attempt \d on.*unreadable/s, card);
+    await tab.sees(`no font ${MARKUP}`, card);
+    await card.getByText('Details').click();
+    await tab.sees('brokenHandler', card);
+    await tab.checkAccessibility();
+    await group.dropParked();
+    await tab.sees('Cancelled', card);
   });
 
   it('cancels a scheduled job', async () => {

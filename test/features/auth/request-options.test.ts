@@ -241,3 +241,25 @@ test('a status request with local_only counts against the rate limit', async (co
   await client.unary('getStatus', { localOnly: true });
   await assert.rejects(client.unary('getStatus', { localOnly: true }), { code: 'TOO_MANY_REQUESTS' });
 });
+
+test("a key that is limited to one namespace learns nothing about other jobs' failures", async () => {
+  const { admin, clientWith } = await newStream('failures');
+  const limited = await clientWith({ actions: ['read'], namespaces: ['/jobs/own'] });
+  const own = await admin.produce({ namespace: '/jobs/own' });
+  const other = await admin.produce({ namespace: '/jobs/other' });
+  const group = admin.group('ocr', { glob: '/jobs/*' });
+  for await (const delivery of group.deliveries()) {
+    await delivery.park(`cannot read ${delivery.event.namespace}`);
+    if ((await group.info()).parked === 2) break;
+  }
+  await assert.rejects(limited.group('ocr').job(other.id), DENIED);
+  // The parked job stays in the consumer group, although the filter no longer selects it.
+  await admin.group('ocr', { glob: '/jobs/own' }).setFilter();
+  assert.equal((await group.job(other.id)).failures.length, 1);
+  const { failures } = await limited.group('ocr').job(own.id);
+  assert.deepEqual(
+    failures.map(({ error }) => error),
+    ['cannot read /jobs/own'],
+  );
+  await assert.rejects(limited.group('ocr').job(other.id), { code: 'NOT_FOUND', message: /has no job/ });
+});

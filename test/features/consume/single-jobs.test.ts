@@ -52,7 +52,7 @@ test(
     );
     await reaches(group, { inFlight: 1 });
     const running = { id, namespace: '/documents/1', type: '', attempt: 1, lastError: '', consumer: 'ocr-1' };
-    assert.deepEqual(await group.job(id), { ...running, state: 'running' });
+    assert.deepEqual(await group.job(id), { ...running, state: 'running', failures: [] });
     assert.deepEqual([await group.cancel(id), await group.cancel(id)], ['cancelled', 'cancelled']);
     await stop();
     assert.deepEqual(reasons, ['JOB_CANCELLED', 'rejected']);

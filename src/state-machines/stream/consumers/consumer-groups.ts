@@ -37,6 +37,7 @@ import {
   settledThrough,
   type WebhookGroup,
 } from './group-state.js';
+import type { FailuresHeader } from './job-failures.js';
 import { hashedCursors, hasNames, movedCursors, type NamespaceCursor } from './namespace-cursors.js';
 import { usageAfter } from './rate-usage.js';
 import { afterDepartures, withoutScheduledCancelled, withScheduledCancelled } from './scheduled-cancellations.js';
@@ -249,6 +250,13 @@ export class ConsumerGroups {
     if (group === undefined || responded === undefined) return;
     const responseReach = Math.max(group.responseReach ?? 0, ...responded.jobs.map((job) => firstCounter - job));
     this.groups.set(groupKey(name), { ...group, responseReach });
+  }
+
+  /** Applies a `job-failures` record. */
+  noteFailures({ group: key, generation }: FailuresHeader): void {
+    const group = this.groups.get(key);
+    if (group?.generation === generation && group.failuresSince === undefined)
+      this.groups.set(key, { ...group, failuresSince: generation });
   }
 
   /** Returns a lookup of the generations in which a scheduled job is cancelled. */

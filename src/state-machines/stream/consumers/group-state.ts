@@ -126,6 +126,8 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly dropped?: readonly CounterRange[];
   /** The ledger as it was before each of the latest drops of missed events. */
   readonly droppedMissed?: readonly FilterLedger[];
+  /** The first generation with stored failures. Earlier ones belong to a deleted consumer group of this name. */
+  readonly failuresSince?: number;
   readonly workers?: readonly RecordedWorker[];
 }
 

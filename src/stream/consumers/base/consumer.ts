@@ -95,6 +95,7 @@ export interface Nack {
   readonly parkedFor?: string | undefined;
   /** Why the attempt failed. */
   readonly error?: string | undefined;
+  readonly stack?: string | undefined;
   /** Whether the event is returned without counting the delivery as an attempt. */
   readonly isReleased?: boolean | undefined;
   /**

@@ -1,5 +1,6 @@
 import type { JobReason, JobState, LISTED_JOB_STATES } from '../../../base/index.js';
 import { type EventId, formatEventId } from '../../../event/index.js';
+import type { JobFailure } from '../../../state-machines/stream/index.js';
 import type { OpenEvent } from './open-event.js';
 
 /**
@@ -17,8 +18,8 @@ export interface Job {
   /** The number of the running attempt, or of the next one. */
   readonly attempt: number;
   /**
-   * The error of the last attempt. Errors are not replicated, because they can contain personal data, so after a
-   * failover or an erasure there is none until the next attempt.
+   * The error of the last attempt. It is only in the leader's memory, so after a failover or an erasure there is none
+   * until the next attempt.
    */
   readonly lastError: string;
   /** The end of the backoff in Unix milliseconds, or 0. */
@@ -40,6 +41,10 @@ export interface JobInfo extends Omit<Job, 'state' | 'key' | 'behind' | 'behindC
   readonly state: JobState;
   /** The id of a parked job's copy. */
   readonly copyId?: string;
+}
+
+export interface JobDetails extends JobInfo {
+  readonly failures: readonly JobFailure[];
 }
 
 /** Returns a predicate that selects jobs by event id. If `ids` is undefined, it selects all jobs. */

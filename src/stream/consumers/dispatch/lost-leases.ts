@@ -4,7 +4,7 @@ import { type DeliveryLeases, leaseOf } from './leases.js';
 
 export type LossCause = 'timeout' | 'disconnect';
 
-const LOSS_ERRORS: Readonly<Record<LossCause, string>> = {
+export const LOSS_ERRORS: Readonly<Record<LossCause, string>> = {
   timeout: 'the consumer did not respond within the acknowledgement timeout',
   disconnect: 'the consumer crashed or disconnected',
 };

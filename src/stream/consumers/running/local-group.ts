@@ -13,6 +13,7 @@ import { firstOf } from '../../base/stream-group.js';
 import type { StreamOptions } from '../../context/stream-options.js';
 import { Backlog } from '../backlog/backlog.js';
 import { SkipCount } from '../backlog/skip-count.js';
+import type { FailureReport } from '../base/failure-report.js';
 import { GroupShare } from '../base/group-share.js';
 import type { AppendProgress } from '../base/progress-committer.js';
 import type { CountedLog } from '../base/tally.js';
@@ -33,6 +34,7 @@ export interface LocalGroupOptions
   readonly outcomes: RunnerOptions['outcomes'];
   /** When this node last became the leader, on the monotonic clock. */
   readonly electedMs: () => number;
+  readonly onFailed: (group: ConsumerGroup, failure: FailureReport) => void;
   readonly onStopped: () => void;
 }
 
@@ -253,6 +255,7 @@ export class LocalGroup {
       memory: new GroupShare(state.webhook === undefined ? budget.groupMemory : budget.webhookMemory),
       cancelling: () => this.cancelling,
       outcomes: this.options.outcomes,
+      onFailed: (failure) => this.options.onFailed(state, failure),
       rateWindow: (current) => this.rateWindowOf(current),
       onStopped: () => {
         this.running = undefined;

@@ -54,6 +54,7 @@ export interface RunnerOptions extends SourceOptions {
   /** While it is active, nothing is delivered. */
   readonly handover: { readonly isActive: boolean };
   readonly cancelling: SettlementsOptions['cancelling'];
+  readonly onFailed: SettlementsOptions['onFailed'];
   /** The window outlives the runner, so that a reset or a time without consumers allows no extra deliveries. */
   readonly rateWindow: (group: ConsumerGroup) => RateWindow;
   /** Called once when the runner stops for any reason. A consumer that joins later needs a new runner. */
@@ -143,6 +144,7 @@ export class Runner {
       space: this.space,
       groupName: group.name,
       cancelling: options.cancelling,
+      onFailed: options.onFailed,
       clock,
       leases,
       workingSet: this.workingSet,

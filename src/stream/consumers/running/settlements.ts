@@ -5,6 +5,7 @@ import type { AttemptReport } from '../../../state-machines/stream/index.js';
 import type { StreamGroup } from '../../base/stream-group.js';
 import { shortReason } from '../../base/system-copy.js';
 import { type ConsumerState, ExpiredDeliveries, type Nack, type Settlement } from '../base/consumer.js';
+import type { FailureReport } from '../base/failure-report.js';
 import type { OpenEvent } from '../base/open-event.js';
 import { parkedCopy } from '../base/parked.js';
 import { NO_CHANGES, type ProgressCommitter } from '../base/progress-committer.js';
@@ -12,7 +13,7 @@ import { suggestsRefusedAppend } from '../base/reported-errors.js';
 import type { SpacePause } from '../base/space-pause.js';
 import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
 import { type DeliveryLeases, leaseOf } from '../dispatch/leases.js';
-import { endLostLeases, type LossCause } from '../dispatch/lost-leases.js';
+import { endLostLeases, LOSS_ERRORS, type LossCause } from '../dispatch/lost-leases.js';
 import type { WorkingSet, WorkingSetOptions } from '../reading/working-set.js';
 
 /** The jobs whose cancellation is being committed. They may be neither acknowledged nor parked until that has ended. */
@@ -31,11 +32,13 @@ export interface SettlementsOptions extends Pick<WorkingSetOptions, 'progress' |
   readonly leases: DeliveryLeases;
   readonly workingSet: WorkingSet;
   readonly cancelling: () => Cancelling | undefined;
+  readonly onFailed: (failure: FailureReport) => void;
 }
 
 /** Finding expired leases scans all of them, so the minimum time between scans grows with their number. */
 const EXPIRY_PAUSE_MS_PER_LEASE = 0.005;
 const OVERLOAD_RETRY_MS = 100;
+const NO_ERROR = 'the consumer returned the job without an error';
 
 /** Decides and commits the outcome of each delivery, whether its consumer responds, times out or leaves. */
 export class Settlements {
@@ -296,6 +299,8 @@ export class Settlements {
     if (refusal.isPostponed === true) return await this.retry(open, refusal.retryMs ?? backoffMs, undefined, true);
     if (refusal.parkedFor === undefined && (this.isExcused(open) || this.pausesForAppend(open, refusal)))
       return this.workingSet.redeliverAfter(refusal.retryMs ?? (this.options.space.reason ? 0 : backoffMs), open);
+    const message = refusal.error || refusal.parkedFor || NO_ERROR;
+    if (!open.isErased) this.options.onFailed({ ...attemptOf(open, member), message, stack: refusal.stack });
     history.failures++;
     if (refusal.error !== undefined) history.lastError = shortReason(refusal.error);
     if (refusal.parkedFor !== undefined || (history.failures >= maxDeliveries && report?.pausedFor === undefined))
@@ -326,7 +331,10 @@ export class Settlements {
     for (const open of held)
       if (this.isExcused(open)) void this.nack(open, { id: this.leases.idOf(open), isReleased: true });
     if (lost.length === 0) return;
+    const attempts = new Map(lost.map((open) => [open, attemptOf(open, leaseOf(open).member)]));
     const charged = endLostLeases(this.leases, lost, cause);
+    for (const [open, attempt] of attempts)
+      if (charged.has(open) && !open.isErased) this.options.onFailed({ ...attempt, message: LOSS_ERRORS[cause] });
     this.dispatcher.limiter?.started(lost);
     for (const open of lost) {
       const { failures, parkingReason } = open.requireHistory();
@@ -367,6 +375,11 @@ export class Settlements {
     // A lease does not end while its acknowledgement is being committed.
     this.renew(ending.filter(({ state }) => state === 'settling'));
   }
+}
+
+/** Call before the failure is counted. */
+function attemptOf({ jobCounter, attempt }: OpenEvent, { port }: ConsumerState): Omit<FailureReport, 'message'> {
+  return { job: jobCounter, attempt, consumer: port.name || port.address };
 }
 
 /** A settlement with a batch is atomic. */

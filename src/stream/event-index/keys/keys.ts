@@ -15,7 +15,7 @@ export const KEY_KINDS = {
   /** Scheduled events, by delivery time and by counter. See schedule-keys.ts. */
   dueTime: 3,
   scheduledId: 4,
-  /** Aggregate snapshots, keyed by a hash instead of a counter. */
+  /** Aggregate snapshots, keyed by a hash instead of a counter, and the failures of jobs. See failure-keys.ts. */
   snapshot: 5,
   /** The hash of an idempotency key. */
   idempotency: 6,

@@ -3,7 +3,8 @@ import { type ActorId, actorId, type CounterSet, type LogIndex, logIndex } from 
 import type { EventRow, LogTail } from '../../../codecs/index.js';
 import { ANY_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
 import type { Redaction } from '../../../raft-group/index.js';
-import type { AggregateSnapshot } from '../../../state-machines/stream/index.js';
+import type { AggregateSnapshot, StoredFailure } from '../../../state-machines/stream/index.js';
+import { indexedFailures } from '../keys/failure-keys.js';
 import { recordWithKey } from '../keys/idempotency-keys.js';
 import type { Posting, Span } from '../keys/posting.js';
 import { type SchedulePage, type ScheduleQuery, type Seeker, schedulePage } from '../keys/schedule-keys.js';
@@ -133,6 +134,12 @@ export class IndexView {
   ): Promise<AggregateSnapshot | number | undefined> {
     const from = Math.max(span.from, this.erasedThrough);
     return from > span.to ? undefined : await newestSnapshot(this.tree, key, { from, to: span.to }, firstCounter);
+  }
+
+  /** Skips the failures from before an erasure, because their errors may quote its events. */
+  async failures(group: string, job: number, span: Span): Promise<StoredFailure[]> {
+    const from = Math.max(span.from, this.erasedThrough);
+    return from > span.to ? [] : await indexedFailures(this.tree.parts, group, job, { from, to: span.to });
   }
 
   /** An idempotency key outlives the erasure of its events, so that a retry cannot restore them. */

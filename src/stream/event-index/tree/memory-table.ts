@@ -1,5 +1,6 @@
 import { assert, ByteSink, ByteSource, uint32At, type Work } from '../../../base/index.js';
 import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../../codecs/index.js';
+import { addFailureKeys } from '../keys/failure-keys.js';
 import { addIdempotencyKeys } from '../keys/idempotency-keys.js';
 import { UNLISTED_TAGS } from '../keys/keys.js';
 import { addingLinkKeys, type LinkedEvents } from '../keys/link-keys.js';
@@ -95,6 +96,7 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory
       for (const { recordBytes } of linked) this.logBytes += recordBytes;
     }
     addSnapshotKey(record, this);
+    addFailureKeys(record, this);
     addIdempotencyKeys(record, this);
     for (const key of scheduleKeysOf(record)) {
       // The key holds all the information, so the posting only names the record.

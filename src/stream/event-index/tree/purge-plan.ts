@@ -23,7 +23,7 @@ const SNAPSHOTS = String.fromCharCode(KEY_KINDS.snapshot);
 /** Finds the files of a run that hold erased data. It reads only the run, because the log is already purged. */
 export class PurgePlan {
   readonly rewritten = new Set<RunFile>();
-  /** The files that hold nothing but outdated aggregate snapshots. */
+  /** The files that hold nothing but outdated aggregate snapshots and failures of jobs. */
   readonly dropped = new Set<RunFile>();
   /** The postings up to this log index are removed too. All their files are in `rewritten`. */
   removedThrough = 0;

@@ -1,0 +1,26 @@
+import { inspect } from 'node:util';
+import { LIMITS } from '../../base/index.js';
+import { shorten } from '../../event/index.js';
+
+const ERROR_LENGTH = 512;
+const FRAME = /^\s+at /;
+
+/**
+ * Describes a value that a handler threw, which can be of any type. Causes are included, because a message such as
+ * "fetch failed" explains nothing.
+ */
+export function describe(error: unknown, length = ERROR_LENGTH, causesLeft = 3): string {
+  const message: unknown = error instanceof Error ? error.message || error.name : error;
+  const text = typeof message === 'string' ? message : inspect(message);
+  const first: unknown = error instanceof AggregateError ? error.errors[0] : undefined;
+  const cause = error instanceof Error ? (error.cause ?? first) : undefined;
+  const detail = cause instanceof Error && causesLeft > 0 ? describe(cause, length, causesLeft - 1) : '';
+  return shorten(text.includes(detail) ? text : `${text}: ${detail}`, length);
+}
+
+/** The message of a failed attempt, and the frames of its stack trace. The trace's first lines repeat the message. */
+export function failureOf(error: unknown): { readonly error: string; readonly stack: string } {
+  const lines = error instanceof Error && typeof error.stack === 'string' ? error.stack.split('\n') : [];
+  const frames = lines.filter((line) => FRAME.test(line)).join('\n');
+  return { error: describe(error, LIMITS.jobErrorBytes), stack: shorten(frames, LIMITS.jobErrorBytes) };
+}
