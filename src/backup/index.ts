@@ -9,4 +9,4 @@ export type { BackedUpRun, BackedUpStream } from './model/backed-up-stream.js';
 export { type BackupGap, checkpointNotesOf, gapOf } from './model/chunk-builder.js';
 export { mayHoldErased, purgeCheckpoint, purgingChunk } from './model/chunk-purge.js';
 export { initialCheckpoint } from './model/chunks.js';
-export { lastSearchedBy, lastShared, type Removal, sharedRemoval } from './model/lineage.js';
+export { lastSearchedBy, lastShared, sharedRemoval } from './model/lineage.js';

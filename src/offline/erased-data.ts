@@ -1,6 +1,6 @@
-import { CounterSet, logIndex } from '../base/index.js';
+import { logIndex } from '../base/index.js';
 import type { LogRecord } from '../codecs/index.js';
-import { decodeErasure, type Erased, type ErasurePart, recurringRecordsOf } from '../state-machines/stream/index.js';
+import { decodeErasure, type Erased, type ErasurePart, Removal } from '../state-machines/stream/index.js';
 
 /**
  * Collects the erasures in the given records. Unlike a replica, it does not count expired events as erased, because a
@@ -14,6 +14,5 @@ export async function erasedBy(records: AsyncIterable<LogRecord>): Promise<Erase
     parts.push(decodeErasure(payload));
     through = index;
   }
-  const counters = CounterSet.union(parts.map((part) => part.counters));
-  return through === 0 ? undefined : { through, counters, recurring: recurringRecordsOf(parts) };
+  return through === 0 ? undefined : Removal.listedBy(parts).before(through);
 }

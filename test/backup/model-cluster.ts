@@ -13,7 +13,13 @@ import {
 } from '../../src/codecs/index.js';
 import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from '../../src/event/index.js';
 import type { RecordKind } from '../../src/state-machines/index.js';
-import { type Erased, encodeAncestry, erasureCommand, logBeginCommand } from '../../src/state-machines/stream/index.js';
+import {
+  type Erased,
+  encodeAncestry,
+  erasureCommand,
+  logBeginCommand,
+  Removal,
+} from '../../src/state-machines/stream/index.js';
 import { encodeLinks } from '../../src/stream/event-index/links/links.js';
 import { purgeRecord } from '../../src/stream/index.js';
 import { membershipOf, stateAfter } from '../storage/fixture.js';
@@ -40,7 +46,7 @@ export class ModelStream {
   private readonly clock: Clock;
   private forgotten = EMPTY_LOG_TAIL;
   private deletedThrough = 0;
-  private hidden: Erased = { through: logIndex(0), counters: CounterSet.EMPTY };
+  private hidden: Erased = Removal.NONE.before(logIndex(0));
 
   constructor(name: string, incarnation: string, clock: Clock) {
     this.name = name;
@@ -79,7 +85,7 @@ export class ModelStream {
     const part = { previous: hidden.through, counters, firstCounter, ...rest };
     this.seal('erasure', erasureCommand(ACTOR, part, this.tail.index).payload);
     const all = CounterSet.union([hidden.counters, counters, CounterSet.range(1, firstCounter - 1)]);
-    this.hidden = { through: this.tail.index, counters: all };
+    this.hidden = Removal.NONE.with(all).before(this.tail.index);
     return this.tail.index;
   }
 

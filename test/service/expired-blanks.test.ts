@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CounterSet, LIMITS, logIndex } from '../../src/base/index.js';
 import { compileErasureSelector } from '../../src/codecs/index.js';
+import { Removal } from '../../src/state-machines/stream/index.js';
 import { purgeRecord } from '../../src/stream/index.js';
 import { batch, TestCluster } from '../support/fakes/test-cluster.js';
 import { readWith } from './read-fixture.js';
@@ -14,7 +15,7 @@ async function followerWithBlanks(erase: (cluster: TestCluster) => Promise<numbe
   await cluster.advance(500);
   const { disk } = cluster.node(3).storage.group(cluster.stream(3).group.id);
   cluster.crash(3);
-  const erased = { through: logIndex(await erase(cluster)), counters: CounterSet.range(1, 3) };
+  const erased = Removal.NONE.with(CounterSet.range(1, 3)).before(logIndex(await erase(cluster)));
   disk.records = disk.records.map((record) => purgeRecord(record, erased));
   cluster.cut(3);
   cluster.start(3);

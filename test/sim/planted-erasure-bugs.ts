@@ -2,6 +2,7 @@ import { CounterSet } from '../../src/base/index.js';
 import { partsOf, withPurgedPayload } from '../../src/codecs/index.js';
 import { DIGESTS_FLAG } from '../../src/event/index.js';
 import type { PlantedBug } from '../../src/sim/index.js';
+import { Removal } from '../../src/state-machines/stream/index.js';
 import type { LevelStorage } from '../../src/storage/index.js';
 import type { GroupStore } from '../../src/storage/log/group-store.js';
 import { recordPurgeOf } from '../../src/stream/erasure/purged-record.js';
@@ -52,7 +53,7 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
       const purgeLog = purge.purgeLog.bind(purge);
       purge.purgeLog = ({ through, counters }, pacing) => {
         const wider = [...counters.ranges()].map(([first, last]) => CounterSet.range(first, last + 1));
-        return purgeLog(recordPurgeOf({ through, counters: CounterSet.union(wider) }), pacing);
+        return purgeLog(recordPurgeOf(Removal.NONE.with(CounterSet.union(wider)).before(through)), pacing);
       };
     }),
   ),

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CounterSet, counter, finish, logIndex, present } from '../../src/base/index.js';
 import { compileErasureSelector, compressBody, sealRecord } from '../../src/codecs/index.js';
+import { Removal } from '../../src/state-machines/stream/index.js';
 import { BlankCheck } from '../../src/stream/erasure/blank-check.js';
 import { HiddenEvents } from '../../src/stream/erasure/hidden-events.js';
 import { asRestored, findingBlanks, purgeRecord } from '../../src/stream/erasure/purged-record.js';
@@ -21,7 +22,7 @@ async function withErasures() {
     await Promise.all([stream.eraser.erase(request), cluster.advance(100)]);
   }
   const purged = (counters: number[], from = record) =>
-    purgeRecord(from, { through: stream.state.erasureIndex, counters: CounterSet.of(counters) });
+    purgeRecord(from, Removal.NONE.with(CounterSet.of(counters)).before(stream.state.erasureIndex));
   return { group, record, purged };
 }
 

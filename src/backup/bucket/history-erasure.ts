@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { FlotillaError } from '../../base/index.js';
 import type { ObjectStore } from '../../object-store/index.js';
-import type { Removal } from '../model/lineage.js';
+import type { Removal } from '../../state-machines/stream/index.js';
 import { DeltaWriter } from './delta-writer.js';
 import { HistoryObjects } from './history-objects.js';
 import type { StreamState } from './history-state.js';

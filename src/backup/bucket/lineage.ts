@@ -1,6 +1,6 @@
 import { CounterSet, FlotillaError } from '../../base/index.js';
 import type { ObjectStore } from '../../object-store/index.js';
-import { Ancestry, type CounterRange, recurringRecordsOf, without } from '../../state-machines/stream/index.js';
+import { Ancestry, type CounterRange, Removal, without } from '../../state-machines/stream/index.js';
 import type { StreamIdentity } from '../model/backed-up-stream.js';
 import { lastSearchedBy, sharedRemoval } from '../model/lineage.js';
 import { HistoryObjects } from './history-objects.js';
@@ -95,7 +95,7 @@ export function inheritedErasures(stream: StreamState, successor: Pick<HistorySt
     const purged: StoredErasure = { id: 'purged', uploadedMs: 0, ranges: other.purged };
     return [purged, ...pendingErasures(other)].flatMap((erasure) => {
       const { id, uploadedMs, ranges } = erasure;
-      const removal = { counters: counterSetOf(ranges), recurring: recurringRecordsOf([erasure]) };
+      const removal = Removal.listedBy([{ ...erasure, counters: counterSetOf(ranges) }]);
       const shared = sharedRemoval(identityOf(stream), identityOf(other), removal);
       const held = without(without([...shared.counters.ranges()], [beyond]), stream.purged);
       const records = counterSetOf(without([...shared.recurring.ranges()], stream.purgedSchedules ?? []));

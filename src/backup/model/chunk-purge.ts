@@ -12,7 +12,7 @@ export function mayHoldErased(
 ): boolean {
   if (before.index >= through) return false;
   if (mayHoldLinks(links, counters, before.index, tail.index)) return true;
-  if (recurring?.overlaps(before.index + 1, tail.index)) return true;
+  if (recurring.overlaps(before.index + 1, tail.index)) return true;
   return tail.index > purgedThrough || counters.overlaps(before.nextCounter, tail.nextCounter - 1);
 }
 

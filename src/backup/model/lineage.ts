@@ -1,13 +1,7 @@
 /** Decides how far an erasure in one stream applies to another with a common ancestor. */
 import { CounterSet } from '../../base/index.js';
-import { type Erased, type Lineage, sharedThrough } from '../../state-machines/stream/index.js';
+import { type Lineage, Removal, type RemovedSets, sharedThrough } from '../../state-machines/stream/index.js';
 import type { StreamIdentity } from './backed-up-stream.js';
-
-/** The events that an erasure removes, and the indexes of the `recurring` records that lose theirs. */
-export interface Removal {
-  readonly counters: CounterSet;
-  readonly recurring: CounterSet;
-}
 
 /** The counter up to which two streams have the same events. It is 0 for unrelated streams, and infinite for one. */
 export function lastShared(one: StreamIdentity, other: StreamIdentity): number {
@@ -18,12 +12,10 @@ export function lastShared(one: StreamIdentity, other: StreamIdentity): number {
 export function sharedRemoval(
   target: StreamIdentity,
   source: StreamIdentity,
-  { counters, recurring = CounterSet.EMPTY }: Omit<Erased, 'through'>,
+  { counters, recurring }: RemovedSets,
 ): Removal {
-  return {
-    counters: upTo(counters, lastShared(target, source)),
-    recurring: upTo(recurring, sharedThrough(byIndex(target), byIndex(source)) ?? 0),
-  };
+  const lastIndex = sharedThrough(byIndex(target), byIndex(source)) ?? 0;
+  return new Removal(upTo(counters, lastShared(target, source)), upTo(recurring, lastIndex));
 }
 
 /**

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { BackupFolder, backupsIn, lockBackupFolder } from '../../backup/directory/index.js';
-import { ancestorsOf, chooseHistory, eraseInHistory, listHistories, type Removal } from '../../backup/index.js';
+import { ancestorsOf, chooseHistory, eraseInHistory, listHistories } from '../../backup/index.js';
 import { FlotillaError, invalidArgument } from '../../base/index.js';
 import {
   compileErasureSelector,
@@ -11,6 +11,7 @@ import {
 } from '../../codecs/index.js';
 import { checkPatterns, checkSelection, DEFAULT_STREAM, optionOfType, type TermChecks } from '../../event/index.js';
 import { isObjectUrl, type ObjectStore } from '../../object-store/index.js';
+import type { Removal } from '../../state-machines/stream/index.js';
 import { storeAt } from '../restore/restore-histories.js';
 import { isNamed } from '../restore/restore-source.js';
 import { purgeBackup, removeEvents, removeFromAncestor } from './directory-purge.js';
@@ -80,7 +81,7 @@ export async function eraseInBucket(
   for (const { id, stream } of named) {
     const removal = await search.through(stream);
     // Even without matches, a purge completes one that was interrupted before it deleted the replaced objects.
-    if (removal.counters.size + removal.recurring.size > 0 || purges)
+    if (!removal.isEmpty || purges)
       removals.set(id, (removals.get(id) ?? new Map<string, Removal>()).set(stream.incarnation, removal));
   }
   requireAtMost(options.maxEvents, search.counts.events);

@@ -7,10 +7,10 @@ import {
   lockBackupFolder,
   recordsFileName,
 } from '../../backup/directory/index.js';
-import { mayHoldErased, purgeCheckpoint, purgingChunk, type Removal, sharedRemoval } from '../../backup/index.js';
+import { mayHoldErased, purgeCheckpoint, purgingChunk, sharedRemoval } from '../../backup/index.js';
 import { CounterSet, finish, logIndex } from '../../base/index.js';
 import { encodeCheckpoint, type LogRecord, sha256Hex } from '../../codecs/index.js';
-import type { Erased } from '../../state-machines/stream/index.js';
+import type { Erased, Removal } from '../../state-machines/stream/index.js';
 import { replaceFile } from '../../storage/disk/index.js';
 import { countBlanks } from '../../stream/index.js';
 import { erasedBy } from '../erased-data.js';
@@ -48,20 +48,19 @@ export async function purgeBackup(folder: BackupFolder): Promise<number> {
   if (erased === undefined) return 0;
   const removed = await rewriteRuns(folder, erased);
   for (const each of await ancestorFolders(folder)) {
-    const { counters: shared, recurring } = sharedRemoval(each, folder, erased);
-    if (shared.size + recurring.size === 0) continue;
-    await removeFromAncestor(each, { counters: await withCopies(each, shared), recurring });
+    const shared = sharedRemoval(each, folder, erased);
+    if (!shared.isEmpty) await removeFromAncestor(each, shared.with(await copiesOf(each, shared.counters)));
   }
   await folder.writeManifest({ ...folder.requireManifest(), purgedThrough: erased.through });
   return removed;
 }
 
 /** A replaced stream can have parked and due copies that its successor never had. */
-async function withCopies(folder: BackupFolder, counters: CounterSet): Promise<CounterSet> {
+async function copiesOf(folder: BackupFolder, counters: CounterSet): Promise<CounterSet> {
   const erasures = new InheritedErasures(counters, logIndex(0));
   for (const run of (await folder.stream()).runs)
     for await (const record of recordsAfter(run, 0)) erasures.observe(record);
-  return CounterSet.union([counters, erasures.foundCopies]);
+  return erasures.foundCopies;
 }
 
 export async function removeFromAncestor({ path }: BackupFolder, removal: Removal): Promise<void> {
@@ -77,7 +76,7 @@ export async function removeFromAncestor({ path }: BackupFolder, removal: Remova
 
 /** Removes events for which a locked backup has no erasure record. */
 export async function removeEvents(folder: BackupFolder, removal: Removal): Promise<void> {
-  await rewriteRuns(folder, { through: logIndex(folder.tail.index + 1), ...removal });
+  await rewriteRuns(folder, removal.before(logIndex(folder.tail.index + 1)));
 }
 
 /** Also rewrites the earlier runs. */

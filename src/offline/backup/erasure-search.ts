@@ -1,7 +1,7 @@
-import { type BackedUpStream, lastShared, type Removal, sharedRemoval } from '../../backup/index.js';
+import { type BackedUpStream, lastShared, sharedRemoval } from '../../backup/index.js';
 import { CounterSet } from '../../base/index.js';
 import { batchesOf, type ErasureSelector, eventsOf, type LogRecord, skippedEventsError } from '../../codecs/index.js';
-import { type RecurringEvent, recurringEventIn, StreamMachine } from '../../state-machines/stream/index.js';
+import { type RecurringEvent, Removal, recurringEventIn, StreamMachine } from '../../state-machines/stream/index.js';
 import { ErasureMatcher, parseRecurringEvent, selectsOccurrences } from '../../stream/index.js';
 
 /** Finds the events, copies and recurring schedules that a selector covers in the incarnations of a stream. */
@@ -46,7 +46,7 @@ export class ErasureSearch {
         sets.push(this.eventsIn(records, matcher, skipped, counted));
       }
     }
-    const removal = { counters: CounterSet.union(sets), recurring: CounterSet.of(schedules) };
+    const removal = new Removal(CounterSet.union(sets), CounterSet.of(schedules));
     this.counts.copies += schedules.size;
     found.set(stream, removal);
     return removal;

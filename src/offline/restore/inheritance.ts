@@ -1,4 +1,4 @@
-import { purgeCheckpoint, type Removal } from '../../backup/index.js';
+import { purgeCheckpoint } from '../../backup/index.js';
 import { CounterSet, type LogIndex, logIndex } from '../../base/index.js';
 import type { Checkpoint, LogRecord, LogTail } from '../../codecs/index.js';
 import {
@@ -11,6 +11,7 @@ import {
   type Lineage,
   listedCounters,
   type RecurringSchedule,
+  Removal,
   recurringRecordsOf,
   StreamMachine,
 } from '../../state-machines/stream/index.js';
@@ -88,16 +89,11 @@ export class Inheritance implements Lineage {
         if (record.kind === 'erasure') own.push({ index: record.index, ...decodeErasure(record.payload) });
       }
     const { ancestors } = ancestry;
-    const listed = CounterSet.union([
-      listedCounters({ incarnation, ancestors }, erasures),
-      ...later.map((each) => each.counters),
-    ]);
-    const schedules = CounterSet.union(later.map((each) => each.recurring));
-    const counters = CounterSet.union([listed, pending?.counters ?? CounterSet.EMPTY]);
-    const recurring = CounterSet.union([schedules, pending?.recurring ?? CounterSet.EMPTY]);
-    const leftOut =
-      listed.last === 0 && schedules.size === 0 ? pending : { through: AFTER_ALL_RECORDS, counters, recurring };
-    const erased = CounterSet.union([listed, ...own.map((each) => each.counters)]);
+    const listed = Removal.union(later).with(listedCounters({ incarnation, ancestors }, erasures));
+    const leftOut = listed.isEmpty
+      ? pending
+      : Removal.union([listed, pending ?? Removal.NONE]).before(AFTER_ALL_RECORDS);
+    const erased = CounterSet.union([listed.counters, ...own.map((each) => each.counters)]);
     return new Inheritance(checkpoint, { incarnation, start, ancestors, leftOut, erased, own });
   }
 
@@ -141,7 +137,7 @@ export class DescendantLog {
     const copies = this.erasures.observe(record);
     const purged = leftOut === undefined ? record : purgeRecord(record, leftOut);
     if (copies.length === 0) return asRestored(purged);
-    return asRestored(purgeRecord(purged, { through: AFTER_ALL_RECORDS, counters: CounterSet.of(copies) }));
+    return asRestored(purgeRecord(purged, Removal.NONE.with(CounterSet.of(copies)).before(AFTER_ALL_RECORDS)));
   }
 
   /** Returns the inherited erasures and the ancestry record. */

@@ -4,7 +4,7 @@ import { type BucketRun, type BucketStream, chooseHistory, type History, recordS
 import { CounterSet, FlotillaError, invalidArgument, logIndex } from '../../base/index.js';
 import type { CopiedStream } from '../../codecs/index.js';
 import { type Accounts, type ApiKey, accountNamed, type User } from '../../state-machines/cluster/index.js';
-import { recurringRecordsOf, without } from '../../state-machines/stream/index.js';
+import { Removal, recurringRecordsOf, without } from '../../state-machines/stream/index.js';
 import { coverageWarnings, coveredMsOf } from './restore-coverage.js';
 import { storeAt, summaryOfRun } from './restore-histories.js';
 import { timeOf } from './restore-point.js';
@@ -176,17 +176,8 @@ function contentsOf(
   const unerased = CounterSet.union(erasures.flatMap((each) => (skipped.includes(each) ? each.counters : [])));
   return {
     version: run.version,
-    pending:
-      through === 0
-        ? undefined
-        : {
-            through,
-            counters: CounterSet.union(own.map(({ counters }) => counters)),
-            recurring: recurringRecordsOf(own),
-          },
-    laterErasures: applied.flatMap((each) =>
-      isOwn(each) ? [] : { counters: each.counters, recurring: recurringRecordsOf([each]) },
-    ),
+    pending: through === 0 ? undefined : Removal.listedBy(own).before(through),
+    laterErasures: applied.flatMap((each) => (isOwn(each) ? [] : Removal.listedBy([each]))),
     lastSearched,
     unerased,
     checkpoint: () => run.checkpoint(),

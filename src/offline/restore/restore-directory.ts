@@ -1,4 +1,5 @@
 /** Selects what to restore from the directory that `flotilla backup` wrote. */
+
 import { resolve } from 'node:path';
 import {
   BackupFolder,
@@ -10,8 +11,9 @@ import {
   runOfFolder,
   summaryOfList,
 } from '../../backup/directory/index.js';
-import { lastSearchedBy, lastShared, type Removal, sharedRemoval } from '../../backup/index.js';
+import { lastSearchedBy, lastShared, sharedRemoval } from '../../backup/index.js';
 import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import type { Removal } from '../../state-machines/stream/index.js';
 import { unlessDataLoss } from '../../storage/disk/index.js';
 import { summaryOf } from '../backup/backup.js';
 import { erasedIn } from '../backup/directory-purge.js';

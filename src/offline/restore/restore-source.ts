@@ -1,8 +1,8 @@
 import type { ClusterBackupSummary } from '../../backup/directory/index.js';
-import { type BackedUpRun, initialCheckpoint, type Removal } from '../../backup/index.js';
+import { type BackedUpRun, initialCheckpoint } from '../../backup/index.js';
 import { type CounterSet, FlotillaError, invalidArgument, present } from '../../base/index.js';
 import type { CatalogueCopy, Checkpoint, LogTail } from '../../codecs/index.js';
-import type { Erased, ExportedErasure, InitialSettings } from '../../state-machines/stream/index.js';
+import type { Erased, ExportedErasure, InitialSettings, Removal } from '../../state-machines/stream/index.js';
 import { isDataLoss } from '../../storage/disk/index.js';
 import type { BackupSummary } from '../backup/backup.js';
 import type { RecordChunks, RestorePoint } from './restore-point.js';

@@ -79,22 +79,6 @@ export function erasureCommand(actor: ActorId, part: ErasurePart, through: LogIn
   };
 }
 
-/** The erased data that a replica must remove from its records. */
-export interface Erased {
-  /**
-   * The index of the last erasure record. Earlier records also lose their derived data, such as aggregate snapshots.
-   */
-  readonly through: LogIndex;
-  readonly counters: CounterSet;
-  /** The indexes of the `recurring` records that lose their events. Later checkpoints lose them too. */
-  readonly recurring?: CounterSet | undefined;
-  /**
-   * Webhook errors stay if `through` is below this index, as they do on the other replicas. A backup has no
-   * peers to agree with, and omits it.
-   */
-  readonly erasesErrorsFrom?: number | undefined;
-}
-
 /** Whether an erasure removes anything from a consumer group's progress. */
 export function hasEventContent({ reports = [], deferred }: GroupProgress, keepsErrors: boolean): boolean {
   return hasNames(deferred) || reports.some((report) => purgedReport(report, keepsErrors) !== report);

@@ -29,6 +29,7 @@ export * from './projections/projections.js';
 export * from './projections/shared-checkpoints.js';
 export * from './recent-events.js';
 export * from './recent-keys.js';
+export * from './removal.js';
 export * from './schedule/recurring.js';
 export * from './schedule/schedule.js';
 export {

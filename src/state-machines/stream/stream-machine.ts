@@ -546,7 +546,7 @@ export class StreamMachine implements StateMachine {
   }
 
   /** Removes everything that may quote an event. Also used on the checkpoints that precede an erasure. */
-  purge(sha256: Sha256, recurringRecords = CounterSet.EMPTY, keepsErrors = false): boolean {
+  purge(sha256: Sha256, recurringRecords: CounterSet, keepsErrors = false): boolean {
     const { recurring } = this.state;
     this.state.recurring = recurring && withoutRecurringEvents(recurring, recurringRecords);
     return this.groups.purge(sha256, keepsErrors) || this.state.recurring !== recurring;

@@ -86,7 +86,12 @@ export class LogCheckpoints {
    * Removes erased data from a segment's checkpoint and from the checkpoints in memory, if they precede the erasure
    * record at `erasureIndex`.
    */
-  async purge(segment: Segment, erasureIndex: LogIndex, erasedRecords?: CounterSet, keepsErrors = true): Promise<void> {
+  async purge(
+    segment: Segment,
+    erasureIndex: LogIndex,
+    erasedRecords: CounterSet,
+    keepsErrors: boolean,
+  ): Promise<void> {
     const { index } = segment.before;
     this.erasureIndex = erasureIndex;
     this.erasedRecords = erasedRecords;

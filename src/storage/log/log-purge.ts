@@ -184,10 +184,10 @@ export class LogPurge implements StoredPurge {
     const isNew = tail.index > cleanThrough;
     const hasLinks = erased.hasLinks?.(before.index, tail.index) === true;
     const hasEvents = erased.counters.overlaps(before.nextCounter, tail.nextCounter - 1);
-    const hasOthers = hasLinks || erased.recurring?.overlaps(before.index + 1, tail.index) === true;
+    const hasOthers = hasLinks || erased.recurring.overlaps(before.index + 1, tail.index);
     const isListed = hasEvents || hasOthers;
     // Every checkpoint after a schedule's record repeats its event.
-    if (!isNew && !isListed && !erased.recurring?.overlaps(1, before.index)) return false;
+    if (!isNew && !isListed && !erased.recurring.overlaps(1, before.index)) return false;
     this.requireSpace(0);
     await this.log.checkpoints.purge(segment, through, erased.recurring, keepsErrors);
     if (isNew && (await this.mayHoldTruncated(segment))) return true;

@@ -1,18 +1,15 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import { CounterSet, ignoreFailure, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
 import type { LogRecord } from '../../codecs/index.js';
-import type { CurrentRedaction, Redaction } from '../../raft-group/index.js';
-import { type Erased, recurringRecordsOf } from '../../state-machines/stream/index.js';
+import type { Redaction } from '../../raft-group/index.js';
+import { type Erased, Removal } from '../../state-machines/stream/index.js';
 import type { StoredPurge } from '../base/ports.js';
 import type { StreamGroup } from '../base/stream-group.js';
 import { erasureRecords } from './erasure-records.js';
 import { purgingRecord } from './purged-record.js';
 
 /** The events of the erasure records that were loaded together. */
-interface Loaded {
-  readonly through: LogIndex;
-  readonly counters: CounterSet;
-  readonly recurring?: CounterSet | undefined;
+interface Loaded extends Erased {
   /** The log time of the oldest of these records. */
   readonly timeMs: number;
 }
@@ -25,8 +22,8 @@ export class HiddenEvents {
   private readonly onLoaded: (counters: CounterSet) => void;
   private loaded: Loaded[] = [];
   private loadedThrough: LogIndex;
-  private loading: Promise<Redaction | undefined> | undefined;
-  private redaction: Redaction | undefined;
+  private loading: Promise<PendingPurge | undefined> | undefined;
+  private redaction: PendingPurge | undefined;
 
   /** `onLoaded` receives the events of new erasures, without the expired ones. */
   constructor(
@@ -46,7 +43,7 @@ export class HiddenEvents {
    * Returns the redaction that hides the events of every applied erasure. If an erasure record cannot be read, this
    * rejects, and so do all reads.
    */
-  current(): CurrentRedaction {
+  current(): (Redaction & Erased) | undefined | Promise<(Redaction & Erased) | undefined> {
     const { erasureIndex } = this.group.state.machine;
     if (erasureIndex <= this.loadedThrough) return this.redaction;
     this.stored?.recordErasure(erasureIndex);
@@ -70,32 +67,29 @@ export class HiddenEvents {
     this.redaction = this.loaded.length === 0 ? undefined : this.redactionOf(this.loaded);
   }
 
-  private redactionOf(loaded: readonly Erased[]): Redaction {
+  private redactionOf(loaded: readonly Erased[]): PendingPurge {
     return new PendingPurge(this.loadedThrough, loaded, this.group.state.machine.erasesErrorsFrom, this.slices);
   }
 
-  private async load(): Promise<Redaction | undefined> {
+  private async load(): Promise<PendingPurge | undefined> {
     const { group } = this;
     while (group.state.machine.erasureIndex > this.loadedThrough) {
       const through = group.state.machine.erasureIndex;
-      const sets: CounterSet[] = [];
-      const records: CounterSet[] = [];
+      const listed: Removal[] = [];
       let [previous, firstCounter, timeMs] = [through, 1, 0];
       for await (const part of erasureRecords(group, through, this.loadedThrough)) {
-        sets.push(part.counters);
-        records.push(recurringRecordsOf([part]));
+        listed.push(Removal.listedBy([part]));
         firstCounter = Math.max(firstCounter, part.firstCounter);
         ({ previous, timeMs } = part);
       }
       // The events of a deleted erasure record are gone from the log, but not necessarily from the index.
       if (previous > this.loadedThrough) firstCounter = Math.max(firstCounter, group.begin.nextCounter);
-      const erased = CounterSet.union(sets);
-      const counters = CounterSet.union([erased, CounterSet.range(1, firstCounter - 1)]);
-      const added = { through, timeMs, counters, recurring: CounterSet.union(records) };
+      const erased = Removal.union(listed);
+      const added = { timeMs, ...erased.with(CounterSet.range(1, firstCounter - 1)).before(through) };
       this.loaded.push(added);
       this.loadedThrough = through;
       this.redaction = this.redactionOf(this.redaction ? [this.redaction, added] : [added]);
-      this.onLoaded(erased);
+      this.onLoaded(erased.counters);
     }
     return this.redaction;
   }
@@ -117,8 +111,9 @@ class PendingPurge implements Redaction {
     this.erasesErrorsFrom = erasesErrorsFrom;
     this.slices = slices;
     this.through = through;
-    this.counters = CounterSet.union(loaded.map(({ counters }) => counters));
-    this.recurring = CounterSet.union(loaded.flatMap(({ recurring }) => recurring ?? []));
+    const { counters, recurring } = Removal.union(loaded);
+    this.counters = counters;
+    this.recurring = recurring;
   }
 
   apply(records: readonly LogRecord[], done: LogRecord[] = []): LogRecord[] | Promise<LogRecord[]> {

@@ -1,12 +1,12 @@
 import { CounterSet, counter, type LogIndex, logIndex } from '../../base/index.js';
 import { type Checkpoint, type LogRecord, sha256Hex } from '../../codecs/index.js';
-import { decodeErasure, type Erased, recurringRecordsOf, StreamMachine } from '../../state-machines/stream/index.js';
+import { decodeErasure, type Erased, Removal, StreamMachine } from '../../state-machines/stream/index.js';
 import type { StreamLog } from '../context/stream-storage.js';
 import type { IndexWriter } from '../event-index/index.js';
 import { purgeRecord } from './purged-record.js';
 import { mayQuoteEvents } from './quoting-records.js';
 
-const DERIVED_DATA: Erased = { through: logIndex(Number.MAX_SAFE_INTEGER), counters: CounterSet.EMPTY };
+const DERIVED_DATA: Erased = Removal.NONE.before(logIndex(Number.MAX_SAFE_INTEGER));
 
 /**
  * Checks that a restored log has never stored the data of its erasures, so that the node need not purge them again.
@@ -15,8 +15,7 @@ const DERIVED_DATA: Erased = { through: logIndex(Number.MAX_SAFE_INTEGER), count
 export class PurgeProof {
   private readonly log: StreamLog;
   private readonly start: Checkpoint | undefined;
-  private readonly counters: CounterSet[] = [];
-  private readonly recurring: CounterSet[] = [];
+  private readonly removals: Removal[] = [];
   /** The link and schedule records, from which only some erasures remove data. */
   private readonly dependent: LogIndex[] = [];
   private through = logIndex(0);
@@ -35,8 +34,7 @@ export class PurgeProof {
       const { kind, index, payload } = record;
       if (kind === 'erasure') {
         const part = decodeErasure(payload);
-        this.counters.push(part.counters, CounterSet.range(1, part.firstCounter - 1));
-        this.recurring.push(recurringRecordsOf([part]));
+        this.removals.push(Removal.listedBy([part]).with(CounterSet.range(1, part.firstCounter - 1)));
         this.through = index;
       } else if (kind === 'tag-links' || kind === 'recurring') this.dependent.push(index);
       else if (index < this.quotingIndex && mayQuoteEvents(record) && purgeRecord(record, DERIVED_DATA) !== record)
@@ -53,12 +51,13 @@ export class PurgeProof {
 
   private async isPurged(): Promise<boolean> {
     const { log, start, through } = this;
-    const [counters, recurring] = [CounterSet.union(this.counters), CounterSet.union(this.recurring)];
+    const erased = Removal.union(this.removals).before(through);
+    const { counters, recurring } = erased;
     if (this.quotingIndex < through) return false;
     if (start !== undefined && StreamMachine.decode(start.state).purge(sha256Hex, recurring)) return false;
     const purgedAt = async (index: LogIndex | undefined): Promise<LogRecord | undefined> => {
       const [record] = index === undefined ? [] : await log.read(index, index, 1);
-      return record && purgeRecord(record, { through, counters, recurring }) === record ? record : undefined;
+      return record && purgeRecord(record, erased) === record ? record : undefined;
     };
     for (const index of this.dependent) if (index < through && (await purgedAt(index)) === undefined) return false;
     for (let next = counters.firstFrom(start?.before.nextCounter ?? 1); next <= counters.last; ) {

@@ -99,7 +99,7 @@ export function* purgingRecord(record: LogRecord, erased: Erased): Work<LogRecor
   if (emptied !== undefined) return withPurgedPayload(record, [emptied], through);
   const links = kind === 'tag-links' ? withoutLinksOf(payload, counters) : undefined;
   if (links !== undefined) return withPurgedPayload(record, [links], through);
-  const change = kind === 'recurring' && recurring?.has(index) ? purgedRecurringChange(payload) : undefined;
+  const change = kind === 'recurring' && recurring.has(index) ? purgedRecurringChange(payload) : undefined;
   if (change !== undefined) return withPurgedPayload(record, [change], through);
   if (kind !== 'events') return record;
   // Until a purge has finished, this runs for every record that is read.

@@ -12,6 +12,7 @@ import {
   verifyBackup,
   verifyNode,
 } from '../../../src/offline/index.js';
+import { Removal } from '../../../src/state-machines/stream/index.js';
 import { Journal } from '../../../src/storage/log/journal.js';
 import { LogPurge } from '../../../src/storage/log/log-purge.js';
 import type { RecordPurge } from '../../../src/stream/base/ports.js';
@@ -191,7 +192,7 @@ test(
       'purgeLog',
       function (this: LogPurge, erased: RecordPurge, pacing: PurgePacing) {
         const counters = CounterSet.union([erased.counters, CounterSet.of([3])]);
-        return purgeLog.call(this, recordPurgeOf({ through: erased.through, counters }), pacing);
+        return purgeLog.call(this, recordPurgeOf(Removal.NONE.with(counters).before(erased.through)), pacing);
       },
     );
     const erasure = await client.erase(ann.selector);

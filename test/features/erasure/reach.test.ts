@@ -1,9 +1,11 @@
 /** Tests that an erasure reaches every copy of its events, and disturbs nothing else. */
+
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CounterSet, logIndex } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { CONDITION_TERMS } from '../../../src/client/produce/append-options.js';
+import { Removal } from '../../../src/state-machines/stream/index.js';
 import { asRestored, purgeRecord } from '../../../src/stream/index.js';
 import { firstBatchId, ordinalOf } from '../../support/ids.js';
 import { toArray } from '../../support/to-array.js';
@@ -199,7 +201,7 @@ test(
     await fill(client, '/later', 5);
     const [head, ...parts] = await toArray(client.readLog());
     assert.ok(head?.kind === 'start' && head.start.checkpoint !== undefined);
-    const erased = { through: logIndex(1000), counters: CounterSet.of([1]) };
+    const erased = Removal.NONE.with(CounterSet.of([1])).before(logIndex(1000));
     async function* records() {
       for (const part of parts)
         if (part.kind === 'records') yield part.records.map((record) => asRestored(purgeRecord(record, erased)));

@@ -1,10 +1,12 @@
 /** Tests what erasures cost and leave behind over the life of a cluster. */
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { CounterSet } from '../../../src/base/index.js';
 import { backUp, eraseInBackup, restoreInto, verifyNode } from '../../../src/offline/index.js';
+import { Removal } from '../../../src/state-machines/stream/index.js';
 import { LogPurge } from '../../../src/storage/log/log-purge.js';
 import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
 import type { PurgePacing, RecordPurge } from '../../../src/stream/index.js';
@@ -160,7 +162,7 @@ test(
     const { purgeLog } = LogPurge.prototype;
     const fault = context.mock.method(LogPurge.prototype, 'purgeLog');
     fault.mock.mockImplementationOnce(function (this: LogPurge, { through }: RecordPurge, pacing: PurgePacing) {
-      return purgeLog.call(this, recordPurgeOf({ through, counters: CounterSet.range(1, 2) }), pacing);
+      return purgeLog.call(this, recordPurgeOf(Removal.NONE.with(CounterSet.range(1, 2)).before(through)), pacing);
     });
     await (await client.erase({ glob: '/ann' })).purged();
     await Promise.all(cluster.nodes.map((node) => node.close()));

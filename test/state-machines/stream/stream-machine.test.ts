@@ -24,6 +24,7 @@ import {
   ERROR_ERASURE_MARK,
   type ErasurePart,
   erasureCommand,
+  failuresCommand,
   groupCommand,
   logBeginCommand,
   NO_BOUND,
@@ -192,6 +193,7 @@ test('resuming from an encoded state gives the same result as applying all recor
     }),
     fc.integer({ min: 1, max: 3 }).map((version): Step => definitionsCommand(LEADER, [definitionWith({ version })])),
     fc.constant<Step>(discardSnapshotsCommand(LEADER)),
+    fc.nat(3).map((generation): Step => failuresCommand(LEADER, { group: 'a', generation }, [], 0)),
     fc.tuple(fc.constantFrom('a', 'b'), fc.constantFrom('set', 'pause', 'delete')).map(([name, action]): Step => {
       const values = { timing: { everyMs: 1000 }, owner: 'cluster', incarnation: 'first', nextMs: 1 };
       return recurringCommand(LEADER, { name, action, event: { namespace: '/a', json: '{}' }, ...values }, logIndex(0));

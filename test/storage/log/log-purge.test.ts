@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { CounterSet, logIndex, seededRandom } from '../../../src/base/index.js';
 import { EMPTY_LOG_TAIL, type LogRecord, tailAfter } from '../../../src/codecs/index.js';
 import { contentsOf } from '../../../src/sim/workloads/erasures.js';
+import { Removal } from '../../../src/state-machines/stream/index.js';
 import type { GroupStore } from '../../../src/storage/log/group-store.js';
 import { UNSLICED } from '../../../src/stream/base/ports.js';
 import { purgeRecord, recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
@@ -13,7 +14,7 @@ import { SimulatedNode } from './simulated-node.js';
 
 const PACING: PurgePacing = { slices: UNSLICED, step: (run) => run(), pace: async () => undefined };
 /** The first record is in a sealed segment, and the third in the open one. The fourth acts as the erasure record. */
-const ERASED = { through: logIndex(4), counters: CounterSet.of([1, 5]) };
+const ERASED = Removal.NONE.with(CounterSet.of([1, 5])).before(logIndex(4));
 
 async function filledLog(seed: number): Promise<{ node: SimulatedNode; records: LogRecord[] }> {
   const node = new SimulatedNode(seededRandom(seed));

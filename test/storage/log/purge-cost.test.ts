@@ -1,9 +1,11 @@
 /** Checks which segments a purge reads and rewrites. */
+
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { CounterSet, logIndex, VERSION_7 } from '../../../src/base/index.js';
 import type { LogRecord } from '../../../src/codecs/index.js';
+import { Removal } from '../../../src/state-machines/stream/index.js';
 import { nodeDisk } from '../../../src/storage/index.js';
 import type { GroupStore } from '../../../src/storage/log/index.js';
 import { readFooter, Segment, segmentName, writeFooter } from '../../../src/storage/segment/index.js';
@@ -45,7 +47,7 @@ async function purgeEvent(t: TestContext, dir: string, counter: number) {
   const node = await openNode(t, dir, SEGMENT_BYTES);
   const { purge, log } = node.storage.group(GROUP) as GroupStore;
   const [reads, rewrites] = [t.mock.method(Segment.prototype, 'read').mock, t.mock.method(log.repairs, 'rewrite').mock];
-  const erased = recordPurgeOf({ through: logIndex(log.tail.index), counters: CounterSet.of([counter]) });
+  const erased = recordPurgeOf(Removal.NONE.with(CounterSet.of([counter])).before(logIndex(log.tail.index)));
   await purge?.purgeLog(erased, { slices: UNSLICED, step: (run) => run(), pace: async () => undefined });
   await purge?.finish(erased.through);
   await node.close();
@@ -105,7 +107,7 @@ test('a replica that received purged records reads only those, unless an erased 
     chain.records.push(sealBatches(chain.tail, [{ events: [{ namespace, data: new Uint8Array(10) }] }]));
   }
   const { index: through } = chain.add({ kind: 'no-op', bytes: 0 });
-  const received = { through, counters: CounterSet.of([5, 25]) };
+  const received = Removal.NONE.with(CounterSet.of([5, 25])).before(through);
   await node.storage.persist(append(chain.records.map((record) => purgeRecord(record, received))));
   const store = node.storage.group(GROUP) as GroupStore;
   store.recordCommitIndex(through);
@@ -120,7 +122,7 @@ test('a replica that received purged records reads only those, unless an erased 
   const { index: later } = chain.add({ kind: 'no-op', bytes: 0 });
   await node.storage.persist(append(chain.records.slice(-1)));
   store.recordCommitIndex(later);
-  await store.purge.purgeLog(recordPurgeOf({ through: later, counters: CounterSet.of([5, 20, 25]) }), pacing);
+  await store.purge.purgeLog(recordPurgeOf(Removal.NONE.with(CounterSet.of([5, 20, 25])).before(later)), pacing);
   await node.close();
   assert.deepEqual((await filesHolding(dir, [marker])).get(marker), []);
 });

@@ -6,7 +6,7 @@ import { type TestContext, test } from 'node:test';
 import { CounterSet, logIndex } from '../../../src/base/index.js';
 import { EMPTY_LOG_TAIL, tailAfter } from '../../../src/codecs/index.js';
 import { systemClock } from '../../../src/raft-group/index.js';
-import { StreamMachine } from '../../../src/state-machines/stream/index.js';
+import { Removal, StreamMachine } from '../../../src/state-machines/stream/index.js';
 import { replaceCheckedFile } from '../../../src/storage/disk/index.js';
 import { nodeDisk } from '../../../src/storage/index.js';
 import { readPurgedFile } from '../../../src/storage/log/log-purge.js';
@@ -55,7 +55,7 @@ async function purgeAll(t: TestContext, dir: string): Promise<void> {
   const node = await openWithoutScrub(t, dir);
   const purge = node.storage.group(GROUP).purge ?? assert.fail();
   const counters = CounterSet.of(Array.from({ length: SEGMENTS }, (_, at) => at + 1));
-  await purge.purgeLog(recordPurgeOf({ through: LAST, counters }), {
+  await purge.purgeLog(recordPurgeOf(Removal.NONE.with(counters).before(LAST)), {
     slices: UNSLICED,
     step: (run) => run(),
     pace: async () => undefined,

@@ -1,9 +1,11 @@
 /** Listings and `latest` reads agree with a scan and stay cheap, also while the index holds erased events. */
+
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { CounterSet, finish, LIMITS, logIndex, seededRandom } from '../../../src/base/index.js';
 import { packBody } from '../../../src/codecs/index.js';
 import { compileGlob, formatEventId } from '../../../src/event/index.js';
+import { Removal } from '../../../src/state-machines/stream/index.js';
 import { purgingRecord } from '../../../src/stream/erasure/purged-record.js';
 import type { Stream } from '../../../src/stream/index.js';
 import { readWith } from '../../service/read-fixture.js';
@@ -24,7 +26,7 @@ function limit(context: TestContext, limits: Partial<Record<keyof typeof LIMITS,
 
 /** Hides events as an erasure does, but never purges them. */
 function hide({ group }: Stream, counters: readonly number[]): void {
-  const erased = { through: logIndex(group.commitIndex + 1), counters: CounterSet.of(counters) };
+  const erased = Removal.NONE.with(CounterSet.of(counters)).before(logIndex(group.commitIndex + 1));
   group.redaction = () => ({ ...erased, apply: (records) => records.map((one) => finish(purgingRecord(one, erased))) });
 }
 
