@@ -31,7 +31,7 @@ import {
   parkedLossOf,
 } from '../service/index.js';
 import type { GroupSettings } from '../state-machines/stream/index.js';
-import type { Job, JobInfo } from '../stream/index.js';
+import type { Job, JobDetails, JobInfo } from '../stream/index.js';
 import { batchFromProto } from './batch-mapping.js';
 import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } from './consumer-mapping.js';
 
@@ -87,11 +87,7 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
     listJobs: async (request, { caller }) => ({ jobs: (await groups.jobs.list(caller, request)).map(jobToProto) }),
     retryJobs: async (request, { caller }) => ({ count: await groups.jobs.retry(caller, request) }),
     parkJobs: async (request, { caller }) => ({ count: await groups.jobs.park(caller, request) }),
-    getJob: async (request, { caller }) => {
-      // A leader of the previous release sends no failures.
-      const { failures = [], ...job } = await groups.jobs.get(caller, request);
-      return { job: jobToProto(job), failures: [...failures] };
-    },
+    getJob: async (request, { caller }) => detailsToProto(await groups.jobs.get(caller, request)),
     cancelJob: async (request, { caller }) => ({
       state: JOB_STATES.indexOf(await groups.jobs.cancel(caller, request)) + 1,
     }),
@@ -198,6 +194,11 @@ function settingsToProto(settings: GroupSettings): proto.GroupSettings {
     derivedOrder: derivedOrder === true,
     filter: filterToProto(filter),
   };
+}
+
+/** A leader of the previous release sends no failures. */
+function detailsToProto({ failures = [], ...job }: JobDetails): proto.GetJobResponse {
+  return { job: jobToProto(job), failures: [...failures] };
 }
 
 function jobToProto({
