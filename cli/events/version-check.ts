@@ -4,12 +4,12 @@ import type { FlotillaClient } from '../../src/client/index.js';
 import { hasKnownVersion } from '../../src/codecs/index.js';
 import {
   type DefinedLabels,
-  DefinitionCheck,
   type LabeledEvent,
-  type LabelSyntax,
+  type MetadataSyntax,
   missingVersionText,
   type NewEvent,
   VERSION_KEY,
+  versionLackedBy,
 } from '../../src/event/index.js';
 import { warn } from '../io/output.js';
 
@@ -21,14 +21,14 @@ export function statesVersion(event: NewEvent): boolean {
 /** Returns the check for a dry run, whose events no node sees. */
 export function localVersionCheck(
   client: FlotillaClient,
-  syntax: Pick<LabelSyntax, 'metadata'>,
+  syntax: MetadataSyntax,
 ): (events: readonly LabeledEvent[]) => Promise<void> {
   let definitions: readonly DefinedLabels[] | undefined;
   return async (events) => {
     if (!client.advice.requiresVersion) return;
     definitions ??= await definitionsOf(client);
     for (const event of events) {
-      const definition = new DefinitionCheck(definitions).versionLackedBy(event);
+      const definition = versionLackedBy(definitions, event);
       if (definition) throw invalidArgument(`${event.namespace}: ${missingVersionText(definition, syntax)}`);
     }
   };

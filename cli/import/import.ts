@@ -142,7 +142,7 @@ class CommandJob implements ImportJob {
     if (name !== undefined && this.flags.verify) return verify(client, this, name, json);
     this.advice = client.advice;
     if (this.dryRun)
-      this.checkVersions = localVersionCheck(client, { metadata: (key, value) => mapFlag(`metadata.${key}=${value}`) });
+      this.checkVersions = localVersionCheck(client, (key, value) => mapFlag(`metadata.${key}=${value}`));
     return this.report(
       name === undefined ? new UnnamedImport(client, this) : new NamedImport(client, this, name, checksum),
     );

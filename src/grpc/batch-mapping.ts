@@ -70,8 +70,7 @@ export function numberedFromProto(
   const { requestId } = request;
   try {
     const batch = batchFromProto(request, arrival);
-    const checks = (request.checkLabels || request.requireVersion) && labelChecksFromProto(request);
-    return { requestId, batch: checks ? { ...checks, ...batch } : batch };
+    return { requestId, batch: request.requireVersion ? { versionExemptions: [], ...batch } : batch };
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
     return { requestId, batch: error };
@@ -101,12 +100,3 @@ export function produceResponseToProto(answer: ProduceAnswer): proto.ProduceResp
 
 /** The request id of responses that do not refer to a batch. */
 const NO_REQUEST = '0';
-
-export function labelChecksFromProto(
-  request: Pick<proto.ProduceRequest, 'checkLabels' | 'requireVersion'>,
-): Pick<NewBatch, 'checksLabels' | 'versionExemptions'> {
-  return {
-    ...(request.checkLabels && { checksLabels: true }),
-    ...(request.requireVersion && { versionExemptions: [] }),
-  };
-}

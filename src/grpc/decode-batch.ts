@@ -120,7 +120,6 @@ export function rejectedBatch(path: string, bytes: Uint8Array, error: FlotillaEr
     idempotencyKey: '',
     contentDigest: undefined,
     job: undefined,
-    checkLabels: false,
     requireVersion: false,
     taken: error,
   };

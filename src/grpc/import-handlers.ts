@@ -1,7 +1,7 @@
 import { type proto, receiptToProto } from '../codecs/index.js';
 import type { Handlers } from '../grpc-transport/index.js';
 import type { Service } from '../service/index.js';
-import { type BatchRequest, contentFromProto, labelChecksFromProto } from './batch-mapping.js';
+import { type BatchRequest, contentFromProto } from './batch-mapping.js';
 
 /** Implements proto/flotilla/v1/import_service.proto. */
 export function importHandlers({ imports }: Service): Handlers<typeof proto.ImportServiceDefinition> {
@@ -15,13 +15,13 @@ export function importHandlers({ imports }: Service): Handlers<typeof proto.Impo
       };
     },
     appendToImport: async (request: proto.AppendToImportRequest & Pick<BatchRequest, 'taken'>, { caller }) => {
-      const { events, packed, taken, previousCursor, checkLabels, requireVersion, ...step } = request;
+      const { events, packed, taken, previousCursor, requireVersion, ...step } = request;
       const content = events.length === 0 && (packed ?? taken) === undefined ? undefined : contentFromProto(request);
       const receipt = await imports.append(caller, {
         content,
         ...step,
         ...(previousCursor && { previousCursor }),
-        ...labelChecksFromProto({ checkLabels, requireVersion }),
+        ...(requireVersion && { versionExemptions: [] }),
       });
       return { receipt: receipt && receiptToProto(receipt) };
     },

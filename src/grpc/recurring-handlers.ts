@@ -1,11 +1,5 @@
 import { pageOf } from '../base/index.js';
-import {
-  labelWarningsToProto,
-  newEventFromProto,
-  newEventToProto,
-  type proto,
-  receiptToProto,
-} from '../codecs/index.js';
+import { newEventFromProto, newEventToProto, type proto, receiptToProto } from '../codecs/index.js';
 import type { Handlers } from '../grpc-transport/index.js';
 import type { RecurringStatus, Service } from '../service/index.js';
 
@@ -36,8 +30,7 @@ function fromProto({ stream, name, cron, timeZone, everyMs, event, requireVersio
 
 function resultToProto(result: Awaited<ReturnType<Service['recurring']['set']>>): proto.SetRecurringResponse {
   const { lockedOutOwner = '' } = result;
-  const labelWarnings = labelWarningsToProto(result.missingLabels && [result.missingLabels]);
-  return { schedule: toProto(result), lockedOutOwner, labelWarnings };
+  return { schedule: toProto(result), lockedOutOwner };
 }
 
 function toProto(status: RecurringStatus): proto.RecurringSchedule {

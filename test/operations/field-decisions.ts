@@ -25,7 +25,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   JobTerms: { checked: 'group unique' },
   ProduceRequest: {
     target: 'stream',
-    checked: 'events packed producer conditions idempotency_key content_digest job check_labels',
+    checked: 'events packed producer conditions idempotency_key content_digest job',
     narrows: 'require_version',
     transport: 'request_id',
   },
@@ -185,7 +185,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   ListImportsRequest: { target: 'stream', checked: 'name with_outlook' },
   AppendToImportRequest: {
     target: 'stream',
-    checked: 'name events packed check_labels',
+    checked: 'name events packed',
     narrows: 'expected_revision require_version',
     stored: 'revision cursor previous_cursor start_checksum',
     position: 'incarnation',

@@ -1,11 +1,10 @@
 import type { VNode } from 'preact';
 import { useEffect, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import {
-  DefinitionCheck,
+  definitionAt,
   type LabeledEvent,
-  type LabelSyntax,
-  missingTagsText,
   missingVersionText,
+  versionLackedBy,
 } from '../../src/event/definition-check.js';
 import { useRights } from '../access/session.js';
 import { api, dataOf } from '../api/client.js';
@@ -16,13 +15,12 @@ import { Values } from '../ui/form.js';
 /** The form is blocked while the definitions load, so it does without them after this time. */
 const WAIT_MS = 3000;
 
-const FIELDS: LabelSyntax = {
-  metadata: (key, value) => `the metadata "${key}: ${value}"`,
-  tag: (name) => `the tag "${name}:VALUE"`,
-};
+const metadataText = (key: string, value: number): string => `the metadata "${key}: ${value}"`;
+
+type FormEvent = LabeledEvent & { readonly tags: readonly string[] };
 
 /** Unlike a submission, this tolerates unfinished lines. */
-function labelsOf(values: Values): LabeledEvent {
+function labelsOf(values: Values): FormEvent {
   const keys = values.lines('metadata').map((line) => /^([^:]*?)\s*:\s*\S/.exec(line)?.[1]);
   return { namespace: values.text('namespace'), tags: values.lines('tags'), metadata: new Set(keys) };
 }
@@ -47,12 +45,16 @@ export function DefinitionNotice({ stream, onReady }: NoticeProps): VNode {
     return () => onReady(false);
   }, [isReady, onReady]);
   const ref = useRef<HTMLDivElement>(null);
-  const [event, setEvent] = useState<LabeledEvent>({ namespace: '' });
+  const [event, setEvent] = useState<FormEvent>({ namespace: '', tags: [] });
   useLayoutEffect(() => {
     const form = ref.current?.closest('form');
     form?.addEventListener('input', () => setEvent(labelsOf(new Values(form))));
   }, []);
-  const missing = data && new DefinitionCheck(data).take(event);
+  const unversioned = data && versionLackedBy(data, event);
+  const definition = data && definitionAt(data, event.namespace);
+  const missingTags = (definition?.tags ?? [])
+    .filter(({ name, removed }) => !removed && !event.tags.some((tag) => tag.startsWith(`${name}:`)))
+    .map(({ name }) => `the tag "${name}:VALUE"`);
   return (
     <div ref={ref} class="definition-notice">
       {data === undefined && error !== undefined && error.status !== 403 && (
@@ -60,10 +62,11 @@ export function DefinitionNotice({ stream, onReady }: NoticeProps): VNode {
           Could not check whether the event lacks the version or tags of a recorded definition: {error.message}
         </Banner>
       )}
-      {missing?.lacksVersion && <Banner tone="warning">Not accepted: {missingVersionText(missing, FIELDS)}.</Banner>}
-      {missing && missing.tagNames.length > 0 && (
+      {unversioned && <Banner tone="warning">Not accepted: {missingVersionText(unversioned, metadataText)}.</Banner>}
+      {missingTags.length > 0 && (
         <Banner tone="warning">
-          {missingTagsText(missing, FIELDS)}.
+          {definition?.template} has a recorded definition. Selections by tag miss an event without its tags; unless
+          they are optional, add {missingTags.join(' and ')}.
           <label class="checkbox">
             <input type="checkbox" required />
             Produce it anyway

@@ -1443,7 +1443,6 @@ export interface operations {
                         line: number;
                         id: string;
                         isDeadLetter?: boolean;
-                        warning?: string;
                     } | {
                         status: number;
                         code: string;

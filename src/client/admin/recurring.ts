@@ -9,7 +9,7 @@ import {
 } from '../../codecs/index.js';
 import { checkRecurringName } from '../../event/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
-import { type ClientContext, reportLabels } from '../connection/client-context.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
 import { checkText } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
@@ -97,7 +97,6 @@ export class RecurringSchedule<Input = EventInput> {
       ? await callWithRetry(this.context, RECURRING, 'changeRecurring', request, { signal })
       : await callWithRetry(this.context, RECURRING, 'setRecurring', request, { signal });
     warnOfTakeover(request, response);
-    reportLabels(this.context, response.labelWarnings);
     return infoOf(response);
   }
 

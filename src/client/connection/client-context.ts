@@ -1,5 +1,3 @@
-import type { proto } from '../../codecs/index.js';
-import type { MissingLabels } from '../../event/index.js';
 import type { ClusterPin } from '../../grpc-transport/index.js';
 import type { ClientClock } from './clock.js';
 import type { ConnectionPool } from './connection-pool.js';
@@ -39,17 +37,6 @@ export interface ClientContext {
 
 /** @internal How the command line has its appends checked. */
 export interface Advice {
-  /** If set, nodes compare appended events with their recorded definitions. */
-  onMissingLabels?: (missing: MissingLabels) => void;
   /** If set, nodes refuse an event that states no version, unless its recorded version is 1. */
   requiresVersion?: boolean;
-}
-
-/** @internal */
-export function reportLabels(
-  { advice }: Pick<ClientContext, 'advice'>,
-  warnings: proto.LabelWarnings | undefined,
-): void {
-  if (warnings === undefined) return;
-  for (const missing of warnings.missing) advice?.onMissingLabels?.(missing);
 }

@@ -3,7 +3,7 @@ import { crc32 } from 'node:zlib';
 import { actorId, counter, FlotillaError, invalidArgument, present } from '../../base/index.js';
 import { compressBody, type PackedBody, packBody, type proto } from '../../codecs/index.js';
 import { type EventId, type NewEvent, parseEventId } from '../../event/index.js';
-import { type ClientContext, reportLabels } from '../connection/client-context.js';
+import type { ClientContext } from '../connection/client-context.js';
 import { Dropped } from './dropped.js';
 import { appendToImport, listImports } from './import-calls.js';
 import type { ImportOptions, ImportReceiver, ImportReport } from './import-types.js';
@@ -136,14 +136,12 @@ export class ImportWriter<Cursor> {
       startChecksum: next.startChecksum,
       events: [],
       packed,
-      checkLabels: context.advice?.onMissingLabels !== undefined,
       requireVersion: context.advice?.requiresVersion === true,
     });
     if (response === undefined) throw new Overtaken();
     const { receipt } = response;
     if (receipt === undefined) return undefined;
     context.incarnation.acknowledged(receipt);
-    reportLabels(context, receipt.labelWarnings);
     this.dropped.add('dead letters', receipt.deadLetters.length);
     return parseEventId(receipt.firstId, 'receipt.first_id');
   }

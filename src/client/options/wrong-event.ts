@@ -1,4 +1,4 @@
-import { CORRECTION_GUIDE, DEFAULT_STREAM } from '../../event/index.js';
+import { DEFAULT_STREAM } from '../../event/index.js';
 
 /** An id is unique only in its stream, so a command always names one. */
 export function streamFlag(stream: string): string {
@@ -8,5 +8,5 @@ export function streamFlag(stream: string): string {
 /** The remedy for an unreadable event that needs no new release. It is conditional, because an erasure is permanent. */
 export function erasureAdvice(id: string, stream: string | undefined): string {
   const how = stream === undefined ? 'erase it by its id' : `run "flotilla erase ${streamFlag(stream)} --id ${id}"`;
-  return `if the event is wrong, ${how} (see ${CORRECTION_GUIDE})`;
+  return `if the event is wrong, ${how} (see docs/guides/changing-events.md#correct-a-wrong-event)`;
 }

@@ -1,6 +1,6 @@
 import { FlotillaError } from '../../base/index.js';
 import { conditionsToProto, failureFromProto, type proto } from '../../codecs/index.js';
-import { type ClientContext, reportLabels } from '../connection/client-context.js';
+import type { ClientContext } from '../connection/client-context.js';
 import type { ProduceCall } from '../connection/produce-call.js';
 import type { Batch } from './batch.js';
 
@@ -86,7 +86,6 @@ export class RpcProduceLink implements ProduceLink {
         idempotencyKey,
         contentDigest,
         job,
-        checkLabels: this.context.advice?.onMissingLabels !== undefined,
         requireVersion: this.context.advice?.requiresVersion === true,
       },
       written,
@@ -106,7 +105,6 @@ export class RpcProduceLink implements ProduceLink {
     switch (outcome?.$case) {
       case 'receipt':
         this.pin.acknowledged(outcome.value);
-        reportLabels(this.context, outcome.value.labelWarnings);
         this.events.onReceipt(this, Number(requestId), outcome.value);
         return;
       case 'leader':

@@ -1,5 +1,4 @@
 import { invalidArgument, logIndex } from '../../base/index.js';
-import type { MissingLabels } from '../../event/index.js';
 import {
   asUnstored,
   type Event,
@@ -92,22 +91,13 @@ function attributesOf(message: Pick<proto.Event, keyof EventAttributes>): Requir
 
 /** A producer's receipt, with parsed event ids. */
 interface EventReceipt
-  extends Omit<
-    proto.Receipt,
-    'firstId' | 'lastId' | 'deadLetters' | 'replicas' | 'isDuplicate' | 'timestampMs' | 'labelWarnings'
-  > {
+  extends Omit<proto.Receipt, 'firstId' | 'lastId' | 'deadLetters' | 'replicas' | 'isDuplicate' | 'timestampMs'> {
   readonly firstId: EventId;
   readonly lastId: EventId;
   readonly deadLetters: readonly number[];
   readonly replicas?: number;
   readonly isDuplicate?: boolean;
   readonly timestampMs?: number | undefined;
-  readonly missingLabels?: readonly MissingLabels[];
-}
-
-export function labelWarningsToProto(found: readonly MissingLabels[] | undefined): proto.LabelWarnings | undefined {
-  if (found === undefined || found.length === 0) return undefined;
-  return { missing: found.map((each) => ({ ...each, tagNames: [...each.tagNames] })) };
 }
 
 export function receiptToProto(receipt: EventReceipt): proto.Receipt {
@@ -122,7 +112,6 @@ export function receiptToProto(receipt: EventReceipt): proto.Receipt {
     replicas: receipt.replicas ?? 0,
     isDuplicate: receipt.isDuplicate ?? false,
     timestampMs: receipt.timestampMs ?? 0,
-    labelWarnings: labelWarningsToProto(receipt.missingLabels),
   };
 }
 

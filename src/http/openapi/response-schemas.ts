@@ -98,13 +98,7 @@ export const APPENDED = {
 } as const;
 
 export const APPENDED_LINE = {
-  anyOf: [
-    object(
-      { line: COUNT, id: ID },
-      { isDeadLetter: FLAG, warning: text('the event lacks the tags of its recorded definition') },
-    ),
-    object(FAILURE, { line: COUNT, ...HINTS }),
-  ],
+  anyOf: [object({ line: COUNT, id: ID }, { isDeadLetter: FLAG }), object(FAILURE, { line: COUNT, ...HINTS })],
 } as const;
 
 const EVENT_PAGING = { next: NEXT, total: COUNT };

@@ -3,13 +3,11 @@ import {
   clientOf,
   counter,
   FlotillaError,
-  ignoreFailure,
   invalidArgument,
   LIMITS,
   throwWithoutHold,
 } from '../../base/index.js';
 import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../codecs/index.js';
-import type { MissingLabels } from '../../event/index.js';
 import {
   type AppendCondition,
   type ConditionTerms,
@@ -36,7 +34,7 @@ import { mayReadAll, namespacesFor, requireWithin, type Scope } from '../context
 import { requireIncarnation } from '../context/streams.js';
 import { AppendWindow } from './append-window.js';
 import { hashesOfKey } from './hashed-key.js';
-import { type LabelChecks, labelCheckFor, missingLabelsIn, requireVersions } from './label-check.js';
+import { type LabelChecks, versionRefusalIn } from './label-check.js';
 import { placeWithin } from './receipt-scope.js';
 
 /** The events of a batch, in the form in which they were received. */
@@ -113,8 +111,6 @@ export interface Receipt {
   readonly isDuplicate?: true;
   /** The timestamp of the events. It is only reported for some batches with conditions or an idempotency key. */
   readonly timestampMs?: number | undefined;
-  /** What the events lack, compared with their recorded definitions. */
-  readonly missingLabels?: readonly MissingLabels[];
 }
 
 /**
@@ -226,10 +222,12 @@ export class AppendAdmission {
     countEvents(caller, batch.content);
     const valid = this.validate(caller, batch, stream);
     const { body } = valid;
-    const proposal =
+    const send = (): Promise<Proposed> =>
       propose === undefined
         ? this.propose(caller, stream, valid)
         : this.window.track(stream, plainLengthOf(body.body), propose(valid));
+    const refusal = versionRefusalIn(body, batch, stream);
+    const proposal = refusal === undefined ? send() : sendIfRetry(stream, valid, refusal, send);
     // An aggregate command needs the timestamp to apply its own events without reading them back.
     const isCommand = valid.key !== undefined || (valid.conditions?.length ?? 0) > 0;
     const mayBeKey = valid.key === undefined && valid.job === undefined && isFirstOfUnnamed(batch.stamp ?? NO_PRODUCER);
@@ -237,15 +235,7 @@ export class AppendAdmission {
     const place = scope === undefined ? proposal : placeWithin(stream, proposal, scope);
     const stored = this.receiptFor(stream, body, place, isCommand);
     const receipt = mayReadAll(caller, batch.stream) ? stored : stored.catch(throwWithoutHold);
-    const check = batch.checksLabels ? labelCheckFor(caller, batch.stream, stream) : undefined;
-    if (check === undefined) return { body, receipt };
-    // The check runs beside the commit. It only serves a warning, so its failure must not fail a stored batch.
-    const checked = missingLabelsIn(body, check, stream).catch(ignoreFailure);
-    const withLabels = async (plain: Receipt): Promise<Receipt> => ({
-      missingLabels: (await checked) ?? [],
-      ...plain,
-    });
-    return { body, receipt: receipt.then(withLabels) };
+    return { body, receipt };
   }
 
   /**
@@ -258,7 +248,6 @@ export class AppendAdmission {
     requireIncarnation(stream, incarnation, 'producer.incarnation');
     const body = checkBatch(content, this.limits);
     const conditions = permittedConditions(batch.conditions ?? [], body, scope);
-    if (batch.versionExemptions !== undefined) requireVersions(body, batch.versionExemptions, stream);
     const key = keyOf(caller, batch, stream);
     const { job } = batch;
     if (job !== undefined) checkJobTerms(job, body);
@@ -372,6 +361,18 @@ export class AppendAdmission {
 function checkJobTerms({ group, unique }: JobTerms, { count }: PackedBody): void {
   checkGroupName(group, 'job.group');
   if (unique && count > 1) throw invalidArgument(`unique: takes one event, not ${count}; enqueue each one separately`);
+}
+
+/** A batch that was stored before its definition changed must get its receipt, and not be reported as refused. */
+function sendIfRetry(
+  stream: Stream,
+  { stamp = NO_PRODUCER, key }: SubmittedBatch,
+  refusal: FlotillaError,
+  send: () => Promise<Proposed>,
+): Promise<Proposed> {
+  if (stream.state.producers.batch(stamp.producer, stamp.sequence) !== undefined) return send();
+  if (key === undefined) throw refusal;
+  return stream.keys.find(key.hash, key.aliases).then((use) => (use === undefined ? Promise.reject(refusal) : send()));
 }
 
 function keyOf(caller: Caller, batch: NewBatch, stream: Stream): HashedKey | undefined {

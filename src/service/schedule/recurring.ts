@@ -5,7 +5,6 @@ import {
   type RateLimit,
   type RecurringPause,
 } from '../../base/index.js';
-import type { MissingLabels } from '../../event/index.js';
 import {
   checkNewEvent,
   checkRecurringName,
@@ -28,7 +27,7 @@ import { appendOrManage } from '../auth/append-or-manage.js';
 import { requireWithin } from '../context/authorize.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { type Receipt, receiptOf } from '../produce/append-admission.js';
-import { labelCheckFor, requireVersion } from '../produce/label-check.js';
+import { versionRefusalOf } from '../produce/label-check.js';
 import { ownerName, RecurringAccess } from './recurring-access.js';
 
 interface Named {
@@ -50,7 +49,6 @@ interface CallerFacts {
 /** See `SetRecurringResponse` in recurring_service.proto. */
 interface SetResult extends RecurringStatus {
   readonly lockedOutOwner?: string | undefined;
-  readonly missingLabels?: MissingLabels | undefined;
 }
 
 type Control = 'pause' | 'resume' | 'delete';
@@ -156,7 +154,8 @@ async function setSchedule(
     { ...request, event },
     {
       findOwner: async (stored, isUnchanged) => {
-        if (request.requireVersion && !isUnchanged) requireVersion(event, stream, 'event');
+        const refusal = request.requireVersion && !isUnchanged && versionRefusalOf(event, stream, 'event');
+        if (refusal) throw refusal;
         if (keepsOwner) return await access.keptOwner(event.namespace, target.name, stored);
         const owner = await access.ownerAfterSet(event.namespace, stored, isUnchanged);
         // This lookup can fail, so it must precede the commit.
@@ -175,11 +174,7 @@ async function setSchedule(
       reserves: isSecured ? access.reservesFor(event.namespace) : 0,
     },
   );
-  return {
-    ...statusOf(stream, after),
-    lockedOutOwner,
-    missingLabels: labelCheckFor(context.caller, request.stream, stream)?.(event),
-  };
+  return { ...statusOf(stream, after), lockedOutOwner };
 }
 
 /** Rate limits do not slow schedules down, so they apply when an account adds one or runs it more often. */

@@ -5,7 +5,7 @@ import { isPermitted, namespacesFor, uncounted } from '../context/authorize.js';
 import type { StreamContext } from '../context/dispatcher.js';
 
 /**
- * Returns what an import needs for its warnings, so that it makes no call that would be refused or counted. It comes
+ * Returns what an import needs for its checks, so that it makes no call that would be refused or counted. It comes
  * from memory, and has no events, backlogs or definitions.
  */
 export function outlookOf({ caller, stream: { state }, streamName }: StreamContext): proto.ImportOutlook {

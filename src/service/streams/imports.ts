@@ -28,8 +28,8 @@ import { outlookOf } from './import-outlook.js';
 /** Nodes omit an empty `previousCursor` when they relay a message. */
 type Relayed<Message> = Omit<Message, 'previousCursor'> & { readonly previousCursor?: string };
 
-type StepRequest = Relayed<Omit<proto.AppendToImportRequest, 'events' | 'packed' | 'checkLabels' | 'requireVersion'>> &
-  Pick<NewBatch, 'checksLabels' | 'versionExemptions'>;
+type StepRequest = Relayed<Omit<proto.AppendToImportRequest, 'events' | 'packed' | 'requireVersion'>> &
+  Pick<NewBatch, 'versionExemptions'>;
 type ListRequest = Omit<proto.ListImportsRequest, 'withOutlook'> & { readonly withOutlook?: true };
 type ImportList = Omit<proto.ListImportsResponse, 'imports' | 'outlook'> & {
   imports: Relayed<proto.NamedImport>[];
@@ -155,8 +155,8 @@ async function append(
   const step = proposedImportStep({ name, events, position }, expectedRevision);
   const actor = caller.via ?? stream.group.self;
   if (body === undefined) return void (await stream.appendToImport(actor, step, NO_EVENTS));
-  const { checksLabels = false, versionExemptions } = request;
-  const checks = { checksLabels, ...(versionExemptions && { versionExemptions }) };
+  const { versionExemptions } = request;
+  const checks = versionExemptions && { versionExemptions };
   const batch = { stream: request.stream, ...checks, content: { kind: 'checked', body } } as const;
   return await admission.append(caller, batch, stream, () => stream.appendToImport(actor, step, body, clientOf(caller)))
     .receipt;

@@ -51,8 +51,8 @@ const admin = cluster.client({ ca, identity, stream: 'visits' });
 for (const name of ['visits', 'plain']) await admin.createStream(name, { replicas: 1 });
 await admin.typed(events).migrate();
 
-async function post(node: number, secret: string, path: string, body: unknown) {
-  const headers = { authorization: `Bearer ${secret}`, 'content-type': 'application/json' };
+async function post(node: number, secret: string, path: string, body: unknown, more = {}) {
+  const headers = { ...more, authorization: `Bearer ${secret}`, 'content-type': 'application/json' };
   const url = `https://127.0.0.1:${cluster.node(node).port + 1000}/v1/streams/${path}`;
   const sent = request(url, { method: 'POST', ca, headers, servername: NODE_NAME, agent: false });
   const [response] = await once(sent.end(JSON.stringify(body)), 'response');
@@ -199,6 +199,21 @@ test('a dry run succeeds if the lookup fails, and reports that it could not chec
   const { code, stderr } = await cli(1, ['import', '-', '--dry-run'], `${JSON.stringify(BARE)}\n`);
   assert.equal(code, 0, stderr);
   assert.match(stderr, /^warning: could not check .*lost\n$/);
+});
+
+test('a retry gets its receipt although a migration has raised the version in between', async () => {
+  const send = (node: number, key: string, event = BARE) =>
+    post(node, producer, 'plain/events', event, { 'idempotency-key': key });
+  const first = await send(1, 'first');
+  const plain = admin.forStream('plain');
+  await plain.typed(events).migrate();
+  for (const node of [1, 2]) {
+    assert.deepEqual(await send(node, 'first'), first);
+    assert.match((await send(node, 'first', { ...BARE, data: '{}' })).text, /SEQUENCE_REUSED/);
+    assert.match((await send(node, 'second')).text, REFUSAL);
+  }
+  assert.deepEqual([first.status, (await toArray(plain.read())).length], [201, 1]);
+  await plain.close();
 });
 
 test('a schedule that was set without a version can be set again unchanged', async () => {

@@ -108,19 +108,6 @@ export interface Receipt {
   replicas: number;
   isDuplicate: boolean;
   timestampMs: number;
-  labelWarnings: LabelWarnings | undefined;
-}
-
-export interface LabelWarnings {
-  missing: MissingLabels[];
-}
-
-export interface MissingLabels {
-  template: string;
-  version: number;
-  compatibleSince: number;
-  lacksVersion: boolean;
-  tagNames: string[];
 }
 
 export interface StreamAncestry {
@@ -1200,7 +1187,6 @@ function createBaseReceipt(): Receipt {
     replicas: 0,
     isDuplicate: false,
     timestampMs: 0,
-    labelWarnings: undefined,
   };
 }
 
@@ -1239,9 +1225,6 @@ export const Receipt: MessageFns<Receipt> = {
     }
     if (message.timestampMs !== 0) {
       writer.uint32(80).int64(message.timestampMs);
-    }
-    if (message.labelWarnings !== undefined) {
-      LabelWarnings.encode(message.labelWarnings, writer.uint32(90).fork()).join();
     }
     return writer;
   },
@@ -1347,150 +1330,6 @@ export const Receipt: MessageFns<Receipt> = {
             }
 
             message.timestampMs = longToNumber(reader.int64());
-            continue;
-          }
-          case 11: {
-            if (tag !== 90) {
-              break;
-            }
-
-            message.labelWarnings = LabelWarnings.decode(reader, reader.uint32());
-            continue;
-          }
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-};
-
-function createBaseLabelWarnings(): LabelWarnings {
-  return { missing: [] };
-}
-
-export const LabelWarnings: MessageFns<LabelWarnings> = {
-  encode(message: LabelWarnings, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    for (const v of message.missing) {
-      MissingLabels.encode(v!, writer.uint32(10).fork()).join();
-    }
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): LabelWarnings {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseLabelWarnings();
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 10) {
-              break;
-            }
-
-            message.missing.push(MissingLabels.decode(reader, reader.uint32()));
-            continue;
-          }
-        }
-        if ((tag & 7) === 4 || tag === 0) {
-          break;
-        }
-        reader.skip(tag & 7);
-      }
-      return message;
-    } finally {
-      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
-    }
-  },
-};
-
-function createBaseMissingLabels(): MissingLabels {
-  return { template: "", version: 0, compatibleSince: 0, lacksVersion: false, tagNames: [] };
-}
-
-export const MissingLabels: MessageFns<MissingLabels> = {
-  encode(message: MissingLabels, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
-    if (message.template !== "") {
-      writer.uint32(10).string(message.template);
-    }
-    if (message.version !== 0) {
-      writer.uint32(16).int64(message.version);
-    }
-    if (message.compatibleSince !== 0) {
-      writer.uint32(24).int64(message.compatibleSince);
-    }
-    if (message.lacksVersion !== false) {
-      writer.uint32(32).bool(message.lacksVersion);
-    }
-    for (const v of message.tagNames) {
-      writer.uint32(42).string(v!);
-    }
-    return writer;
-  },
-
-  decode(input: BinaryReader | Uint8Array, length?: number): MissingLabels {
-    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
-    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
-    if (previousRecursionDepth >= 100) {
-      throw new globalThis.Error("protobuf decode recursion limit exceeded");
-    }
-    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
-    try {
-      const end = length === undefined ? reader.len : reader.pos + length;
-      const message = createBaseMissingLabels();
-      while (reader.pos < end) {
-        const tag = reader.uint32();
-        switch (tag >>> 3) {
-          case 1: {
-            if (tag !== 10) {
-              break;
-            }
-
-            message.template = reader.string();
-            continue;
-          }
-          case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.version = longToNumber(reader.int64());
-            continue;
-          }
-          case 3: {
-            if (tag !== 24) {
-              break;
-            }
-
-            message.compatibleSince = longToNumber(reader.int64());
-            continue;
-          }
-          case 4: {
-            if (tag !== 32) {
-              break;
-            }
-
-            message.lacksVersion = reader.bool();
-            continue;
-          }
-          case 5: {
-            if (tag !== 42) {
-              break;
-            }
-
-            message.tagNames.push(reader.string());
             continue;
           }
         }

@@ -80,7 +80,6 @@ export interface ProduceRequest {
   conditions: AppendCondition[];
   idempotencyKey: string;
   contentDigest: ContentDigest | undefined;
-  checkLabels: boolean;
   requireVersion: boolean;
   job: JobTerms | undefined;
 }
@@ -788,7 +787,6 @@ function createBaseProduceRequest(): ProduceRequest {
     conditions: [],
     idempotencyKey: "",
     contentDigest: undefined,
-    checkLabels: false,
     requireVersion: false,
     job: undefined,
   };
@@ -819,9 +817,6 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
     }
     if (message.contentDigest !== undefined) {
       ContentDigest.encode(message.contentDigest, writer.uint32(322).fork()).join();
-    }
-    if (message.checkLabels !== false) {
-      writer.uint32(64).bool(message.checkLabels);
     }
     if (message.requireVersion !== false) {
       writer.uint32(72).bool(message.requireVersion);
@@ -907,14 +902,6 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
             }
 
             message.contentDigest = ContentDigest.decode(reader, reader.uint32());
-            continue;
-          }
-          case 8: {
-            if (tag !== 64) {
-              break;
-            }
-
-            message.checkLabels = reader.bool();
             continue;
           }
           case 9: {

@@ -54,7 +54,6 @@ export interface AppendToImportRequest {
   packed: PackedBody | undefined;
   startChecksum: number;
   previousCursor: string;
-  checkLabels: boolean;
   requireVersion: boolean;
 }
 
@@ -484,7 +483,6 @@ function createBaseAppendToImportRequest(): AppendToImportRequest {
     packed: undefined,
     startChecksum: 0,
     previousCursor: "",
-    checkLabels: false,
     requireVersion: false,
   };
 }
@@ -520,9 +518,6 @@ export const AppendToImportRequest: MessageFns<AppendToImportRequest> = {
     }
     if (message.previousCursor !== "") {
       writer.uint32(82).string(message.previousCursor);
-    }
-    if (message.checkLabels !== false) {
-      writer.uint32(88).bool(message.checkLabels);
     }
     if (message.requireVersion !== false) {
       writer.uint32(96).bool(message.requireVersion);
@@ -621,14 +616,6 @@ export const AppendToImportRequest: MessageFns<AppendToImportRequest> = {
             }
 
             message.previousCursor = reader.string();
-            continue;
-          }
-          case 11: {
-            if (tag !== 88) {
-              break;
-            }
-
-            message.checkLabels = reader.bool();
             continue;
           }
           case 12: {

@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
-import { LabelWarnings, NewEvent, Receipt } from "./event.js";
+import { NewEvent, Receipt } from "./event.js";
 
 export interface RecurringSchedule {
   name: string;
@@ -34,7 +34,6 @@ export interface SetRecurringRequest {
 export interface SetRecurringResponse {
   schedule: RecurringSchedule | undefined;
   lockedOutOwner: string;
-  labelWarnings: LabelWarnings | undefined;
 }
 
 export interface ChangeRecurringRequest {
@@ -49,7 +48,6 @@ export interface ChangeRecurringRequest {
 
 export interface ChangeRecurringResponse {
   schedule: RecurringSchedule | undefined;
-  labelWarnings: LabelWarnings | undefined;
 }
 
 export interface GetRecurringRequest {
@@ -374,7 +372,7 @@ export const SetRecurringRequest: MessageFns<SetRecurringRequest> = {
 };
 
 function createBaseSetRecurringResponse(): SetRecurringResponse {
-  return { schedule: undefined, lockedOutOwner: "", labelWarnings: undefined };
+  return { schedule: undefined, lockedOutOwner: "" };
 }
 
 export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
@@ -384,9 +382,6 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
     }
     if (message.lockedOutOwner !== "") {
       writer.uint32(42).string(message.lockedOutOwner);
-    }
-    if (message.labelWarnings !== undefined) {
-      LabelWarnings.encode(message.labelWarnings, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -418,14 +413,6 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
             }
 
             message.lockedOutOwner = reader.string();
-            continue;
-          }
-          case 6: {
-            if (tag !== 50) {
-              break;
-            }
-
-            message.labelWarnings = LabelWarnings.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -554,16 +541,13 @@ export const ChangeRecurringRequest: MessageFns<ChangeRecurringRequest> = {
 };
 
 function createBaseChangeRecurringResponse(): ChangeRecurringResponse {
-  return { schedule: undefined, labelWarnings: undefined };
+  return { schedule: undefined };
 }
 
 export const ChangeRecurringResponse: MessageFns<ChangeRecurringResponse> = {
   encode(message: ChangeRecurringResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.schedule !== undefined) {
       RecurringSchedule.encode(message.schedule, writer.uint32(10).fork()).join();
-    }
-    if (message.labelWarnings !== undefined) {
-      LabelWarnings.encode(message.labelWarnings, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -587,14 +571,6 @@ export const ChangeRecurringResponse: MessageFns<ChangeRecurringResponse> = {
             }
 
             message.schedule = RecurringSchedule.decode(reader, reader.uint32());
-            continue;
-          }
-          case 6: {
-            if (tag !== 50) {
-              break;
-            }
-
-            message.labelWarnings = LabelWarnings.decode(reader, reader.uint32());
             continue;
           }
         }
