@@ -18,8 +18,8 @@ export async function confirmingLoss<Result>(
   } catch (error) {
     const isLoss = error instanceof FlotillaError && error.reason === 'UNFINISHED_JOBS';
     if (!isLoss || !process.stdin.isTTY || !process.stderr.isTTY) throw error;
-    const [loss] = error.message.split('; nothing was changed');
-    if (!(await confirm(`The ${loss}. Continue?`))) throw new FlotillaError('CANCELLED', 'nothing was changed');
+    if (!(await confirm(`${error.message}\nLose these jobs?`)))
+      throw new FlotillaError('CANCELLED', 'nothing was changed');
     return await change({ dropUnfinished: true });
   }
 }

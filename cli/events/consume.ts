@@ -158,7 +158,7 @@ export async function runConsume(
   const plain = printerFor({ json, verbose }, output);
   try {
     for await (const events of client.readBatches({ ...options, signal: stop.signal, ...notices(job) })) {
-      const print = printerOf === undefined ? plain : await printerOf(events);
+      const print: Print = printerOf === undefined ? plain : await printerOf(events);
       for (const event of events) {
         const pending = print(event);
         if (pending !== undefined) await pending;

@@ -47,21 +47,26 @@ export function retentionHoldText({ group, eventId, state, events, bytes }: Rete
   );
 }
 
-/** Precedes the hold in an error message. Only the node that received a call knows whether its caller may see that. */
-const CAUSE = '. The oldest unfinished job: ';
+const FULL_REMEDY = 'nothing was appended: let the consumers catch up, or raise max-bytes';
 
 export function streamFull(maxBytes: number, hold: RetentionHold, wait: JobWait | undefined): FlotillaError {
-  const message =
-    `unfinished jobs fill the stream's max-bytes of ${maxBytes}; nothing was appended: ` +
-    'let the consumers catch up, or raise max-bytes';
+  const message = `unfinished jobs fill the stream's max-bytes of ${maxBytes}; ${FULL_REMEDY}`;
   return withHold(new FlotillaError('LIMIT_REACHED', message, { reason: 'STREAM_FULL' }), hold, wait);
 }
 
 export function withHold(error: FlotillaError, hold: RetentionHold, wait?: JobWait): FlotillaError {
-  return errorFromRecord({ ...errorToRecord(error), message: error.message + CAUSE + retentionHoldText(hold, wait) });
+  const message = `${error.message}. The oldest unfinished job: ${retentionHoldText(hold, wait)}`;
+  return errorFromRecord({ ...errorToRecord(error), message });
 }
 
+const WITHOUT_HOLD: Readonly<Record<string, string>> = {
+  STREAM_FULL: `unfinished jobs fill the stream's max-bytes; ${FULL_REMEDY}`,
+  DISK_NEARLY_FULL: 'the disk is nearly full; nothing was appended',
+};
+
+/** For a caller that may not see the job. Only the node that received the call knows that. */
 export function throwWithoutHold(error: unknown): never {
-  if (!(error instanceof FlotillaError) || !error.message.includes(CAUSE)) throw error;
-  throw errorFromRecord({ ...errorToRecord(error), message: error.message.slice(0, error.message.indexOf(CAUSE)) });
+  if (!(error instanceof FlotillaError)) throw error;
+  const message = WITHOUT_HOLD[error.reason ?? ''];
+  throw message === undefined ? error : errorFromRecord({ ...errorToRecord(error), message });
 }

@@ -67,7 +67,7 @@ export type { Aggregates, JointReceipt, StatesOf } from './aggregates/joint-chan
 export type { Loaded } from './aggregates/load.js';
 export type { AggregateOptions, Evolve } from './aggregates/model.js';
 export type { AggregateScope } from './aggregates/scope.js';
-export type { SnapshotOptions } from './aggregates/snapshots.js';
+export type { SnapshotOptions } from './aggregates/snapshot-options.js';
 export { FlotillaClient } from './client.js';
 export type { ClientOptions } from './client-options.js';
 export type { CallOptions } from './connection/signals.js';

@@ -1,5 +1,4 @@
 import { VERSION_8, VERSION_9 } from '../base/index.js';
-import { proto } from '../codecs/index.js';
 
 /** Something that older nodes lack, or would silently ignore. */
 export interface Feature {
@@ -17,6 +16,9 @@ export interface Feature {
  */
 export const BASELINE: Feature = { version: VERSION_8, name: 'serving streams' };
 
+/** A value of the protocol's enum, which this layer cannot import. */
+const KEEP_UNFINISHED_DEFAULT = 3;
+
 /** What the last release would reject, ignore or misread. The next release deletes these entries. */
 export const FEATURES = {
   // Retention of jobs
@@ -26,7 +28,7 @@ export const FEATURES = {
     // A client has the protocol's form of the request, and a node has the service's.
     usedBy: (request: Partial<Record<'settings' | 'changes', { readonly keepUnfinished?: unknown }>>): boolean => {
       const { keepUnfinished } = request.settings ?? request.changes ?? {};
-      return keepUnfinished === null || keepUnfinished === proto.KeepUnfinished.DEFAULT;
+      return keepUnfinished === null || keepUnfinished === KEEP_UNFINISHED_DEFAULT;
     },
   },
 

@@ -1,7 +1,6 @@
 import { isDeeperThan, LIMITS, messageOf, schemaNestingProblem, type Work } from '../base/index.js';
 import { checkAssertions, loadingLibraries } from './ajv.js';
 import { TooMuchEffort } from './effort.js';
-import { refuseMisspelledKeywords } from './misspelled-keywords.js';
 import { SchemaError } from './schema-error.js';
 import { type Subschema, Subschemas } from './subschemas.js';
 import { Validator } from './validator.js';
@@ -37,7 +36,6 @@ export class JsonSchema {
       const tooDeep = origin === 'new' ? schemaNestingProblem(document) : undefined;
       if (tooDeep !== undefined) throw new SchemaError('', tooDeep);
       const subschemas = new Subschemas(document);
-      if (origin === 'new') refuseMisspelledKeywords(document);
       if (origin === 'new') for (const each of subschemas.all) checkAssertions(each);
       this.root = subschemas.root;
       this.validator = new Validator(subschemas, origin === 'new' ? LIMITS.patternSteps : Infinity);

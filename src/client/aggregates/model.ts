@@ -7,7 +7,7 @@ import { optionsCheck } from '../options/option-check.js';
 import type { EventForm, TagCheck } from '../produce/event-form.js';
 import type { Event } from '../read/event.js';
 import type { AggregateScope } from './scope.js';
-import type { SnapshotOptions } from './snapshots.js';
+import type { SnapshotOptions } from './snapshot-options.js';
 import { copyOfState } from './state-copy.js';
 
 export interface AggregateOptions<State = unknown> {

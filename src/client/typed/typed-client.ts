@@ -322,9 +322,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     const projection = new Projection(this.context, name, filter, this.formOf<Glob>(kinds), followed);
     const check = this.coverage.checkOf(this.catalog, filter);
     if (check !== undefined)
-      followed.checkNew = async (signal) => {
-        if (await isNew(projection, signal)) await check(signal);
-      };
+      followed.checkNew = async (signal) => ((await isNew(projection, signal)) ? check(signal) : undefined);
     return projection;
   }
 

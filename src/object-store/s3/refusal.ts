@@ -42,7 +42,8 @@ export async function refusalOf(error: unknown, client: S3 | undefined): Promise
   const code = $fault !== undefined && /^(?!Unknown|NotFound)[\w.]{1,64}$/.test(name) ? name : '';
   if (status < 300) return { code, isTransient: true, hasResponse: false, explanation: NOT_S3 };
   const isTransient = status >= 500 || status === 408 || status === 429 || TRANSIENT_CODES.includes(code);
-  const region = await client.config.region();
+  const regionOf: () => Promise<string> = client.config.region;
+  const region = await regionOf();
   const actualRegion = $response.headers['x-amz-bucket-region'] || region;
   const reason = code === '' || REMEDIES.has(code) ? '' : await reasonOf(message, client);
   const remedy =

@@ -27,7 +27,7 @@ import { encodeFailuresRecord, type FailedJob, type FailuresHeader } from './con
 import type { Definition } from './definitions.js';
 import type { ErasureCommand } from './erasures.js';
 import type { ProposedImportStep } from './imports.js';
-import type { JobClaim } from './job-admission.js';
+import type { JobClaim } from './job-claim.js';
 import { changedJobRules, type RetentionSettings } from './job-rules.js';
 import type { BatchBody } from './known-batches.js';
 import type { OpenProducer } from './producers.js';

@@ -19,7 +19,7 @@ export * from './erasure-list.js';
 export * from './erasures.js';
 export { OutdatedGuard } from './guards.js';
 export * from './imports.js';
-export type { JobCheck, JobClaim, JobSearch, JobTerms } from './job-admission.js';
+export type { JobCheck, JobClaim, JobSearch, JobTerms } from './job-claim.js';
 export * from './job-rules.js';
 export type { BatchBody, KnownBatch } from './known-batches.js';
 export { isLegacyState, LEGACY_RULES_END, LEGACY_RULES_START, rulesAfter } from './legacy/index.js';

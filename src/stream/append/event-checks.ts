@@ -15,6 +15,7 @@ import { JsonSchema, SchemaError } from '../../schema/index.js';
 import type { BatchCheck, EventSchema, Validation, ValidationChanges } from '../../state-machines/stream/index.js';
 import type { StreamGroup } from '../base/stream-group.js';
 import { shortReason, systemCopy } from '../base/system-copy.js';
+import { refuseMisspelledKeywords } from './misspelled-keywords.js';
 
 interface CompiledSchema {
   readonly glob: Glob;
@@ -88,6 +89,7 @@ function* compilingNew(schemas: readonly EventSchema[], stored: readonly EventSc
     if (schema === '' || stored.some((each) => each.glob === glob && each.schema === schema)) continue;
     try {
       yield* JsonSchema.compiling(schema, 'new');
+      refuseMisspelledKeywords(JSON.parse(schema));
     } catch (cause) {
       if (!(cause instanceof SchemaError)) throw cause;
       throw invalidArgument(`${field}[${position}].schema: ${cause.message}`, { cause });

@@ -87,8 +87,7 @@ export class WorkerLeases {
       if (late === undefined || settlement.wantsClaims !== true) return handle.settle(settlement);
       if (settlement.extended.length > 0) late.renewing();
       const settled = handle.settle(settlement);
-      const securing = late.secure();
-      return settled.finally(() => securing);
+      return Promise.allSettled([settled, late.secure()]).then(() => settled);
     };
     let left: Promise<void> | undefined;
     const leave: ConsumerHandle['leave'] = (isDismissed) => {

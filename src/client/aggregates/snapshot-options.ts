@@ -1,0 +1,17 @@
+export interface SnapshotOptions<State = unknown> {
+  /** Names the kind of state, such as `balance`. Aggregates that fold the same events differently need other names. */
+  readonly name: string;
+  /**
+   * Change it whenever a function or value that `evolve` uses changes. Snapshots of another version, initial state or
+   * source text of `evolve` are ignored.
+   */
+  readonly version: number | string;
+  /** Ignores the source text of `evolve`, so that builds share snapshots. Every change then needs a `version`. */
+  readonly trustVersion?: boolean | undefined;
+  /** A load that applies at least this many events saves a snapshot. Default: 50. */
+  readonly every?: number | undefined;
+  /** Converts a state with class instances to plain data. Maps, sets, dates and bigints need no conversion. */
+  serialize?(state: State): unknown;
+  /** The inverse of `serialize`. */
+  deserialize?(data: unknown): State;
+}
