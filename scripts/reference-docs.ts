@@ -11,7 +11,6 @@ import { environmentHelp } from '../cli/io/environment.js';
 import { addFilterOptions } from '../cli/io/filter-options.js';
 import { addDirectoryOptions, addPageOptions, COMMON_OPTIONS } from '../cli/io/options.js';
 import { serveCommand } from '../cli/server/serve.js';
-import { TRANSITIONS } from '../src/stream/consumers/base/delivery-state.js';
 import { escaped, table, withTable } from './markdown.js';
 import { codeRows, propertyRows } from './member-docs.js';
 import { metricTable } from './metric-docs.js';
@@ -171,13 +170,6 @@ function configurationSections(): string[] {
   ];
 }
 
-function transitionTable(): string {
-  const rows = Object.entries(TRANSITIONS).flatMap(([from, next]) =>
-    Object.entries(next).map(([to, when]) => [`\`${from}\``, `\`${to}\``, when]),
-  );
-  return table(['From', 'To', 'When'], rows);
-}
-
 function withDescriptions(page: string, tables: Readonly<Record<string, string[][]>>): string {
   return Object.entries(tables).reduce(
     (text, [heading, rows]) => withTable(text, table([heading, 'Description'], rows)),
@@ -205,7 +197,6 @@ const pages: Readonly<Record<string, (stored: string) => string | Promise<string
       Change: codeRows('client/typed/migration/migration-report.ts', 'CHANGE_CODES'),
       Problem: codeRows('client/typed/migration/migration-report.ts', 'PROBLEM_CODES'),
     }),
-  'docs/internals/delivery.md': (stored) => withTable(stored, transitionTable()),
 };
 for (const [path, generate] of Object.entries(pages)) {
   const file = new URL(`../${path}`, import.meta.url);
