@@ -192,7 +192,7 @@ export async function assertStream(client: FlotillaClient, stream: ExpectedStrea
 }
 
 /** A stream without limits has the default, which 0.7.0 reported as `false`. */
-function currentSettings(settings: Partial<StreamInfo['settings']>): object {
+export function currentSettings(settings: Partial<StreamInfo['settings']>): object {
   const hasLimits = (settings.maxEvents ?? settings.maxBytes ?? settings.maxAgeMs ?? null) !== null;
   return settings.keepUnfinished === false && !hasLimits ? { ...settings, keepUnfinished: null } : settings;
 }

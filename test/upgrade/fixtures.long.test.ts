@@ -23,6 +23,7 @@ import { assertHistories, assertIncomplete, assertUploaded } from './bucket.js';
 import { assertDerived, assertDerivedAgain } from './derived.js';
 import {
   assertStream,
+  currentSettings,
   type Expected,
   type ExpectedCsv,
   type ExpectedNode,
@@ -297,7 +298,7 @@ async function assertReopened(connect: Connect, expected: Expected, written: Map
     await assertVersion7Again(client, expected.version7?.[stream] ?? {});
     const contents = expected.streams[stream];
     if (contents === undefined) continue;
-    if (contents.settings !== undefined) assertContains((await client.stream()).settings, contents.settings);
+    if (contents.settings !== undefined) assertContains((await client.stream()).settings, currentSettings(contents.settings));
     const producer = await client.openProducer(producerOf(contents));
     assert.equal(producer.lastSequence, (contents.producers?.[producer.name] ?? 0) + 1);
   }

@@ -17,7 +17,7 @@ export async function assertWaitsForRemoval(fixture: Unpacked, missing: number):
   const calls = [client.produce({ namespace: '/too/early' }), client.get('1.1'), client.createStream('early')];
   await Promise.all(calls.map((call) => assert.rejects(call, { code: 'NOT_READY', message: advice })));
 
-  const { findings } = await client.diagnose();
+  const findings = await client.diagnose();
   assert.match(findings[0]?.evidence ?? '', advice);
 
   const [first] = fixture.nodes;

@@ -96,9 +96,14 @@ export class StreamUseCases {
       await stream.changeSettings(changes, validation);
       return await infoOf(catalogue, stream);
     });
-    this.previewRetention = dispatcher.register(OPERATIONS.previewRetention, ({ stream }, change) =>
+    const preview = dispatcher.register(OPERATIONS.previewRetention, ({ stream }, change: StreamChange) =>
       previewOf(stream, change),
     );
+    this.previewRetention = async (...call) => {
+      // A leader on the last release does not list the lost jobs.
+      const { lostJobs = [], ...rest } = await preview(...call);
+      return { ...rest, lostJobs };
+    };
   }
 
   /**
