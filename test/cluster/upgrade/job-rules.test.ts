@@ -68,10 +68,6 @@ async function replace(cluster: Cluster, release: 'current' | typeof LAST_RELEAS
   await start(cluster, release, [node]);
 }
 
-async function lead(client: FlotillaClient, { actor }: ClusterNode): Promise<void> {
-  for (const name of Object.keys(STREAMS)) await client.forStream(name).transferLeadership(actor);
-}
-
 test(
   'limits keep their meaning through a rolling upgrade and a rollback, until keepUnfinished is set again',
   withCluster({}, async (cluster) => {
@@ -81,15 +77,14 @@ test(
     await using old = new (await releasedClient(LAST_RELEASE))({ hosts: cluster.nodes.map(({ address }) => address) });
     await populate(old);
 
-    await replace(cluster, 'current', one);
+    for (const node of [one, two]) await replace(cluster, 'current', node);
     const client = cluster.client({ hosts: one.address, followLeader: false });
-    await lead(client, one);
+    assert.deepEqual(await client.drainMember(three.actor), []);
     assert.deepEqual([await reported(client), await listed(client)], [[false, false, true, false], []]);
     await assertEarlierRules(client);
     const kept = client.forStream('kept');
     await assert.rejects(kept.setStream({ keepUnfinished: null }), UPGRADE_NEEDED);
     const { id } = await kept.produce({ namespace: '/later', delayMs: 3_600_000 });
-    await lead(client, one);
     await assert.rejects(kept.group('g').cancel(id), UPGRADE_NEEDED);
     assert.equal((await kept.group('g').job(id)).state, 'scheduled');
     await kept.cancelScheduled(id);
@@ -97,8 +92,8 @@ test(
     await client.forStream('mixed').group('g').create();
     await kept.setStream({ keepUnfinished: true });
 
-    await replace(cluster, LAST_RELEASE, one);
-    await lead(old, one);
+    await client.endDrain(three.actor);
+    for (const node of [one, two]) await replace(cluster, LAST_RELEASE, node);
     assert.deepEqual(await reported(old), [false, false, true, false]);
     await assertEarlierRules(old);
 
