@@ -298,7 +298,8 @@ async function assertReopened(connect: Connect, expected: Expected, written: Map
     await assertVersion7Again(client, expected.version7?.[stream] ?? {});
     const contents = expected.streams[stream];
     if (contents === undefined) continue;
-    if (contents.settings !== undefined) assertContains((await client.stream()).settings, currentSettings(contents.settings));
+    if (contents.settings !== undefined)
+      assertContains((await client.stream()).settings, currentSettings(contents.settings));
     const producer = await client.openProducer(producerOf(contents));
     assert.equal(producer.lastSequence, (contents.producers?.[producer.name] ?? 0) + 1);
   }

@@ -54,7 +54,8 @@ class Model {
         const copy = job.parked.find((each) => isIn(unparking.copies, each));
         job.parked = job.parked.filter((each) => !isIn(unparking.copies, each));
         if (unparking.isReplay) job.open = copy ?? job.open;
-        else if (copy !== undefined && unparking.recordsDrop) job.isCancelled = true;
+        // After a reset, a job can be open and parked at once. Dropping its copy does not end it.
+        else if (copy !== undefined && unparking.recordsDrop && job.open === undefined) job.isCancelled = true;
       }
     for (const event of batchesOf(record).flatMap((batch) => eventsOf(batch))) {
       const { id, namespace, deliverAt } = event;
