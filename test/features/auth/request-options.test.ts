@@ -252,7 +252,7 @@ test("a key that is limited to one namespace learns nothing about other jobs' fa
     await delivery.park(`cannot read ${delivery.event.namespace}`);
     if ((await group.info()).parked === 2) break;
   }
-  await assert.rejects(limited.group('ocr').job(other.id), DENIED);
+  await assert.rejects(limited.group('ocr').job(other.id), { code: 'NOT_FOUND' });
   // The parked job stays in the consumer group, although the filter no longer selects it.
   await admin.group('ocr', { glob: '/jobs/own' }).setFilter();
   assert.equal((await group.job(other.id)).failures.length, 1);
