@@ -184,7 +184,7 @@ describe('jobs that change while the console shows them', () => {
   it("names a node's streams, and has buttons for fingers on a phone", async () => {
     const { id } = await withJob('phone');
     await using tab = await open();
-    await tab.sees(/default, starting, parked/, tab.card('Nodes'));
+    await tab.sees(/default, .*phone/, tab.card('Nodes'));
     await tab.page.setViewportSize(PHONE);
     for (const [page, text] of [
       ['groups/ocr', 'Cancel job'],
