@@ -6,12 +6,14 @@ import { collect } from '../command-word.js';
 import { printerFor } from '../events/event-printer.js';
 import { clientCommand, durationOf, Settings, withClient, withReader } from '../io/options.js';
 import { Output, printResult, tableOf } from '../io/output.js';
+import { enqueueCommand } from './enqueue-job.js';
 import { type Family, NOUNS } from './group-parked.js';
 
 /** `flotilla group jobs …`: manages the jobs of a consumer group. */
 export function jobsCommand(family: Family = 'group'): Command {
   return new Command('jobs')
-    .description('list, find, wait for, retry, park and cancel jobs')
+    .description('enqueue, list, find, wait for, retry, park and cancel jobs')
+    .addCommand(enqueueCommand(family))
     .addCommand(listCommand(family))
     .addCommand(showCommand(family))
     .addCommand(waitCommand(family))

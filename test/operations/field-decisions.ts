@@ -284,7 +284,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
 /** By the route's `call`. Lists only the parameters for which that gRPC call has no field of the same name. */
 export const HTTP_FIELDS: Readonly<Record<string, Decisions>> = {
   'EventService/Append': {
-    checked: 'Append-Condition source subject glob subtree',
+    checked: 'Append-Condition source subject glob subtree name',
     stored: `dataBase64 deliverAt durable specversion id time datacontenttype dataschema flotillatags
       flotillaversion flotillametadata`,
     position: 'history',

@@ -16,6 +16,22 @@ export interface paths {
         patch?: never;
         trace?: never;
     };
+    "/v1/streams/{stream}/groups/{name}/jobs": {
+        parameters: {
+            query?: never;
+            header?: never;
+            path?: never;
+            cookie?: never;
+        };
+        get: operations["listJobs"];
+        put?: never;
+        post: operations["enqueueJobs"];
+        delete?: never;
+        options?: never;
+        head?: never;
+        patch?: never;
+        trace?: never;
+    };
     "/v1/streams/{stream}/events/{id}": {
         parameters: {
             query?: never;
@@ -346,22 +362,6 @@ export interface paths {
         get?: never;
         put?: never;
         post: operations["replayParked"];
-        delete?: never;
-        options?: never;
-        head?: never;
-        patch?: never;
-        trace?: never;
-    };
-    "/v1/streams/{stream}/groups/{name}/jobs": {
-        parameters: {
-            query?: never;
-            header?: never;
-            path?: never;
-            cookie?: never;
-        };
-        get: operations["listJobs"];
-        put?: never;
-        post?: never;
         delete?: never;
         options?: never;
         head?: never;
@@ -1452,6 +1452,169 @@ export interface operations {
                         leader?: string;
                         reason?: string;
                         retryAfterMs?: number;
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    listJobs: {
+        parameters: {
+            query?: {
+                limit?: number;
+            };
+            header?: never;
+            path: {
+                stream: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody?: never;
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        jobs: {
+                            id: string;
+                            namespace: string;
+                            type: string;
+                            attempt: number;
+                            lastError: string;
+                            consumer: string;
+                            state: "running" | "retrying" | "declined" | "waiting";
+                            key: string;
+                            behind: number;
+                            behindComplete: boolean;
+                            nextTry?: string;
+                            reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer";
+                        }[];
+                    };
+                };
+            };
+            default: components["responses"]["Failure"];
+        };
+    };
+    enqueueJobs: {
+        parameters: {
+            query?: {
+                unique?: boolean;
+                firstSentMsAgo?: number;
+            };
+            header?: {
+                "Idempotency-Key"?: string;
+                "Append-Condition"?: string;
+            };
+            path: {
+                stream: string;
+                name: string;
+            };
+            cookie?: never;
+        };
+        requestBody: {
+            content: {
+                "application/json": {
+                    namespace: string;
+                    type?: string;
+                    tags?: string[];
+                    contentType?: string;
+                    parentId?: string;
+                    metadata?: {
+                        [key: string]: string;
+                    };
+                    data?: unknown;
+                    dataBase64?: string;
+                    occurredAt?: string | number;
+                    deliverAt?: string | number;
+                    delayMs?: number;
+                    durable?: boolean;
+                } | {
+                    namespace: string;
+                    type?: string;
+                    tags?: string[];
+                    contentType?: string;
+                    parentId?: string;
+                    metadata?: {
+                        [key: string]: string;
+                    };
+                    data?: unknown;
+                    dataBase64?: string;
+                    occurredAt?: string | number;
+                    deliverAt?: string | number;
+                    delayMs?: number;
+                    durable?: boolean;
+                }[];
+                "application/x-ndjson": string;
+                "application/cloudevents+json": {
+                    specversion: string;
+                    id: string;
+                    source: string;
+                    type: string;
+                    subject?: string;
+                    time?: string;
+                    datacontenttype?: string;
+                    dataschema?: string;
+                    data?: unknown;
+                    data_base64?: string;
+                    flotillatags?: string;
+                    flotillaversion?: unknown;
+                    flotillametadata?: string;
+                } & {
+                    [key: string]: unknown;
+                };
+                "application/cloudevents-batch+json": ({
+                    specversion: string;
+                    id: string;
+                    source: string;
+                    type: string;
+                    subject?: string;
+                    time?: string;
+                    datacontenttype?: string;
+                    dataschema?: string;
+                    data?: unknown;
+                    data_base64?: string;
+                    flotillatags?: string;
+                    flotillaversion?: unknown;
+                    flotillametadata?: string;
+                } & {
+                    [key: string]: unknown;
+                })[];
+            };
+        };
+        responses: {
+            400: components["responses"]["InvalidArgument"];
+            401: components["responses"]["Unauthenticated"];
+            403: components["responses"]["PermissionDenied"];
+            404: components["responses"]["NotFound"];
+            409: components["responses"]["Conflict"];
+            412: components["responses"]["ConditionFailed"];
+            413: components["responses"]["TooLarge"];
+            422: components["responses"]["SchemaViolation"];
+            429: components["responses"]["TooManyRequests"];
+            "2XX": {
+                headers: {
+                    [name: string]: unknown;
+                };
+                content: {
+                    "application/json": {
+                        id: string;
+                        isDuplicate: boolean;
+                        firstId: string;
+                        lastId: string;
+                        count: number;
+                        term: number;
+                        logIndex: number;
+                        incarnation: string;
+                        deadLetters?: number[];
+                        replicas?: number;
                     };
                 };
             };
@@ -3313,51 +3476,6 @@ export interface operations {
                 content: {
                     "application/json": {
                         count: number;
-                    };
-                };
-            };
-            default: components["responses"]["Failure"];
-        };
-    };
-    listJobs: {
-        parameters: {
-            query?: {
-                limit?: number;
-            };
-            header?: never;
-            path: {
-                stream: string;
-                name: string;
-            };
-            cookie?: never;
-        };
-        requestBody?: never;
-        responses: {
-            400: components["responses"]["InvalidArgument"];
-            401: components["responses"]["Unauthenticated"];
-            403: components["responses"]["PermissionDenied"];
-            404: components["responses"]["NotFound"];
-            429: components["responses"]["TooManyRequests"];
-            "2XX": {
-                headers: {
-                    [name: string]: unknown;
-                };
-                content: {
-                    "application/json": {
-                        jobs: {
-                            id: string;
-                            namespace: string;
-                            type: string;
-                            attempt: number;
-                            lastError: string;
-                            consumer: string;
-                            state: "running" | "retrying" | "declined" | "waiting";
-                            key: string;
-                            behind: number;
-                            behindComplete: boolean;
-                            nextTry?: string;
-                            reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer";
-                        }[];
                     };
                 };
             };

@@ -99,7 +99,7 @@ const checkLoopOptions = optionsCheck<LoopOptions>({
 const CONCURRENCY = 16;
 
 /** A consumer group shares events among consumers in any number of processes, with at-least-once delivery. */
-export class ConsumerGroup<Out = Event, In = EventInput, Result = [Out] extends [Event] ? Event : unknown> {
+export class ConsumerGroup<Out = Event, In = EventInput, Result = [Out] extends [Event] ? Event : unknown, Job = In> {
   readonly name: string;
   private readonly context: ClientContext;
   private readonly options: GroupOptions;
@@ -149,8 +149,8 @@ export class ConsumerGroup<Out = Event, In = EventInput, Result = [Out] extends 
    * @example
    * const { id, isDuplicate } = await ocr.enqueue({ namespace: '/documents/7' }, { unique: true });
    */
-  enqueue(events: In | readonly In[], options: EnqueueOptions = {}): Promise<Receipt> {
-    return this.jobProducer.enqueue(events, options);
+  enqueue(events: Job | readonly Job[], options: EnqueueOptions = {}): Promise<Receipt> {
+    return this.jobProducer.enqueue(events as In | readonly In[], options);
   }
 
   /**

@@ -93,6 +93,15 @@ export type CreatedAt<Schemas extends EventSchemas> = [
 /** The events that may be appended. */
 export type InputAt<Schemas extends EventSchemas> = [LiteralAt<Schemas> | CreatedAt<Schemas>][0];
 
+/** The events that a consumer group with this glob may be given. Those from `event()` are checked at run time. */
+export type JobAt<Schemas extends EventSchemas, Glob extends string> = [
+  LiteralsOf<Schemas, SelectedBy<Glob, TemplateOf<Schemas>>> | CreatedAt<Schemas>,
+][0];
+
+type LiteralsOf<Schemas extends EventSchemas, Templates extends TemplateOf<Schemas>> = [
+  { [Template in Templates]: TypedEventInput<Template, SchemaInput<Schemas[Template]>> }[Templates],
+][0];
+
 /** The events that may be appended without `event()`. */
 export type LiteralAt<Schemas extends EventSchemas> = [
   {

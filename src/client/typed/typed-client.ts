@@ -31,7 +31,7 @@ import { checkReadOptions, type ReadOptions } from '../read/read-options.js';
 import type { AggregateDefinition } from './aggregate-definition.js';
 import type { EventCatalog } from './event-catalog.js';
 import type { EventDefinitions } from './event-definitions.js';
-import type { CheckedGlob, EventAt, EventSchemas, InputAt, TemplateOf, TypedEvent } from './event-types.js';
+import type { CheckedGlob, EventAt, EventSchemas, InputAt, JobAt, TemplateOf, TypedEvent } from './event-types.js';
 import { FollowedKinds } from './followed-kinds.js';
 import { ForwardedCalls } from './forwarded-calls.js';
 import { requireErasable } from './migration/erasure-check.js';
@@ -285,11 +285,11 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   group<const Glob extends string = string>(
     name: string,
     options?: TypedFilter<GroupOptions, Schemas, IsStrict, Glob>,
-  ): ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>, EventAt<Schemas>> {
+  ): ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>, EventAt<Schemas>, JobAt<Schemas, Glob>> {
     const { options: settings, kinds } = this.follow<GroupOptions>(options, checkGroupOptions);
     const followed = new FollowedKinds(this.catalog, kinds, settings);
     const form = this.formOf<Glob>(kinds);
-    const group = new ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>, EventAt<Schemas>>(
+    const group = new ConsumerGroup<EventAt<Schemas, Glob>, InputAt<Schemas>, EventAt<Schemas>, JobAt<Schemas, Glob>>(
       this.target,
       name,
       settings,

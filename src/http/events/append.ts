@@ -116,7 +116,7 @@ export function contentOf(sent: readonly SentEvent[]): {
 const EVENT_BYTES = 400;
 const PAIR_BYTES = 80;
 
-async function eventsIn({ headers, body }: Request): Promise<SentEvent[]> {
+export async function eventsIn({ headers, body }: Request): Promise<SentEvent[]> {
   if (isCloudEvent(headers)) return [{ event: newEventFromHeaders(headers, await body.bytes()), isDurable: true }];
   const type = body.typeAmong(EVENT_TYPES);
   const events: SentEvent[] = [];
@@ -181,7 +181,7 @@ export function conditionsOf(given: ValueOf<typeof CONDITIONS>, field: string): 
 }
 
 /** Returns the fields that deduplicate a request with an idempotency key. */
-function deduplicationOf(
+export function deduplicationOf(
   idempotencyKey: string,
   { sentAfterMs }: Request,
   { firstSentMsAgo = 0 }: AppendQuery,
@@ -197,7 +197,7 @@ const KEY_FAILURES: { readonly [Code in ErrorCode]?: string } = {
 };
 
 /** Rewords errors in terms of the header, because the caller is unaware of any producer. */
-function asIdempotencyError(error: unknown): unknown {
+export function asIdempotencyError(error: unknown): unknown {
   const why = error instanceof FlotillaError ? KEY_FAILURES[error.code] : undefined;
   if (!(error instanceof FlotillaError) || why === undefined) return error;
   return new FlotillaError(error.code, `idempotency-key: ${why}`, { cause: error, reason: error.reason });

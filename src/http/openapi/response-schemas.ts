@@ -90,6 +90,19 @@ export const RECEIPT = object(
     replicas: count('number of replicas that had fsynced the batch when it was committed'),
   },
 );
+export const ENQUEUED = object(
+  {
+    id: ID,
+    isDuplicate: FLAG,
+    firstId: ID,
+    lastId: ID,
+    count: COUNT,
+    term: COUNT,
+    logIndex: COUNT,
+    incarnation: INCARNATION,
+  },
+  { deadLetters: RECEIPT.properties.deadLetters, replicas: RECEIPT.properties.replicas },
+);
 /** Empty unless the acknowledgement has events. */
 export const ACKNOWLEDGED = object({}, RECEIPT.properties);
 export const PUBLISHED = object({ nodes: count('number of nodes with a subscriber for the non-durable events') });

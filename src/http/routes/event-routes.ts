@@ -4,6 +4,7 @@ import { formatEventId } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Service, TracedEvent } from '../../service/index.js';
 import { append } from '../events/append.js';
+import { enqueue } from '../events/enqueue.js';
 import { CLOUD_EVENT_TYPE, CLOUD_EVENTS_TYPE } from '../events/event-texts.js';
 import { JSON_TYPE, NDJSON_TYPE } from '../events/json-texts.js';
 import { EVENT_STREAM_TYPE, EVENTS_QUERY, read } from '../events/read.js';
@@ -38,6 +39,31 @@ const APPEND_HEADERS = {
   },
 } as const;
 
+const APPEND_BODY = {
+  [JSON_TYPE]: { anyOf: [NEW_EVENT, responses.listOf(NEW_EVENT)] },
+  [NDJSON_TYPE]: NEW_EVENT,
+  [CLOUD_EVENT_TYPE]: CLOUD_EVENT,
+  [CLOUD_EVENTS_TYPE]: responses.listOf(CLOUD_EVENT),
+} as const;
+
+function enqueueRoute(events: Service['events']): Route {
+  const description = "if the event's namespace has an unfinished job, append nothing and return it with status 200";
+  return apiRoute(
+    'POST',
+    '/v1/streams/{stream}/groups/{name}/jobs',
+    OPERATIONS.append,
+    {
+      id: 'enqueueJobs',
+      summary: 'Append events, if this consumer group selects them all',
+      response: responses.ENQUEUED,
+      query: { unique: { type: 'boolean', description }, firstSentMsAgo: APPEND_QUERY.firstSentMsAgo },
+      headers: APPEND_HEADERS,
+      body: APPEND_BODY,
+    },
+    (request, query) => enqueue({ events }, request, query),
+  );
+}
+
 export function eventRoutes({ events, definitions, traces }: Service): Route[] {
   return [
     apiRoute(
@@ -49,16 +75,12 @@ export function eventRoutes({ events, definitions, traces }: Service): Route[] {
         response: responses.APPENDED,
         query: APPEND_QUERY,
         headers: APPEND_HEADERS,
-        body: {
-          [JSON_TYPE]: { anyOf: [NEW_EVENT, responses.listOf(NEW_EVENT)] },
-          [NDJSON_TYPE]: NEW_EVENT,
-          [CLOUD_EVENT_TYPE]: CLOUD_EVENT,
-          [CLOUD_EVENTS_TYPE]: responses.listOf(CLOUD_EVENT),
-        },
+        body: APPEND_BODY,
         otherResponses: { [NDJSON_TYPE]: responses.APPENDED_LINE },
       },
       (request, query) => append({ events, definitions }, request, query),
     ),
+    enqueueRoute(events),
     apiRoute(
       'GET',
       '/v1/streams/{stream}/events',

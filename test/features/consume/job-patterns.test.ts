@@ -6,7 +6,7 @@ import { ignoreFailure } from '../../../src/base/index.js';
 import type { Delivery, Event, FlotillaClient } from '../../../src/client/index.js';
 import { deferred } from '../../../src/client/produce/pending-batches.js';
 import type { TestCluster } from '../../../src/testing/index.js';
-import { linesOf } from '../../support/docs.js';
+import { codeOf, linesOf } from '../../support/docs.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 
@@ -85,7 +85,7 @@ test(
       await opened;
       return 'Dear Ann';
     };
-    const caller = start('jobs.tail(');
+    const caller = start('ocr.waitFor(');
     void start('recognize(', { recognize });
     await until('the job runs', () => starts > 0);
     for (const node of [1, 2, 3]) {
@@ -98,47 +98,26 @@ test(
   }),
 );
 
-for (const [outcome, last] of [
-  ['cancelled', '/$cancelled/ocr '],
-  ['parked', '/$parked/ocr/documents/7 '],
-])
-  test(
-    `the caller sees a job's progress, and stops waiting when it is ${outcome}`,
-    withPage(1, async ({ jobs, start }) => {
-      const following = gate();
-      const tail = (options: object) => jobs.tail({ ...options, onCaughtUp: following.open });
-      const caller = start('jobs.tail(', {
-        jobs: { produce: jobs.produce.bind(jobs), group: jobs.group.bind(jobs), tail },
-      });
-      await following.opened;
-      const recognize = async ({ id }: Event): Promise<string> => {
-        if (outcome === 'cancelled') await jobs.group('ocr').cancel(id);
-        throw new Error('unreadable');
-      };
-      // Without `onFailure`, the worker warns of its handler's first error.
-      const run = (handler: () => Promise<void>, options: object) =>
-        jobs
-          .group('ocr', { subtree: '/documents', maxDeliveries: 1 })
-          .run(handler, { ...options, onFailure: ignoreFailure });
-      void start('recognize(', { recognize, jobs: { publish: jobs.publish.bind(jobs), group: () => ({ run }) } });
-      assert.deepEqual(await caller, ['/ocr/progress recognizing', last]);
-    }),
-  );
+test(
+  "an HTTP handler returns its job's result",
+  withPage(1, async ({ jobs, start }) => {
+    void start('recognize(', { recognize: async () => 'Dear Ann' });
+    const code = await codeOf('guides/jobs.md', 'function handle(', { address: '' });
+    const handle = new Function('ocr', `${code}; return handle`)(jobs.group('ocr', { subtree: '/documents' }));
+    const sent: string[] = [];
+    await handle({ url: '/7' }, { end: (data: Uint8Array) => sent.push(Buffer.from(data).toString()) });
+    assert.deepEqual(sent, ['Dear Ann']);
+  }),
+);
 
 test(
-  'a later caller gets the result of a job that was parked and replayed',
-  withPage(1, async ({ jobs, start }) => {
-    const ocr = jobs.group('ocr', { subtree: '/documents' });
-    const receipt = await jobs.produce({ namespace: '/documents/.env' });
-    for await (const delivery of ocr.deliveries()) {
-      await delivery.park('unreadable');
-      break;
-    }
-    await ocr.replayParked();
-    void start('recognize(', { recognize: async () => 'Dear Ann' });
-    await until('the job is finished', async () => (await ocr.job(receipt.id)).state === 'finished');
-    const later = { produce: () => receipt, group: () => ocr, tail: jobs.tail.bind(jobs) };
-    assert.deepEqual(await start('jobs.tail(', { jobs: later }), ['/ocr/result Dear Ann']);
+  'the steps of a process run in turn, with a sleep between them',
+  withPage(1, async ({ cluster, jobs }) => {
+    const stop = new AbortController();
+    const lines = linesOf('guides/processes.md', 'charge.enqueue(', { client: jobs, signal: stop.signal });
+    await until('the second step is scheduled', async () => (await countOf(jobs, '/ship/*')) === 1);
+    await cluster.advanceTime(MINUTE_MS);
+    assert.deepEqual(await lines.finally(() => stop.abort()), ['sent']);
   }),
 );
 
