@@ -147,13 +147,15 @@ export class Retention {
       moved = move?.groups ?? [];
     }
     const firstKept = Math.max(firstCounter, wanted);
+    // If the limits wait for jobs, only max-bytes can delete one.
+    const mayLoseJobs = firstKept > firstCounter && (!waitsForJobs(after) || settings.maxBytes !== undefined);
     return {
       firstCounter: ancestry.firstFrom(firstCounter),
       lastCounter: ancestry.lastThrough(firstKept - 1),
       deletedEvents: ancestry.count(firstCounter, firstKept - 1),
       deferredEvents: ancestry.count((await this.removal.oldestPendingBelow(firstKept)) ?? firstKept, firstKept - 1),
       retainedEvents: ancestry.count(firstKept, nextCounter - 1),
-      lostJobs: firstKept > firstCounter ? await this.removal.consumers.lostJobs(firstKept, moved) : [],
+      lostJobs: mayLoseJobs ? await this.removal.consumers.lostJobs(firstKept, moved) : [],
     };
   }
 

@@ -31,6 +31,8 @@ const SMALL_LIMITS = {
   readChunkBytes: 8 * 1024,
   latestNamespaces: 16,
   skippedNamespaces: 32,
+  // Otherwise only the large store would plan a move of parked copies.
+  parkedMoveFreesBytes: 8 * 1024,
   indexTickMs: 20,
   // A count must finish within its request, even on a slow machine.
   backlogWaitMs: 60_000,

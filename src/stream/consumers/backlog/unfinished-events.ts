@@ -78,6 +78,9 @@ export class UnfinishedEvents {
     for (const state of this.log.group.state.machine.groups.all()) {
       const known = earlier.get(groupKey(state.name));
       const search = known?.isValidFor(state) ? known : new GroupSearch(this.log, state, skipsParked);
+      // What is finished in every state needs no second search.
+      const wider = skipsParked ? this.searches.all.get(groupKey(state.name)) : undefined;
+      if (wider?.isValidFor(state)) search.next = Math.max(search.next, wider.next);
       this.searches[kind].set(groupKey(state.name), search);
       if (!skipsWebhooks || !isWebhook(state)) searches.push(search);
     }
