@@ -1,6 +1,7 @@
 /** Defines every operation and every versioned feature once, as data that the node, the client and the tests read. */
 
 export { ActiveVersion } from './active-version.js';
+export { cancelledState } from './cancelled-state.js';
 export {
   type ConnectionString,
   type Endpoint,

@@ -1,6 +1,7 @@
 import { FlotillaError, JOB_REASONS, JOB_STATES, type JobState, LIMITS, LISTED_JOB_STATES } from '../../base/index.js';
 import { proto } from '../../codecs/index.js';
 import { checkRestriction, parseEventId } from '../../event/index.js';
+import { cancelledState } from '../../operations/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import type { ClientContext } from '../connection/client-context.js';
 import { type CallOptions, signalOf } from '../connection/signals.js';
@@ -125,7 +126,7 @@ export async function cancelJob(
   parseEventId(id, 'id');
   const request = { stream: context.stream, name, id, metadata: new Map(defaults) };
   const signal = signalOf(options);
-  return stateOf((await callWithRetry(context, GROUP, 'cancelJob', request, { signal })).state);
+  return cancelledState(stateOf((await callWithRetry(context, GROUP, 'cancelJob', request, { signal })).state));
 }
 
 /** Retries or parks the selected events, and resolves with the number of events affected. */

@@ -1,6 +1,6 @@
 import { FlotillaError, invalidArgument, type JobState, LIMITS } from '../../base/index.js';
 import { type EventId, parseEventId } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+import { cancelledState, OPERATIONS } from '../../operations/index.js';
 import type { Job, JobDetails, JobInfo } from '../../stream/index.js';
 import { namespacesFor, uncounted } from '../context/authorize.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
@@ -64,12 +64,13 @@ export class JobUseCases {
       const { name, id } = request;
       return (await detailsOf(context, name, parseEventId(id, 'id'), visibleTo(context, name))) ?? unknownJob(request);
     });
-    this.cancel = dispatcher.register(OPERATIONS.cancelJob, async (context, request: CancelRequest) => {
+    const cancel = dispatcher.register(OPERATIONS.cancelJob, async (context, request: CancelRequest) => {
       const [{ name, id, metadata }, { single }] = [request, context.stream.consumers];
       return (
         (await single.cancel(name, parseEventId(id, 'id'), visibleTo(context, name), metadata)) ?? unknownJob(request)
       );
     });
+    this.cancel = async (...call) => cancelledState(await cancel(...call));
     this.waiting = dispatcher.register(OPERATIONS.listWaitingJobs, (context, { name, limit }: JobsRequest) => {
       const count = Math.min(countOf(limit, 'limit'), LIMITS.listedJobs);
       return context.stream.consumers.single.waiting(name, count, visibleTo(context, name));

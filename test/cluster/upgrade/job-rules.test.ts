@@ -87,13 +87,20 @@ test(
     const { id } = await kept.produce({ namespace: '/later', delayMs: 3_600_000 });
     await assert.rejects(kept.group('g').cancel(id), UPGRADE_NEEDED);
     assert.equal((await kept.group('g').job(id)).state, 'scheduled');
-    await kept.cancelScheduled(id);
     await client.createStream('mixed', LIMITS);
     await client.forStream('mixed').group('g').create();
     await kept.setStream({ keepUnfinished: true });
 
     await client.endDrain(three.actor);
-    for (const node of [one, two]) await replace(cluster, LAST_RELEASE, node);
+    await replace(cluster, LAST_RELEASE, two);
+    assert.deepEqual(await client.drainMember(one.actor), []);
+    const direct = cluster.client({ hosts: three.address, stream: 'kept' });
+    await assert.rejects(direct.group('g').cancel(id), UPGRADE_NEEDED);
+    const url = `http://127.0.0.1:${one.port + 1000}/v1/streams/kept/groups/g/jobs/${id}/cancel`;
+    assert.match(await (await fetch(url, { method: 'POST' })).text(), /UPGRADE_NEEDED/);
+    await kept.cancelScheduled(id);
+    await client.endDrain(one.actor);
+    await replace(cluster, LAST_RELEASE, one);
     assert.deepEqual(await reported(old), [false, false, true, false]);
     await assertEarlierRules(old);
 
