@@ -56,6 +56,7 @@ exports:
   flotilla/client type DerivedTags:
     Symbol.derivedNames: {}
   flotilla/client type DiagnoseOptions: $DiagnoseOptions
+  flotilla/client type EnqueueOptions: $EnqueueOptions
   flotilla/client type EntityScope: $EntityScope
   flotilla/client type EraseOptions: $EraseOptions
   flotilla/client type ErasedRanges: $ErasedRanges
@@ -75,6 +76,8 @@ exports:
       '"FOREIGN_NODE"',
       '"INTERNAL"',
       '"INVALID_ARGUMENT"',
+      '"JOB_CANCELLED"',
+      '"JOB_PARKED"',
       '"LIMIT_REACHED"',
       '"MEMBERSHIP_CHANGING"',
       '"MESSAGE_TOO_LARGE"',
@@ -120,8 +123,10 @@ exports:
       '"JOB_CANCELLED"',
       '"MALFORMED_MESSAGE"',
       '"PROTOCOL_MISMATCH"',
+      '"STREAM_FULL"',
       '"TOO_MANY_EVENTS"',
       '"TURN_RESERVED"',
+      '"UNFINISHED_JOBS"',
       '"UNKNOWN_DEFINITION"'
     ]
   flotilla/client type Event: $Event
@@ -166,6 +171,7 @@ exports:
       }
   flotilla/client type ImportVerification: $ImportVerification
   flotilla/client type InputOf: generic
+  flotilla/client type JobFailure: $JobFailure
   flotilla/client type JobInfo: $JobInfo
   flotilla/client type JobSelection: $JobSelection
   flotilla/client type JobState:
@@ -180,6 +186,7 @@ exports:
       '"scheduled"',
       '"waiting"'
     ]
+  flotilla/client type JobWaitOptions: $JobWaitOptions
   flotilla/client type JobsOptions: $JobsOptions
   flotilla/client type JointReceipt:
     count: number
@@ -196,6 +203,7 @@ exports:
     state: { "[key]": generic }
     term: number
     toJSON: { (): { returns: { "[key]": unknown } } }
+  flotilla/client type LoadOptions: $LoadOptions
   flotilla/client type Loaded: $Loaded
   flotilla/client type LoopOptions: $LoopOptions
   flotilla/client type MigrateOptions: $MigrateOptions
@@ -244,6 +252,7 @@ exports:
   flotilla/client type RecurringOptions: $RecurringOptions
   flotilla/client type RecurringPause: [ '"erased"', '"manual"', '"refused"', '"restored"', '"revoked"', '"unsupported"' ]
   flotilla/client type RecurringSchedule: $RecurringSchedule
+  flotilla/client type ReleaseOptions: $ReleaseOptions
   flotilla/client type Replica: $Replica
   flotilla/client type ReplicaPurge: $ReplicaPurge
   flotilla/client type RetentionHold: $RetentionHold
@@ -325,6 +334,8 @@ exports:
             '"FOREIGN_NODE"',
             '"INTERNAL"',
             '"INVALID_ARGUMENT"',
+            '"JOB_CANCELLED"',
+            '"JOB_PARKED"',
             '"LIMIT_REACHED"',
             '"MEMBERSHIP_CHANGING"',
             '"MESSAGE_TOO_LARGE"',
@@ -376,8 +387,10 @@ exports:
                 '"JOB_CANCELLED"',
                 '"MALFORMED_MESSAGE"',
                 '"PROTOCOL_MISMATCH"',
+                '"STREAM_FULL"',
                 '"TOO_MANY_EVENTS"',
                 '"TURN_RESERVED"',
+                '"UNFINISHED_JOBS"',
                 '"UNKNOWN_DEFINITION"'
               ],
             retryAfterMs?: number
@@ -542,24 +555,10 @@ types:
             returns: { Promise<0>: $AccountInfo }
           }
       }
-    deleteUser:
-      {
-        ():
-          [
-            { arg0: string, arg1: $RevocationOptions, returns: { Promise<0>: $Revocation } },
-            { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } }
-          ]
-      }
+    deleteUser: { (): { arg0: string, arg1?: $RevocationOptions, returns: { Promise<0>: $Revocation } } }
     key: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $AccountInfo } } }
     keys: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $AccountInfo } } } }
-    revokeKey:
-      {
-        ():
-          [
-            { arg0: string, arg1: $RevocationOptions, returns: { Promise<0>: $Revocation } },
-            { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: void } }
-          ]
-      }
+    revokeKey: { (): { arg0: string, arg1?: $RevocationOptions, returns: { Promise<0>: $Revocation } } }
     rotateKey: { (): { arg0: string, arg1?: $RotationOptions, returns: { Promise<0>: string } } }
     setPassword: { (): { arg0: string, arg1: string, arg2?: $CallOptions, returns: { Promise<0>: void } } }
     user: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $AccountInfo } } }
@@ -615,7 +614,7 @@ types:
               }
           }
       }
-    load: { (): { arg0?: $CallOptions, returns: { Promise<0>: { (of): $Loaded, <0>: generic } } } }
+    load: { (): { arg0?: $LoadOptions, returns: { Promise<0>: { (of): $Loaded, <0>: generic } } } }
     read: { (): { arg0?: $StateOptions, returns: { Promise<0>: generic } } }
   $AggregateDefinition:
     (class): "true"
@@ -655,10 +654,12 @@ types:
     after?: string
     expectLast?: [ $ExpectedLast, { Array<0>: $ExpectedLast } ]
     expectNone?: [ $QueryItem, string, { Array<0>: [ $QueryItem, string ] } ]
+    history?: [ '"complete"', '"partial"' ]
   $AppendOptions:
     after?: string
     expectLast?: [ $ExpectedLast, { Array<0>: $ExpectedLast } ]
     expectNone?: [ $QueryItem, string, { Array<0>: [ $QueryItem, string ] } ]
+    history?: [ '"complete"', '"partial"' ]
     idempotencyKey?: string
     signal?: AbortSignal
   $BackupAllOptions:
@@ -771,10 +772,12 @@ types:
     glob: { Array<0>: string }
     ignoreCase: boolean
     name: string
+    skipDotted?: boolean
     subtree?: { Array<0>: string }
     tags?: { Array<0>: string }
     templates?: { Array<0>: string }
     type: { Array<0>: string }
+    types?: { Array<0>: string }
     where: { Array<0>: string }
   $CheckpointStore:
     compareAndSet: { (): { arg0: generic, arg1: string, arg2: string, returns: [ boolean, { Promise<0>: boolean } ] } }
@@ -798,7 +801,6 @@ types:
     compression?: boolean
     connectTimeoutMs?: number
     discover?: boolean
-    emptySelections?: [ '"refuse"', '"warn"' ]
     followLeader?: boolean
     hosts?: [ string, { Array<0>: string } ]
     identity?: $Identity
@@ -820,7 +822,6 @@ types:
     compression?: boolean
     connectTimeoutMs?: number
     discover?: boolean
-    emptySelections?: [ '"refuse"', '"warn"' ]
     followLeader?: boolean
     stream?: string
     timeoutMs?: number
@@ -850,10 +851,11 @@ types:
           }
       }
     create: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
-    delete: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
+    delete: { (): { arg0?: $ReleaseOptions, returns: { Promise<0>: void } } }
     deliveries: { (): { arg0?: $LoopOptions, returns: { AsyncGenerator<0>: { (of): $Delivery, <0>: generic, <1>: generic } } } }
     dropMissed: { (): { arg0?: $CallOptions, returns: { Promise<0>: number } } }
     dropParked: { (): { arg0?: $UnparkOptions, returns: { Promise<0>: number } } }
+    enqueue: { (): { arg0: [ generic, { Array<0>: generic } ], arg1?: $EnqueueOptions, returns: { Promise<0>: $Receipt } } }
     info: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
     job: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $JobInfo } } }
     jobs: { (): { arg0?: $JobsOptions, returns: { Promise<0>: { Array<0>: $GroupJob } } } }
@@ -863,7 +865,7 @@ types:
     pause: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
     replayMissed: { (): { arg0?: $CallOptions, returns: { Promise<0>: number } } }
     replayParked: { (): { arg0?: $UnparkOptions, returns: { Promise<0>: number } } }
-    reset: { (): { arg0: $GroupStart, arg1?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
+    reset: { (): { arg0: $GroupStart, arg1?: $ReleaseOptions, returns: { Promise<0>: $GroupInfo } } }
     resume: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
     retryNow: { (): { arg0?: $JobSelection, returns: { Promise<0>: number } } }
     run:
@@ -875,8 +877,9 @@ types:
             returns: { Promise<0>: void }
           }
       }
-    set: { (): { arg0: $GroupChanges, arg1?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
-    setFilter: { (): { arg0?: $CallOptions, returns: { Promise<0>: $GroupInfo } } }
+    set: { (): { arg0: $GroupChanges, arg1?: $ReleaseOptions, returns: { Promise<0>: $GroupInfo } } }
+    setFilter: { (): { arg0?: $ReleaseOptions, returns: { Promise<0>: $GroupInfo } } }
+    waitFor: { (): { arg0: string, arg1?: $JobWaitOptions, returns: { Promise<0>: { Array<0>: generic } } } }
   $CopiedStream:
     actorIds: { Array<0>: number }
     incarnation: string
@@ -980,8 +983,17 @@ types:
   $DumpedEnd:
     beyondCommit: boolean
     leftOut: boolean
+  $EnqueueOptions:
+    after?: string
+    expectLast?: [ $ExpectedLast, { Array<0>: $ExpectedLast } ]
+    expectNone?: [ $QueryItem, string, { Array<0>: [ $QueryItem, string ] } ]
+    history?: [ '"complete"', '"partial"' ]
+    idempotencyKey?: string
+    signal?: AbortSignal
+    unique?: boolean
   $EntityScope: [ $TagNames, string ]
   $EraseOptions:
+    accept?: boolean
     dryRun?: boolean
     maxEvents?: number
     reason?: string
@@ -1128,6 +1140,7 @@ types:
     exclude?: [ string, { Array<0>: string } ]
     glob?: [ string, { Array<0>: string } ]
     ignoreCase?: boolean
+    skipDotted?: boolean
     subtree?: [ string, { Array<0>: string } ]
     tags?: { Array<0>: string }
     templates?: { Array<0>: string }
@@ -1138,6 +1151,7 @@ types:
     exclude?: { Array<0>: string }
     globs?: { Array<0>: string }
     ignoreCase?: boolean
+    skipDotted?: boolean
     subtrees?: { Array<0>: string }
     tags?: { Array<0>: string }
     templates?: { Array<0>: string }
@@ -1215,7 +1229,8 @@ types:
             arg1?:
               {
                 deadLetters?: boolean,
-                keepUnfinished?: boolean,
+                history?: [ '"complete"', '"partial"', "null" ],
+                keepUnfinished?: [ "null", boolean ],
                 maxAgeMs?: [ "null", number ],
                 maxBytes?: [ "null", number ],
                 maxEvents?: [ "null", number ],
@@ -1241,7 +1256,15 @@ types:
     forStream: { (): { arg0: string, returns: $FlotillaClient } }
     formCluster: { (): { arg0: { Array<0>: string }, arg1?: $CallOptions, returns: { Promise<0>: { Array<0>: number } } } }
     get: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: $Event } } }
-    group: { (): { arg0: string, arg1?: $GroupOptions, returns: { (of): $ConsumerGroup, <0>: $Event, <1>: $EventInput } } }
+    group:
+      {
+        ():
+          {
+            arg0: string,
+            arg1?: $GroupOptions,
+            returns: { (of): $ConsumerGroup, <0>: $Event, <1>: $EventInput, <2>: $Event, <3>: $EventInput }
+          }
+      }
     groups: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $GroupInfo } } } }
     import:
       {
@@ -1323,6 +1346,7 @@ types:
                 onStarted?: { (): { arg0: $ReadStarted, returns: void } },
                 signal?: AbortSignal,
                 since?: [ Date, number, string ],
+                skipDotted?: boolean,
                 startAfter?: string,
                 startAt?: string,
                 subtree?: [ string, { Array<0>: string } ],
@@ -1386,6 +1410,8 @@ types:
         '"FOREIGN_NODE"',
         '"INTERNAL"',
         '"INVALID_ARGUMENT"',
+        '"JOB_CANCELLED"',
+        '"JOB_PARKED"',
         '"LIMIT_REACHED"',
         '"MEMBERSHIP_CHANGING"',
         '"MESSAGE_TOO_LARGE"',
@@ -1434,8 +1460,10 @@ types:
         '"JOB_CANCELLED"',
         '"MALFORMED_MESSAGE"',
         '"PROTOCOL_MISMATCH"',
+        '"STREAM_FULL"',
         '"TOO_MANY_EVENTS"',
         '"TURN_RESERVED"',
+        '"UNFINISHED_JOBS"',
         '"UNKNOWN_DEFINITION"'
       ]
     receipt?: { count: number, firstId: string, id: string, lastId: string }
@@ -1469,6 +1497,7 @@ types:
     order?: [ '"all"', '"entity"', '"namespace"', '"none"' ]
     orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ]
     rateLimit?: [ $GroupRateLimit, "null" ]
+    skipDotted?: boolean
     subtree?: [ string, { Array<0>: string } ]
     tags?: { Array<0>: string }
     templates?: { Array<0>: string }
@@ -1511,12 +1540,14 @@ types:
     rateLimit?: $GroupRateLimit
     redelivered: number
     releasedKeys: number
+    skipDotted?: boolean
     skipped: number
     subtree?: { Array<0>: string }
     tags?: { Array<0>: string }
     templates?: { Array<0>: string }
     throttled: number
     type: { Array<0>: string }
+    types?: { Array<0>: string }
     where: { Array<0>: string }
   $GroupJob:
     attempt: number
@@ -1541,6 +1572,8 @@ types:
     applySettings?: boolean
     backoffMaxMs?: number
     backoffMs?: number
+    concurrency?: number
+    consumerName?: string
     exclude?: [ string, { Array<0>: string } ]
     glob?: [ string, { Array<0>: string } ]
     growFilter?: boolean
@@ -1551,7 +1584,9 @@ types:
     maxInFlightPerMember?: number
     order?: [ '"all"', '"entity"', '"namespace"', '"none"' ]
     orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ]
+    prefetch?: number
     rateLimit?: [ $GroupRateLimit, "null" ]
+    skipDotted?: boolean
     start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ]
     subtree?: [ string, { Array<0>: string } ]
     tags?: { Array<0>: string }
@@ -1667,9 +1702,15 @@ types:
     state: [ '"ahead"', '"damaged"', '"open"', '"sealed"' ]
     terms?: { from: number, to: number }
     why?: string
+  $JobFailure:
+    at: Date
+    attempt: number
+    consumer: string
+    error: string
   $JobInfo:
     attempt: number
     consumer: string
+    failures: { Array<0>: $JobFailure }
     id: string
     lastError: string
     namespace: string
@@ -1691,8 +1732,14 @@ types:
   $JobSelection:
     ids?: { Array<0>: string }
     signal?: AbortSignal
+  $JobWaitOptions:
+    signal?: AbortSignal
+    timeoutMs?: number
   $JobsOptions:
     limit?: number
+    signal?: AbortSignal
+  $LoadOptions:
+    consistency?: [ '"confirmed"', '"local"' ]
     signal?: AbortSignal
   $Loadable:
     load: { (): { returns: { Promise<0>: { (of): $Loaded, <0>: generic } } } }
@@ -1730,8 +1777,9 @@ types:
           [
             '"INVALID_EVENTS"',
             '"INVALID_TAGS"',
+            '"TAG_IN_USE"',
             '"TYPE_IN_USE"',
-            { code: [ '"INVALID_EVENTS"', '"INVALID_TAGS"', '"TYPE_IN_USE"' ], template: string }
+            { code: [ '"INVALID_EVENTS"', '"INVALID_TAGS"', '"TAG_IN_USE"', '"TYPE_IN_USE"' ], template: string }
           ]
       }
     dryRun?: boolean
@@ -1756,7 +1804,7 @@ types:
     tag?: string
     template: string
   $MigrationProblem:
-    code: [ '"INVALID_EVENTS"', '"INVALID_TAGS"', '"TYPE_IN_USE"' ]
+    code: [ '"INVALID_EVENTS"', '"INVALID_TAGS"', '"TAG_IN_USE"', '"TYPE_IN_USE"' ]
     events?: number
     message: string
     tag?: string
@@ -1772,6 +1820,7 @@ types:
     after?: string
     expectLast?: [ $ExpectedLast, { Array<0>: $ExpectedLast } ]
     expectNone?: [ string, { (of): $TypedItem, <0>: generic }, { Array<0>: [ string, { (of): $TypedItem, <0>: generic } ] } ]
+    history?: [ '"complete"', '"partial"' ]
     idempotencyKey?: string
     signal?: AbortSignal
   $NamespaceSummary:
@@ -1781,6 +1830,7 @@ types:
     namespace: string
   $NamespacesOptions:
     after?: string
+    consistency?: [ '"confirmed"', '"local"' ]
     limit?: number
     signal?: AbortSignal
   $NewApiKey:
@@ -1791,7 +1841,8 @@ types:
     secret: string
   $NewStreamOptions:
     deadLetters?: boolean
-    keepUnfinished?: boolean
+    history?: [ '"complete"', '"partial"', "null" ]
+    keepUnfinished?: [ "null", boolean ]
     maxAgeMs?: [ "null", number ]
     maxBytes?: [ "null", number ]
     maxEvents?: [ "null", number ]
@@ -1852,7 +1903,6 @@ types:
         cors-origin?: [ number, string, boolean, { Array<0>: string } ],
         data-dir?: [ number, string, boolean, { Array<0>: string } ],
         election-timeout?: [ number, string, boolean, { Array<0>: string } ],
-        empty-selections?: [ number, string, boolean, { Array<0>: string } ],
         heartbeat-interval?: [ number, string, boolean, { Array<0>: string } ],
         host?: [ number, string, boolean, { Array<0>: string } ],
         http-port?: [ number, string, boolean, { Array<0>: string } ],
@@ -1872,6 +1922,7 @@ types:
         min-free-space?: [ number, string, boolean, { Array<0>: string } ],
         no-console?: [ number, string, boolean, { Array<0>: string } ],
         no-webhooks?: [ number, string, boolean, { Array<0>: string } ],
+        original?: [ number, string, boolean, { Array<0>: string } ],
         peer-addr?: [ number, string, boolean, { Array<0>: string } ],
         port?: [ number, string, boolean, { Array<0>: string } ],
         purge-delay?: [ number, string, boolean, { Array<0>: string } ],
@@ -1991,6 +2042,7 @@ types:
     missedEvent: [ string, undefined ]
     name: string
     rebuild: [ undefined, { done: number, total: number } ]
+    skipDotted?: boolean
     skipped: { Array<0>: string }
     stalledMs: number
     state: [ '"events-missing"', '"failing"', '"mismatched"', '"not-started"', '"rebuilding"', '"running"', '"stopped"' ]
@@ -1998,6 +2050,7 @@ types:
     tags?: { Array<0>: string }
     templates?: { Array<0>: string }
     type: { Array<0>: string }
+    types?: { Array<0>: string }
     where: { Array<0>: string }
   $ProjectionOptions:
     anyOf?: { Array<0>: $QueryItem }
@@ -2005,6 +2058,7 @@ types:
     glob?: [ string, { Array<0>: string } ]
     growFilter?: boolean
     ignoreCase?: boolean
+    skipDotted?: boolean
     subtree?: [ string, { Array<0>: string } ]
     tags?: { Array<0>: string }
     templates?: { Array<0>: string }
@@ -2075,6 +2129,7 @@ types:
     onStarted?: { (): { arg0: $ReadStarted, returns: void } }
     signal?: AbortSignal
     since?: [ Date, number, string ]
+    skipDotted?: boolean
     startAfter?: string
     startAt?: string
     subtree?: [ string, { Array<0>: string } ]
@@ -2155,6 +2210,9 @@ types:
         (): { arg0: { (of): $RecurringOptions, <0>: generic }, arg1?: $CallOptions, returns: { Promise<0>: $RecurringInfo } }
       }
     trigger: { (): { arg0?: $CallOptions, returns: { Promise<0>: $Receipt } } }
+  $ReleaseOptions:
+    dropUnfinished?: boolean
+    signal?: AbortSignal
   $Repair:
     directory: string
     found: [ '"corrupt"', '"intact"', '"interrupted"' ]
@@ -2311,6 +2369,7 @@ types:
     deletedEvents: number
     firstDeletedId: [ "null", string ]
     lastDeletedId: [ "null", string ]
+    lostJobs: { Array<0>: { count: number, group: string, ids: { Array<0>: string }, isComplete: boolean } }
     retainedEvents: number
   $RetryOptions:
     afterMs?: number
@@ -2321,7 +2380,7 @@ types:
     webhooks: { Array<0>: $AccountWebhook }
   $RevocationOptions:
     signal?: AbortSignal
-    webhooks: [ '"list"', '"pause"' ]
+    webhooks?: [ '"list"', '"pause"' ]
   $RotationOptions:
     overlapMs?: number
     signal?: AbortSignal
@@ -2379,6 +2438,7 @@ types:
     every?: number
     name: string
     serialize?: { (): { arg0: generic, returns: unknown } }
+    trustVersion?: boolean
     version: [ number, string ]
   $StandardSchema:
     ~standard:
@@ -2402,6 +2462,7 @@ types:
       }
   $StateOptions:
     asOf?: [ Date, number, string ]
+    consistency?: [ '"confirmed"', '"local"' ]
     signal?: AbortSignal
   $StoppedNodeAddress:
     actor: number
@@ -2434,7 +2495,8 @@ types:
     time: [ Date, undefined ]
   $StreamChanges:
     deadLetters?: boolean
-    keepUnfinished?: boolean
+    history?: [ '"complete"', '"partial"', "null" ]
+    keepUnfinished?: [ "null", boolean ]
     maxAgeMs?: [ "null", number ]
     maxBytes?: [ "null", number ]
     maxEvents?: [ "null", number ]
@@ -2468,13 +2530,16 @@ types:
     to: { Array<0>: number }
   $StreamSettings:
     deadLetters: boolean
-    keepUnfinished: boolean
+    history?: '"partial"'
+    keepUnfinished: [ "null", boolean ]
     maxAgeMs: [ "null", number ]
     maxBytes: [ "null", number ]
     maxEvents: [ "null", number ]
     schemas: { "[key]": $EventSchema }
     writer: [ "null", string ]
   $StreamSettings_2:
+    history?: '"partial"'
+    jobRules?: number
     keepUnfinished?: boolean
     maxAgeMs?: number
     maxBytes?: number
@@ -2530,7 +2595,6 @@ types:
                 compression?: boolean,
                 connectTimeoutMs?: number,
                 discover?: boolean,
-                emptySelections?: [ '"refuse"', '"warn"' ],
                 followLeader?: boolean,
                 stream?: string,
                 timeoutMs?: number
@@ -2670,7 +2734,8 @@ types:
             arg1?:
               {
                 deadLetters?: boolean,
-                keepUnfinished?: boolean,
+                history?: [ '"complete"', '"partial"', "null" ],
+                keepUnfinished?: [ "null", boolean ],
                 maxAgeMs?: [ "null", number ],
                 maxBytes?: [ "null", number ],
                 maxEvents?: [ "null", number ],
@@ -2729,6 +2794,8 @@ types:
                 applySettings?: boolean,
                 backoffMaxMs?: number,
                 backoffMs?: number,
+                concurrency?: number,
+                consumerName?: string,
                 exclude?: [ string, { Array<0>: string } ],
                 glob?: [ generic, { Array<0>: generic } ],
                 growFilter?: boolean,
@@ -2739,7 +2806,9 @@ types:
                 maxInFlightPerMember?: number,
                 order?: [ '"all"', '"entity"', '"namespace"', '"none"' ],
                 orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ],
+                prefetch?: number,
                 rateLimit?: [ $GroupRateLimit, "null" ],
+                skipDotted?: boolean,
                 start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ],
                 subtree?: [ string, { Array<0>: string } ],
                 tags?: [ { Array<0>: string }, {} ],
@@ -2747,7 +2816,14 @@ types:
                 types?: { Array<0>: string },
                 where?: [ string, { Array<0>: string } ]
               },
-            returns: { (of): $ConsumerGroup, <0>: generic, <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] }
+            returns:
+              {
+                (of): $ConsumerGroup,
+                <0>: generic,
+                <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ],
+                <2>: generic,
+                <3>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ]
+              }
           }
       }
     groups: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $GroupInfo } } } }
@@ -2809,6 +2885,7 @@ types:
                 glob?: [ generic, { Array<0>: generic } ],
                 growFilter?: boolean,
                 ignoreCase?: boolean,
+                skipDotted?: boolean,
                 subtree?: [ string, { Array<0>: string } ],
                 tags?: [ { Array<0>: string }, {} ],
                 templates?: { Array<0>: string },
@@ -2856,6 +2933,7 @@ types:
                 onStarted?: { (): { arg0: $ReadStarted, returns: void } },
                 signal?: AbortSignal,
                 since?: [ Date, number, string ],
+                skipDotted?: boolean,
                 startAfter?: string,
                 startAt?: string,
                 subtree?: [ string, { Array<0>: string } ],
@@ -2897,6 +2975,7 @@ types:
                 onStarted?: { (): { arg0: $ReadStarted, returns: void } },
                 signal?: AbortSignal,
                 since?: [ Date, number, string ],
+                skipDotted?: boolean,
                 startAfter?: string,
                 startAt?: string,
                 subtree?: [ string, { Array<0>: string } ],
@@ -2987,6 +3066,7 @@ types:
                 onStarted?: { (): { arg0: $ReadStarted, returns: void } },
                 signal?: AbortSignal,
                 since?: [ Date, number, string ],
+                skipDotted?: boolean,
                 startAfter?: string,
                 startAt?: string,
                 subtree?: [ string, { Array<0>: string } ],
@@ -3166,12 +3246,14 @@ types:
                     redelivered: number,
                     releasedKeys: number,
                     secret: string,
+                    skipDotted?: boolean,
                     skipped: number,
                     subtree?: { Array<0>: string },
                     tags?: { Array<0>: string },
                     templates?: { Array<0>: string },
                     timeoutMs: number,
                     type: { Array<0>: string },
+                    types?: { Array<0>: string },
                     uniqueIds: boolean,
                     url: string,
                     where: { Array<0>: string }
@@ -3179,13 +3261,13 @@ types:
               }
           }
       }
-    delete: { (): { arg0?: $CallOptions, returns: { Promise<0>: void } } }
+    delete: { (): { arg0?: $ReleaseOptions, returns: { Promise<0>: void } } }
     info: { (): { arg0?: $CallOptions, returns: { Promise<0>: $WebhookInfo } } }
     name: string
     pause: { (): { arg0?: $CallOptions, returns: { Promise<0>: $WebhookInfo } } }
     resume: { (): { arg0?: $CallOptions, returns: { Promise<0>: $WebhookInfo } } }
     rotateSecret: { (): { arg0?: $SecretOptions, arg1?: $CallOptions, returns: { Promise<0>: string } } }
-    set: { (): { arg0: $WebhookChanges, arg1?: $CallOptions, returns: { Promise<0>: $WebhookInfo } } }
+    set: { (): { arg0: $WebhookChanges, arg1?: $ReleaseOptions, returns: { Promise<0>: $WebhookInfo } } }
     test: { (): { arg0?: $CallOptions, returns: { Promise<0>: $WebhookAttempt } } }
   $WebhookAttempt:
     answer: string
@@ -3210,6 +3292,7 @@ types:
     onUndeliverable?: [ '"park"', '"pause"' ]
     order?: [ '"all"', '"namespace"', '"none"' ]
     orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ]
+    skipDotted?: boolean
     subtree?: [ string, { Array<0>: string } ]
     tags?: { Array<0>: string }
     templates?: { Array<0>: string }
@@ -3250,12 +3333,14 @@ types:
     pausedFor: string
     redelivered: number
     releasedKeys: number
+    skipDotted?: boolean
     skipped: number
     subtree?: { Array<0>: string }
     tags?: { Array<0>: string }
     templates?: { Array<0>: string }
     timeoutMs: number
     type: { Array<0>: string }
+    types?: { Array<0>: string }
     uniqueIds: boolean
     url: string
     where: { Array<0>: string }
@@ -3275,6 +3360,7 @@ types:
     order?: [ '"all"', '"namespace"', '"none"' ]
     orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ]
     secret?: string
+    skipDotted?: boolean
     start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ]
     subtree?: [ string, { Array<0>: string } ]
     tags?: { Array<0>: string }

@@ -88,6 +88,8 @@ test(
     const caller = start('ocr.waitFor(');
     void start('recognize(', { recognize });
     await until('the job runs', () => starts > 0);
+    // A restart of the test cluster is a crash, which only a job of more than 3 s survives.
+    await cluster.advanceTime(5000);
     for (const node of [1, 2, 3]) {
       await cluster.restart(node);
       await cluster.advanceTime(3.5 * MINUTE_MS);
