@@ -49,7 +49,7 @@ export interface GroupChanges extends FilterOptions {
    * client.group('fulfilment', { orderBy: ['/orders/{id}', { tag: 'order:' }] });
    */
   readonly orderBy?: OrderKey | readonly OrderKey[] | undefined;
-  /** An event is redelivered if it is not settled within this time after its handler starts. Default: 30 s. */
+  /** A job's lease. Workers renew it if this is the default, or if they have `maxRunMs`. Default: 30 s. */
   readonly ackTimeoutMs?: number | undefined;
   /** An event is parked after this many failed deliveries. Default: 20. */
   readonly maxDeliveries?: number | undefined;
