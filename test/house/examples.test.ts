@@ -16,6 +16,7 @@ declare const request: { id: string };
 declare const cart: ReturnType<typeof client.aggregate>;
 declare const edited: { namespace: string; data: { items: string[] } };
 declare const tenants: string[];
+declare const signal: AbortSignal;
 declare const user: { tenants: string[] };
 declare const searchIndex: { put(key: string, value: unknown): Promise<void> };
 declare function handler(delivery: import('flotilla/client').Delivery): Promise<void>;

@@ -105,7 +105,7 @@ test(
   withPage(1, async ({ jobs, start }) => {
     void start('recognize(', { recognize: async () => 'Dear Ann' });
     const code = await codeOf('guides/jobs.md', 'function handle(', { address: '' });
-    const handle = new Function('ocr', `${code}; return handle`)(jobs.group('ocr', { subtree: '/documents' }));
+    const handle = new Function('client', `${code}; return handle`)(jobs);
     const sent: string[] = [];
     await handle({ url: '/7' }, { end: (data: Uint8Array) => sent.push(Buffer.from(data).toString()) });
     assert.deepEqual(sent, ['Dear Ann']);

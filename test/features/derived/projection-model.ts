@@ -204,6 +204,9 @@ export class Subject {
       this.world.count(info.state);
       const last = log.at(-1);
       await (last !== undefined && random() < 0.3 ? this.seek(last) : this.rebuild('partial'));
+    } else if (info === undefined && (await client.stream()).events < log.length) {
+      // After retention, a new projection must accept a partial history.
+      await this.rebuild('partial');
     } else if (failed?.namespace === POISON) {
       // Retention may have removed the event, or the projection may just have changed.
       if (!(await codeOf(this.projection.skip(failed.id), ['NOT_FOUND', 'POSITION_REMOVED', 'NOT_READY'])))
