@@ -157,7 +157,6 @@ function scheduleOf(settings: Settings): Schedule {
   const [given, other] = ['deliver-at', 'delay'].filter((name) => settings.isGiven(name));
   if (given === undefined) return {};
   if (other !== undefined) settings.reject(other, `cannot be combined with --${given}`);
-  if (settings.flag('non-durable')) settings.reject(given, 'cannot be combined with --non-durable');
   return settings.parsed(given, given === 'delay' ? parseDelay : parseTime) ?? {};
 }
 

@@ -112,6 +112,8 @@ async function jobOf(settings: Settings): Promise<ProduceJob> {
   const fields = fieldsOf(settings);
   const conditions = conditionsOf(settings, source);
   const nonDurable = settings.flag('non-durable');
+  const schedule = ['deliver-at', 'delay'].find((name) => settings.isGiven(name));
+  if (nonDurable && schedule !== undefined) settings.reject(schedule, 'cannot be combined with --non-durable');
   const data = source === 'arguments' ? await dataOf(settings) : [];
   return { source, namespace, parentId, data, fields, json: settings.flag('json'), conditions, nonDurable };
 }
