@@ -59,12 +59,12 @@ export class EventDefinitions<Schemas extends EventSchemas, IsStrict extends boo
     template: Template,
     params: Values<ParameterNames<Template>>,
     ...[data, options = {}]: DataArguments<Schemas[Template]>
-  ): CreatedAt<Schemas> {
+  ): CreatedAt<Schemas, Template> {
     const kind = this.catalog.kindOf(template, 'template');
     checkOptions(options, {});
     const namespace = kind.template.fill((name) => kind.componentOf(params, name));
     const input = Object.assign({}, options, { namespace, data }) as EventInput;
-    return kind.describe(input, template) as CreatedAt<Schemas>;
+    return kind.describe(input, template) as CreatedAt<Schemas, Template>;
   }
 
   /**

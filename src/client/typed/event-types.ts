@@ -62,18 +62,30 @@ type EventsOf<Schemas extends EventSchemas, Templates extends TemplateOf<Schemas
 ][0];
 
 declare const createdFrom: unique symbol;
+declare const createdAs: unique symbol;
 
 /**
  * An event that `event()` has created from one of the templates. It is one type instead of a union with a member per
  * template, because the compiler would compare each pair of those members in an array literal.
  */
-// biome-ignore lint/suspicious/noExplicitAny: without `Data`, the type must both accept and pass for any created event.
-export interface CreatedEvent<Templates extends string = string, Data extends EventInput['data'] = any>
-  extends EventInput {
+export interface CreatedEvent<
+  Templates extends string = string,
+  // biome-ignore lint/suspicious/noExplicitAny: without `Data`, the type must accept and pass for any created event.
+  Data extends EventInput['data'] = any,
+  Own extends string = never,
+> extends EventInput {
+  /**
+   * The event's own template, only at compile time. The keys are optional, so that one variable or array can hold the
+   * events of different templates. The empty key is there because the compiler wants such types to share one.
+   */
+  readonly [createdAs]?: { readonly [Template in Own | '']?: true };
   /** The brand exists only at compile time. */
   readonly namespace: string & { readonly [createdFrom]: Templates };
   readonly data: Data;
 }
+
+/** A union with a name, which keeps compiler errors short. */
+type AnyData = EventInput['data'] | undefined;
 
 type Storable<Data> = Data extends EventInput['data'] ? Data : EventInput['data'];
 
@@ -81,22 +93,30 @@ type Storable<Data> = Data extends EventInput['data'] ? Data : EventInput['data'
  * The result of `event()`. With bare schemas, its data is typed, because such programs read the data of an
  * input. Other definitions spare the compiler that union.
  */
-export type CreatedAt<Schemas extends EventSchemas> = [
+export type CreatedAt<Schemas extends EventSchemas, Own extends string = never> = [
   CreatedEvent<
     TemplateOf<Schemas>,
     Schemas extends DerivedTags<never>
-      ? EventInput['data']
-      : Storable<{ [Template in TemplateOf<Schemas>]: SchemaInput<Schemas[Template]> }[TemplateOf<Schemas>]>
+      ? AnyData
+      : Storable<{ [Template in TemplateOf<Schemas>]: SchemaInput<Schemas[Template]> }[TemplateOf<Schemas>]>,
+    Own
   >,
 ][0];
 
 /** The events that may be appended. */
 export type InputAt<Schemas extends EventSchemas> = [LiteralAt<Schemas> | CreatedAt<Schemas>][0];
 
-/** The events that a consumer group with this glob may be given. Those from `event()` are checked at run time. */
+/** The events that a consumer group with this glob may be given. */
 export type JobAt<Schemas extends EventSchemas, Glob extends string> = [
-  LiteralsOf<Schemas, SelectedBy<Glob, TemplateOf<Schemas>>> | CreatedAt<Schemas>,
+  | LiteralsOf<Schemas, SelectedBy<Glob, TemplateOf<Schemas>>>
+  | (CreatedAt<Schemas> & NotCreatedAs<Exclude<TemplateOf<Schemas>, SelectedBy<Glob, TemplateOf<Schemas>>>>),
 ][0];
+
+interface NotCreatedAs<Templates extends string> {
+  readonly [createdAs]?: {
+    readonly [Template in Templates | '']?: Template extends '' ? true : 'not selected by the consumer group';
+  };
+}
 
 type LiteralsOf<Schemas extends EventSchemas, Templates extends TemplateOf<Schemas>> = [
   { [Template in Templates]: TypedEventInput<Template, SchemaInput<Schemas[Template]>> }[Templates],

@@ -67,3 +67,18 @@ export async function produceWithKey(client: FlotillaClient, idempotencyKey: str
   await client.typed(shop).produce(paid, { idempotencyKey, expectNone: { tags: { customer: 'ann' } } });
   await (await client.typed(shop).openProducer('a')).produce(paid, { idempotencyKey });
 }
+
+export async function enqueue(client: ClientOf<typeof shop>, isPaid: boolean): Promise<void> {
+  const paid = shop.event('/carts/{id}/paid', { id: 7 }, { by: 'card' });
+  const counted = shop.event('/stock/{sku}/counted', { sku: 'a' }, { count: 1 });
+  const carts = client.group('carts', { glob: '/carts/**' });
+  await carts.enqueue([paid, shop.event('/carts/{id}/cancelled', { id: 8 }, { reason: 'late' })]);
+  await client.group('all').enqueue([paid, counted]);
+  // @ts-expect-error is not assignable
+  await carts.enqueue(counted);
+  // @ts-expect-error is not assignable
+  await carts.enqueue([paid, counted]);
+  let next = paid;
+  if (!isPaid) next = counted;
+  await client.produce(next);
+}

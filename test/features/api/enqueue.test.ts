@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents } from '../../../src/client/index.js';
+import { startWorker } from '../../cluster/workers/jobs.js';
 import { Cluster } from '../../support/processes/cluster.js';
 
 const cluster: Cluster = await Cluster.plan({ isEmbedded: true, nodes: 2 });
@@ -31,6 +32,39 @@ for (const node of cluster.nodes)
     assert.deepEqual(JSON.parse((await cluster.command(node, args)).stdout), { id: first['id'], isDuplicate: true });
   });
 
+const enqueue = (line: string) => cluster.command(cluster.node(2), `group jobs enqueue ${line}`.split(' '));
+
+test('the CLI schedules a job, and a wait that times out leaves it scheduled', async () => {
+  for (const [at, flag] of ['--delay 1h', '--deliver-at 2100-01-01T00:00:00Z'].entries()) {
+    const { code, stdout, stderr } = await enqueue(`ocr -n /documents/later-${at} ${flag}`);
+    assert.equal(code, 0, stderr);
+    const waited = await enqueue(`ocr -n /documents/later-${at} --unique --wait 50ms`);
+    assert.deepEqual([waited.code, waited.stdout], [4, '']);
+    assert.match(waited.stderr, new RegExp(`waiting for ${stdout}.*may still run`));
+    assert.equal((await client.group('ocr').job(stdout.trim())).state, 'scheduled');
+  }
+});
+
+test('--wait prints the response of each job, and fails with the reason of a parked one', async (context) => {
+  const group = client.group('upper', { subtree: '/words' });
+  await group.create();
+  const stop = startWorker(group, (job) => {
+    const text = job.event.text();
+    return text === 'bad' ? job.park('unreadable') : job.respond([{ namespace: '/upper', data: text.toUpperCase() }]);
+  });
+  context.after(stop);
+  const { code, stdout, stderr } = await enqueue('upper -n /words/1 -d a -d b --wait 1m --json');
+  assert.equal(code, 0, stderr);
+  const responses = stdout.trim().split('\n');
+  assert.deepEqual(
+    responses.map((line) => JSON.parse(line).data),
+    ['A', 'B'],
+  );
+  const parked = await enqueue('upper -n /words/2 -d bad --unique --wait 1m');
+  assert.deepEqual([parked.code, parked.stdout], [1, '']);
+  assert.match(parked.stderr, /was parked: unreadable \(JOB_PARKED\)/);
+});
+
 test('a typed consumer group takes only the events that it selects', async () => {
   const events = defineEvents({ '/scans/{id}': { data: z.number() }, '/texts/{id}': { data: z.string() } });
   const scans = client.typed(events).group('scans', { glob: '/scans/{id}' });
@@ -40,4 +74,14 @@ test('a typed consumer group takes only the events that it selects', async () =>
   await assert.rejects(scans.enqueue({ namespace: '/scans/2', data: 'text' }), { code: 'INVALID_ARGUMENT' });
   // @ts-expect-error The consumer group does not select it.
   await assert.rejects(scans.enqueue({ namespace: '/texts/2', data: 'text' }), { message: /does not select/ });
+
+  const text = events.event('/texts/{id}', { id: 2 }, 'text');
+  // @ts-expect-error The consumer group does not select it.
+  await assert.rejects(scans.enqueue(text), { message: /does not select/ });
+  const both = [events.event('/scans/{id}', { id: 2 }, 3)];
+  assert.equal((await scans.enqueue(both)).count, 1);
+  // @ts-expect-error The consumer group does not select the second one.
+  await assert.rejects(scans.enqueue([events.event('/scans/{id}', { id: 3 }, 3), text]), { message: /^events\[1]/ });
+  both.push(text);
+  assert.equal((await client.typed(events).group('all').enqueue(both)).count, 2);
 });
