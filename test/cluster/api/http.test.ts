@@ -27,6 +27,7 @@ const PRINTED: readonly (readonly RegExp[])[] = [
   [/"deliveryId":\d+,"attempt":1,"event":\{"id":"[^\n]*\n\{\}/],
   [/"actorIds":\[1\]/, /"maxAgeMs":null,"keepUnfinished":null,"schemas":\{"\/\*\*":\{"type":"object"\}\}/],
   [/"secret":"flotilla-api-key-/, /"keys":\[\{"name":"shop"/, /"users":\[\{"name":"ann"/, /"role":"leader"/],
+  [/^\{"state":"waiting"\}$/m, /"namespace":"\/documents\/7"/, /"failures":\[\]/],
   [/"namespace":"\/reminders\/7".*"deliverAt":.*"total":1/],
   [/"projections":\[\]/],
   [/"events":0/, /"erasures":\[\]/],

@@ -63,6 +63,18 @@ async function assertKeepsJobs(client: FlotillaClient): Promise<void> {
   await reaches(client.group('g'), { skipped });
 }
 
+/** A leader of 0.7.0 would append the job without a check. */
+async function assertNoEnqueue(kept: FlotillaClient, node: ClusterNode): Promise<void> {
+  const job = { namespace: '/refused' };
+  await assert.rejects(kept.group('g').enqueue(job, { unique: true }), UPGRADE_NEEDED);
+  await assert.rejects(kept.group('missing', { subtree: '/refused' }).enqueue(job), UPGRADE_NEEDED);
+  const post = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(job) };
+  const response = await fetch(`http://127.0.0.1:${node.port + 1000}/v1/streams/kept/groups/g/jobs`, post);
+  assert.match(await response.text(), /UPGRADE_NEEDED/);
+  await assert.rejects(kept.group('missing').info(), { code: 'NOT_FOUND' });
+  for await (const { id } of kept.read({ subtree: '/refused', consistency: 'confirmed' })) assert.fail(id);
+}
+
 async function replace(cluster: Cluster, release: 'current' | typeof LAST_RELEASE, node: ClusterNode): Promise<void> {
   await node.kill('SIGTERM');
   await start(cluster, release, [node]);
@@ -87,6 +99,8 @@ test(
     const { id } = await kept.produce({ namespace: '/later', delayMs: 3_600_000 });
     await assert.rejects(kept.group('g').cancel(id), UPGRADE_NEEDED);
     assert.equal((await kept.group('g').job(id)).state, 'scheduled');
+    await assertNoEnqueue(kept, one);
+    await assert.rejects(kept.group('g').waitFor(id), UPGRADE_NEEDED);
     await client.createStream('mixed', LIMITS);
     await client.forStream('mixed').group('g').create();
     await kept.setStream({ keepUnfinished: true });
@@ -98,6 +112,7 @@ test(
     await assert.rejects(direct.group('g').cancel(id), UPGRADE_NEEDED);
     const url = `http://127.0.0.1:${one.port + 1000}/v1/streams/kept/groups/g/jobs/${id}/cancel`;
     assert.match(await (await fetch(url, { method: 'POST' })).text(), /UPGRADE_NEEDED/);
+    for (const each of [kept, direct]) await assertNoEnqueue(each, one);
     await kept.cancelScheduled(id);
     await client.endDrain(one.actor);
     await replace(cluster, LAST_RELEASE, one);

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { cpSync, rmSync } from 'node:fs';
 import { test } from 'node:test';
-import { decodeObject } from '../../../src/backup/bucket/object-format.js';
 import { listHistories } from '../../../src/backup/index.js';
 import { retentionHold } from '../../../src/node/backup/retention-hold.js';
 import { generateBackupKey, openObjectStore } from '../../../src/object-store/index.js';
@@ -155,14 +154,6 @@ test('a follower uploads if the leader has no URL', async (context) => {
 test('an erasure shows its progress in the bucket, and reports events that only the bucket holds', async (context) => {
   const warnings = captureWarnings(context);
   const fixture = backupFixture(context);
-  const isInBucket = async (text: string) => {
-    const bucket = openObjectStore(fixture.url);
-    for (const { key } of await bucket.list('')) {
-      const bytes = await bucket.get(key);
-      if (bytes && (await decodeObject(key, key, bytes)).body.includes(text)) return true;
-    }
-    return false;
-  };
   const reaches = (erasure, state: string) =>
     until(state, async () => (await erasure.backupProgress()).state === state);
   fixture.setReachable(true);
@@ -175,13 +166,13 @@ test('an erasure shows its progress in the bucket, and reports events that only 
   assert.deepEqual(await erasure.backupProgress(), { url: fixture.url, state: 'pending', holdsOlderEvents: false });
   fixture.setReachable(true);
   await reaches(erasure, 'hidden');
-  assert.ok(await isInBucket('personal data'));
+  assert.ok(await fixture.holds('personal data'));
   await store.close();
 
   const [port, httpPort] = await freePorts(2);
   const { client } = await fixture.open({ 'backup-purge-delay': '0' }, { port, httpPort });
   await reaches((await client.erasures().next()).value, 'purged');
-  assert.ok(!(await isInBucket('personal data')));
+  assert.ok(!(await fixture.holds('personal data')));
   await client.setStream({ maxEvents: 1 });
   await until('retention has run', async () => (await firstOrdinal(client)) === 3);
   await client.erase({ glob: '/bob' });

@@ -2,6 +2,7 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync 
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
+import { decodeObject } from '../../../src/backup/bucket/object-format.js';
 import { chooseHistory } from '../../../src/backup/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { type OpenOptions, open, type Store } from '../../../src/node/index.js';
@@ -44,6 +45,15 @@ export function backupFixture(context: TestContext) {
       writeFileSync(path('outage'), '');
       symlinkSync(path(isReachable ? 'objects' : 'outage'), path('link'));
       renameSync(path('link'), path('bucket'));
+    },
+    /** Whether any object of the bucket holds the text once it is decompressed. */
+    async holds(text: string): Promise<boolean> {
+      const bucket = openObjectStore(url);
+      for (const { key } of await bucket.list('')) {
+        const bytes = await bucket.get(key);
+        if (bytes && (await decodeObject(key, key, bytes)).body.includes(text)) return true;
+      }
+      return false;
     },
     /** Reads the bucket, and returns the number of events by stream. */
     async eventCounts(id?: string): Promise<Record<string, number>> {

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { ConsumerGroup, Delivery, FlotillaClient } from '../../../src/client/index.js';
+import { Search } from '../../../src/stream/event-index/index.js';
 import { withTestCluster } from '../../support/in-memory.js';
 
 const DOCUMENTS = { subtree: '/documents' } as const;
@@ -146,6 +147,33 @@ test(
     assert.deepEqual([retried.id, retried.isDuplicate], [id, true]);
     await assert.rejects(as('bob').enqueue({ ...JOB, data: 'other' }, options), { code: 'SEQUENCE_REUSED' });
     assert.equal((await as('bob').enqueue(JOB, { ...options, idempotencyKey: 'request-2' })).isDuplicate, false);
+  }),
+);
+
+test(
+  'a unique call reads no more after ten times the history of its namespace',
+  withTestCluster({}, async ({ client, advanceTime }, context) => {
+    const ocr = client.group('ocr', { ...DOCUMENTS, order: 'none' });
+    // These two keep the search from starting at the end of the log.
+    await ocr.enqueue([{ namespace: '/documents/scheduled', delayMs: HOUR_MS }, { namespace: '/documents/postponed' }]);
+    await work(ocr, 1, (delivery) => delivery.postpone({ afterMs: HOUR_MS }));
+    const costAfter = async (namespace: string, jobs: number): Promise<number> => {
+      for (let at = 0; at < jobs; at++) await ocr.enqueue({ namespace, ...(at % 2 === 0 && { delayMs: 1000 }) });
+      await advanceTime(2000);
+      await work(ocr, jobs, () => undefined);
+      await advanceTime(2000);
+      const next = context.mock.method(Search.prototype, 'next');
+      const { id, isDuplicate } = await ocr.enqueue({ namespace }, UNIQUE);
+      const again = await ocr.enqueue({ namespace }, UNIQUE);
+      next.mock.restore();
+      assert.deepEqual([isDuplicate, again.id], [false, id]);
+      await work(ocr, 1, () => undefined);
+      const reads = await Promise.all(next.mock.calls.map(({ result }) => result ?? assert.fail()));
+      return reads.reduce((sum, read) => sum + 1 + (read.kind === 'events' ? read.events : read.records).length, 0);
+    };
+    const [short, long] = [await costAfter('/documents/short', 60), await costAfter('/documents/long', 600)];
+    context.diagnostic(`${short} and ${long} reads and records`);
+    assert.ok(short > 0 && long <= 2 * short, `${short} and ${long} reads and records`);
   }),
 );
 

@@ -115,6 +115,46 @@ test(
 );
 
 test(
+  'a waiter is told of a drop, also after a failover, and the other parked jobs stay parked',
+  withTestCluster({ nodes: 3 }, async ({ client, kill, leader }) => {
+    const group = client.group('ocr', JOBS);
+    const ids = (await group.enqueue(['a', 'b', 'c'].map((name) => ({ namespace: `/jobs/${name}` })))).ids();
+    const early = await Promise.all(ids.map((id) => waiting(group, id)));
+    const stop = startWorker(group, (job) => job.park('blank'));
+    assert.deepEqual(await Promise.all(early.map(({ outcome }) => outcome)), new Array(3).fill('JOB_PARKED'));
+    await stop();
+    await group.dropParked({ glob: '/jobs/b' });
+    const outcomes = () => Promise.all(ids.map((id) => outcomeOf(group, id)));
+    assert.deepEqual(await outcomes(), ['JOB_PARKED', 'JOB_CANCELLED', 'JOB_PARKED']);
+    await kill(leader() ?? 0);
+    assert.deepEqual(await outcomes(), ['JOB_PARKED', 'JOB_CANCELLED', 'JOB_PARKED']);
+  }),
+);
+
+test(
+  'a wait for a missed job ends when that is dropped or replayed',
+  withTestCluster({}, async ({ client }) => {
+    for (const [action, expected] of [
+      ['dropMissed', 'JOB_CANCELLED'],
+      ['replayMissed', ['sent']],
+    ] as const) {
+      const { id } = await client.produce({ namespace: `/${action}/mail` });
+      const narrow = client.group(action, { glob: `/${action}/job` });
+      const passed = narrow.waitFor((await narrow.enqueue({ namespace: `/${action}/job` })).id);
+      await runOne(narrow, () => undefined);
+      await passed;
+      const group = client.group(action, { glob: [`/${action}/job`, `/${action}/mail`], growFilter: true });
+      await group.create();
+      const { outcome } = await waiting(group, id);
+      assert.equal(await group[action](), 1);
+      const stop = startWorker(group, (job) => job.respond([{ namespace: '/results', data: 'sent' }]));
+      assert.deepEqual([await outcome, await outcomeOf(group, id)], [expected, expected]);
+      await stop();
+    }
+  }),
+);
+
+test(
   'a wait ends when its job is cancelled, erased, skipped, deselected or loses its consumer group',
   withTestCluster({}, async ({ client, now }) => {
     const later = { deliverAt: new Date(now() + HOUR_MS) };
