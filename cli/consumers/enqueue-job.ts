@@ -24,7 +24,7 @@ Example:
     const namespace = settings.text('namespace') ?? settings.missing('namespace');
     settings.checkedText('namespace', (text) => checkNamespace(text, 'namespace'));
     const fields = fieldsOf(settings);
-    const events = (await dataOf(settings)).map((data) => ({ namespace, data, ...fields }));
+    const events = (await dataOf(settings, '--file -')).map((data) => ({ namespace, data, ...fields }));
     const unique = settings.flag('unique');
     if (unique && events.length > 1) settings.reject('unique', 'takes one event; enqueue each one separately');
     const timeoutMs = settings.parsed('wait', durationOf);

@@ -78,8 +78,8 @@ export function occurrenceOf(settings: Settings, name: string, nowMs: number): D
   return settings.parsed(name, (text) => new Date(parsePointInTime(text, nowMs, EARLIEST_OCCURRENCE_MS)));
 }
 
-/** The data of the events given with -d or --file. */
-export async function dataOf(settings: Settings): Promise<readonly EventInput['data'][]> {
+/** The data of the events given with -d or --file. `stdinFlags` names the command's ways to read piped input. */
+export async function dataOf(settings: Settings, stdinFlags: string): Promise<readonly EventInput['data'][]> {
   if (settings.isFlagGiven('file') && settings.isFlagGiven('data'))
     settings.reject('file', 'cannot be combined with -d');
   const files = settings.isFlagGiven('data') ? undefined : settings.list('file');
@@ -98,7 +98,7 @@ export async function dataOf(settings: Settings): Promise<readonly EventInput['d
     settings.reject('data', `to read the file, use --file ${file.slice(1)}. To store the text, add --literal`);
   const expectsInput = data === undefined || (!settings.flag('literal') && data.some((text) => /^@?-$/.test(text)));
   const input = await pipedInput(expectsInput);
-  const unread = 'piped input is not read; add --stdin for one event per line, or --file - for one event';
+  const unread = `piped input is not read; add ${stdinFlags}`;
   if (input === 'present' && expectsInput) settings.fail(`${unread}. For an empty event, pass -d ''`);
   if (input === 'present' || (input === 'unknown' && expectsInput)) warn(unread);
   return data ?? [undefined];

@@ -114,7 +114,8 @@ async function jobOf(settings: Settings): Promise<ProduceJob> {
   const nonDurable = settings.flag('non-durable');
   const schedule = ['deliver-at', 'delay'].find((name) => settings.isGiven(name));
   if (nonDurable && schedule !== undefined) settings.reject(schedule, 'cannot be combined with --non-durable');
-  const data = source === 'arguments' ? await dataOf(settings) : [];
+  const stdinFlags = '--stdin for one event per line, or --file - for one event';
+  const data = source === 'arguments' ? await dataOf(settings, stdinFlags) : [];
   return { source, namespace, parentId, data, fields, json: settings.flag('json'), conditions, nonDurable };
 }
 
