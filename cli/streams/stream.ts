@@ -76,7 +76,9 @@ function createCommand(): Command {
 async function checkSchemas(settings: Settings, schemas: Record<string, EventSchema | null>): Promise<void> {
   for (const schema of Object.values(schemas)) {
     const { JsonSchema } = await import('../../src/schema/index.js');
+    const { refuseMisspelledKeywords } = await import('../../src/stream/index.js');
     if (schema !== null) settings.checked('schema', () => new JsonSchema(JSON.stringify(schema)));
+    settings.checked('schema', () => refuseMisspelledKeywords(schema));
   }
 }
 

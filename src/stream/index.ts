@@ -3,6 +3,7 @@
 export { LinkCollection } from './added-tags/link-collection.js';
 export { sampleTag } from './added-tags/tag-sample.js';
 export { isUnguarded } from './append/dot-guard.js';
+export { refuseMisspelledKeywords } from './append/misspelled-keywords.js';
 export type { Erasure } from './base/erasure.js';
 export * from './base/ports.js';
 export {

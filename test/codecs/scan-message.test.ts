@@ -1,9 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { fromBinary } from '@bufbuild/protobuf';
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
-import { FieldDescriptorProto_Label, FileDescriptorSetSchema } from '@bufbuild/protobuf/wkt';
 import { FlotillaError, LIMITS, present } from '../../src/base/index.js';
 import {
   decodeScanned,
@@ -276,17 +274,9 @@ test('a message field that arrives in two parts is refused, unless it is repeate
   assert.equal(scan([...event, ...event]), 2);
 });
 
-test('no request has a packed field, whose elements the scan would not count', () => {
-  const { file } = fromBinary(
-    FileDescriptorSetSchema,
-    readFileSync(new URL('../../proto/flotilla.binpb', import.meta.url)),
-  );
-  const used = new Set(schemas.values());
-  for (const schema of used) for (const field of schema.fields) if (field?.message) used.add(field.message);
-  for (const schema of used)
-    for (const { name, number, label } of file
-      .flatMap(({ messageType }) => messageType)
-      .find(({ name }) => `flotilla.v1.${name}` === schema.name)?.field ?? [])
-      if (label === FieldDescriptorProto_Label.REPEATED)
-        assert.equal(schema.fields[number]?.wireType, WireType.LengthDelimited, name);
+test('packed numbers count toward the limit on fields', () => {
+  const wait = schemaOf('GroupService/WaitForJobs');
+  const number = wait.fields.findIndex((field) => field?.name === 'abandoned');
+  const packed = new BinaryWriter().tag(number, WireType.LengthDelimited).bytes(new Uint8Array(100)).finish();
+  assert.deepEqual([scan(packed, wait, 101), scan(packed, wait, 100)], [101, undefined]);
 });

@@ -65,6 +65,7 @@ const READ_PATHS: Readonly<Record<string, ReadPath>> = {
   namespaces: (client) => toArray(client.namespaces('**')),
   trace: (client) => client.trace(ROOT),
   scheduled: (client) => toArray(client.scheduled()),
+  job: byPerson(async (client, _, id) => !(await failsWith('NOT_FOUND', client.group('before').job(id)))),
   parked: (client) => toArray(client.group('before').parked()),
   group: async (client, stage) => {
     const seen: string[] = [];

@@ -71,6 +71,9 @@ class MessageScan {
         const length = type === WireType.LengthDelimited ? this.varint32(end, 'a length') : widthOf(type, number);
         if (length > end - this.at) throw malformedMessage(`field ${number} extends past the end of its message`);
         if (field?.max !== undefined) this.count(field.max);
+        // Packed numbers take at least one byte each.
+        if (known !== undefined && field === undefined && type === WireType.LengthDelimited) this.fields += length;
+        if (this.fields > this.fieldsMax) return false;
         if (field?.message === undefined) {
           this.at += length;
           continue;

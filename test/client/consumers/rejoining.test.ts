@@ -103,6 +103,7 @@ async function serve(context: TestContext, consume: Consume, members = (): strin
   server.add(proto.GroupServiceDefinition, {
     createGroup: async () => ({ group: GROUP }),
     getGroup: unused,
+    waitForJobs: unused,
     listGroups: unused,
     resetGroup: unused,
     pauseGroup: unused,

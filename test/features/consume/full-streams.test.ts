@@ -102,6 +102,7 @@ test(
       const { secret: apiKey } = await admin.access.createKey(name, permissions);
       for (const { address: hosts } of cluster.nodes) {
         const client = cluster.client({ ca, apiKey, hosts, followLeader: false });
+        await until('the node knows the key', () => client.streams().catch(({ code }) => code !== 'UNAUTHENTICATED'));
         await assert.rejects(client.produce(NOTE), (error: Error & typeof FULL) => {
           assert.equal(error.reason, FULL.reason);
           assert.equal(/"ocr"|event \d+/.test(error.message), name === 'reader', `${name}: ${error.message}`);

@@ -89,6 +89,8 @@ const CALLS: Record<string, (client: FlotillaClient, options) => Promise<unknown
     storedFilter(client.group(newName(), { start: 'end' }), (group) => group.create().then(() => group.set(options))),
   'ConsumerGroup.parked': (client, options) => idsOf(client.group('parking').parked(options)),
   'ConsumerGroup.replayParked': (client, options) => client.group('parking').replayParked({ ...options, dryRun: true }),
+  'ConsumerGroup.enqueue': (client, options) =>
+    outcomeOf(client.group('notes', { subtree: '/notes' }).enqueue([NOTE], options)),
   'ConsumerGroup.dropParked': (client, options) => client.group('parking').dropParked({ ...options, dryRun: true }),
   'Channel.create': (client, options) => storedFilter(client.channel(newName()), (channel) => channel.create(options)),
   'Webhook.create': (client, options) =>
