@@ -13,7 +13,7 @@ import { importBuilt } from './cli-flags.js';
 /** The commands of a row run in order, and the rows run concurrently. */
 const ONLINE = [
   ['consume --json -n /a/*', 'get 2.1 --json', 'trace 1.1 --json', 'export -n /a/*', 'namespaces --json'],
-  ['cluster status --json', 'cluster balance --dry-run --json', 'backup backup --json'],
+  ['cluster status --json', 'cluster balance --dry-run --json'],
   ['stream set --max-events 500 --json', 'stream show --json', 'stream create other --json', 'stream list --json'],
   ['channel create c -n /a/* --json', 'channel show c --json', 'channel list --json'],
   [
@@ -178,6 +178,8 @@ export class JsonKeys {
       rows.map((row) => row.map((line) => line.replace('URL', receiver.url)));
     const options = ['-H', cluster.node(1).address];
     try {
+      // This comes first, because the last release cannot back up the failures of jobs.
+      await this.runAll(cluster, [['backup backup --json']], options);
       await this.runAll(cluster, withUrl(ONLINE), options);
       if (this.commands.includes('scheduled')) await this.runAll(cluster, ONLINE_LATER, options);
       if (!this.commands.includes('erase')) return;

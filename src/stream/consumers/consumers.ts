@@ -141,7 +141,6 @@ export class Consumers {
       catchUp: (name) => this.catchUp(name),
       serially: (run) => this.unparks.run(run),
       commit: (...entry) => this.commit(...entry),
-      onCancelled: (jobCounters) => this.waiters.changed(jobCounters),
     });
     this.waiters = new JobWaiters({
       ...options,
@@ -151,6 +150,7 @@ export class Consumers {
       flushed: (name) => this.localOf(this.stateOf(name)).flushed(),
       catchUp: (name) => this.catchUp(name),
     });
+    this.single.onCancelled = (jobCounters) => this.waiters.changed(jobCounters);
   }
 
   /** Whether any consumer or webhook holds an unsettled delivery. */

@@ -33,7 +33,6 @@ export interface SingleJobsOptions extends Omit<JobSource, 'singles'>, Pick<Stre
   readonly log: CountedLog;
   readonly localOf: (name: string) => LocalGroup;
   readonly catchUp: (name: string) => Promise<unknown> | undefined;
-  readonly onCancelled: (jobCounters: readonly number[]) => void;
   readonly serially: <Result>(run: () => Promise<Result>) => Promise<Result>;
   readonly commit: (
     term: Term,
@@ -64,6 +63,8 @@ const LOOKUPS_AT_ONCE = 4;
 /** Finds and cancels any job of a consumer group, on the leader. No call starts a runner. */
 export class SingleJobs {
   readonly events: SingleEvents;
+  /** Called when the cancellation of jobs is committed. */
+  onCancelled: ((jobCounters: readonly number[]) => void) | undefined;
   private readonly options: SingleJobsOptions & JobSource;
   private readonly lookups = new Semaphore(LOOKUPS_AT_ONCE);
   /** The calls that have not ended. */
@@ -246,7 +247,7 @@ export class SingleJobs {
     await log.group.state.reachedByProposal(index);
     const { generation } = log.group.state.machine.groups.get(group.name) ?? {};
     const jobCounters = [...jobs.keys()].map(({ id }) => id.counter);
-    this.options.onCancelled(jobCounters);
+    this.onCancelled?.(jobCounters);
     if (generation === group.generation) localOf(group.name).runner?.cancel(jobCounters, cancelled);
   }
 

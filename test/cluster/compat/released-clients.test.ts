@@ -35,12 +35,12 @@ async function startWithLimited(cluster: Cluster, stream: string): Promise<void>
   await versionActive(node, SUPPORTED_VERSIONS.highest);
 }
 
-/** Runs the commands of a release that read a stream's log and state. */
+/** Runs the commands of a release that read a stream's events and state. */
 async function assertCommandsWork(cluster: Cluster, stream: string): Promise<void> {
   const program = join(await releaseBuild(LAST_RELEASE), 'cli/flotilla.cjs');
   const target = ['-H', cluster.node(1).address, ...(stream === 'default' ? [] : ['--stream', stream])];
   const outputs: string[] = [];
-  for (const line of ['export', 'stream show', 'backup backup']) {
+  for (const line of ['export', 'stream show']) {
     const args = [program, ...line.split(' '), ...target];
     const { code, stdout, stderr } = await new CommandProcess(process.execPath, args, {
       cwd: dirname(cluster.dataDir),
@@ -130,8 +130,11 @@ test(
       const { code, stderr } = await new CommandProcess(process.execPath, args, { cwd }).result();
       assert.equal(code, 0, `${line}: ${stderr}`);
     };
-    for (const line of ['produce -n /b -d x', 'export -n /b --output events', 'import events', 'backup backup'])
-      await run(line);
+    for (const line of ['produce -n /b -d x', 'export -n /b --output events', 'import events']) await run(line);
+    // A job has failed by now, so the current release must continue the backup.
+    await assert.rejects(run('backup backup'), /UPGRADE_NEEDED/);
+    const continued = await flotilla(['backup', 'backup', '-H', node.address], { cwd });
+    assert.equal(continued.code, 0, continued.stderr);
     const events = await node.dump();
     assert.equal(events.filter(({ namespace }) => namespace === '/b').length, 2);
     await node.kill();

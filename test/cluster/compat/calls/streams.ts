@@ -18,9 +18,10 @@ const ATTRIBUTES = { type: 'paid', contentType: 'text/plain', metadata: { key: '
 export async function useStream(client: FlotillaClient, url: string, define: typeof defineEvents): Promise<void> {
   const ids = await useEvents(client, url);
   await useChannels(client, ids);
+  // The last release cannot read a log that has failures of jobs.
+  await useBackups(client);
   await useGroups(client, url, ids);
   await useWebhooks(client, ids);
-  await useBackups(client);
   await useEventFeatures(client, define);
   await useConsumers(client, url);
   await useSchedules(client);
