@@ -1,8 +1,8 @@
-# Plain TypeScript interfaces with encode/decode, which use the reader and the writer of @bufbuild/protobuf.
+# Plain TypeScript interfaces with encode/decode, which use MessageReader and @bufbuild/protobuf's writer.
 version: v2
 clean: true
 plugins:
-  - local: [node, node_modules/ts-proto/protoc-gen-ts_proto]
+  - local: [node, scripts/protoc-plugin.mjs]
     out: src/codecs/gen
     opt:
       - esModuleInterop=true

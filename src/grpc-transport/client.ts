@@ -21,7 +21,7 @@ import { CLIENT_ID_HEADER } from './client-id.js';
 import { CLIENT_VERSION_HEADER } from './client-version.js';
 import { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
 import { type ChannelLimits, clientOptions } from './connections.js';
-import { Dialer } from './grpc-internals/index.js';
+import { Dialer, requestMemory } from './grpc-internals/index.js';
 import { type MethodNames, type RequestOf, type ResponseOf, type RpcService, toServiceDefinition } from './service.js';
 import { metadataOf, textOf } from './status.js';
 import { RENEWS_HEADER } from './token-source.js';
@@ -157,7 +157,8 @@ export class RpcClient<Service extends RpcService> {
     const { path, decode, more, parts } = this.stream<ResponseOf<Service, Name>>(this.service, name, options);
     const definition = present(this.service.methods[name], name);
     const { requestType } = definition;
-    const encode = (request: RequestOf<Service, Name>): Buffer => encodeMessage(requestType, request as never);
+    const memory = requestMemory();
+    const encode = (request: RequestOf<Service, Name>): Buffer => encodeMessage(requestType, request as never, memory);
     const surface = this.client.makeBidiStreamRequest(path, encode, decode, ...more);
     return this.counted(new ClientDuplex(surface, parts, definition));
   }

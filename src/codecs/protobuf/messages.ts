@@ -1,12 +1,14 @@
 import { gunzipSync, inflateSync } from 'node:zlib';
-import { BinaryReader, BinaryWriter } from '@bufbuild/protobuf/wire';
+import type { BinaryWriter } from '@bufbuild/protobuf/wire';
 import { FlotillaError, invalidArgument, messageOf, type Permission } from '../../base/index.js';
 import type { Permission as ProtoPermission } from '../gen/flotilla/v1/access_service.js';
+import { MessageReader } from './message-reader.js';
+import { type Allocate, MessageWriter } from './message-writer.js';
 
-/** The shared writer is discarded after a larger message, because its buffer never shrinks. */
-const KEPT_BYTES = 2 * 1024 * 1024;
+/** The shared writer is discarded if its buffer grows beyond this size. */
+const KEPT_BYTES = 512 * 1024;
 
-let kept: BinaryWriter | undefined;
+let kept: MessageWriter | undefined;
 
 /** Wraps a message that a worker thread has already encoded. */
 export class EncodedMessage {
@@ -17,34 +19,28 @@ export class EncodedMessage {
   }
 }
 
-/** All messages share one writer, because a new one would have to grow its buffer again. */
-export function encodeMessage<T>(type: { encode(message: T, writer: BinaryWriter): BinaryWriter }, message: T): Buffer {
+/**
+ * Encodes a message into new memory, or a large one into memory from `allocate`. All messages share one writer, because
+ * a new one would have to grow its buffer again.
+ */
+export function encodeMessage<T>(
+  type: { encode(message: T, writer: BinaryWriter): BinaryWriter },
+  message: T,
+  allocate?: Allocate,
+): Buffer {
   if (message instanceof EncodedMessage) return message.bytes;
-  const writer = kept ?? new BinaryWriter();
+  const writer = kept ?? new MessageWriter();
   // Clear it first, so that a writer that fails midway is not reused.
   kept = undefined;
-  const { buffer, byteOffset, byteLength } = type.encode(message, writer).finish();
-  if (byteLength <= KEPT_BYTES) kept = writer;
-  return Buffer.from(buffer, byteOffset, byteLength);
-}
-
-/** The generated decoders would replace invalid UTF-8. */
-class StrictReader extends BinaryReader {
-  override string(): string {
-    return super.string(true);
-  }
-}
-
-class ClampingReader extends StrictReader {
-  override int64(): bigint | string {
-    const value = super.int64();
-    return Number(value) > Number.MAX_SAFE_INTEGER ? String(Number.MAX_SAFE_INTEGER) : value;
-  }
+  type.encode(message, writer);
+  const bytes = writer.finish(allocate);
+  if (writer.capacityBytes <= KEPT_BYTES) kept = writer;
+  return bytes instanceof Buffer ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
 /** A generated message type. */
 interface Decodable<T> {
-  decode(input: BinaryReader): T;
+  decode(input: MessageReader): T;
 }
 
 /**
@@ -53,15 +49,15 @@ interface Decodable<T> {
  * messages first.
  */
 export function decodeMessage<T>(type: Decodable<T>, bytes: Uint8Array): T {
-  return decode(type, new StrictReader(bytes));
+  return decode(type, new MessageReader(bytes, false));
 }
 
 /** Decodes a message that passed `scanMessage`. Values above 2^53 - 1 mean unlimited and are clamped. */
 export function decodeScanned<T>(type: Decodable<T>, bytes: Uint8Array): T {
-  return decode(type, new ClampingReader(bytes));
+  return decode(type, new MessageReader(bytes, true));
 }
 
-function decode<T>(type: Decodable<T>, reader: BinaryReader): T {
+function decode<T>(type: Decodable<T>, reader: MessageReader): T {
   let message: T;
   try {
     message = type.decode(reader);

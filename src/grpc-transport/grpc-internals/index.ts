@@ -4,6 +4,7 @@
  */
 export { Dialer } from './dialer.js';
 export { gateReads } from './read-gate.js';
+export { requestMemory } from './request-memory.js';
 export {
   type GrpcServerStream,
   http2ServersOf,

@@ -5,7 +5,8 @@
 // source: flotilla/v1/backup_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface RecordBackupRequest {
   stream: string;
@@ -1151,7 +1152,7 @@ export const BackupServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

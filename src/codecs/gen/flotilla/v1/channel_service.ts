@@ -5,7 +5,8 @@
 // source: flotilla/v1/channel_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Filter } from "./event_service.js";
 
 export interface Channel {

@@ -5,7 +5,8 @@
 // source: flotilla/v1/group_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Event, Receipt } from "./event.js";
 import { AppendRequest, Failure, Filter } from "./event_service.js";
 
@@ -5289,7 +5290,7 @@ export const ExpiredDeliveries: MessageFns<ExpiredDeliveries> = {
 };
 
 function createBasePackedDeliveries(): PackedDeliveries {
-  return { firstDeliveryId: 0, gathered: new Uint8Array(0) };
+  return { firstDeliveryId: 0, gathered: NO_BYTES };
 }
 
 export const PackedDeliveries: MessageFns<PackedDeliveries> = {
@@ -5734,7 +5735,7 @@ export const GroupServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }
@@ -5748,3 +5749,5 @@ interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
 }
+
+const NO_BYTES = new Uint8Array(0);

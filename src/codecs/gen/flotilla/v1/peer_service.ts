@@ -5,7 +5,8 @@
 // source: flotilla/v1/peer_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Permission } from "./access_service.js";
 import { AppendCondition, ContentDigest, JobTerms, PackedBody, ProducerStamp } from "./event.js";
 
@@ -3226,7 +3227,7 @@ export const PeerServiceDefinition = {
 } as const;
 
 function longToNumber(int64: { toString(): string }): number {
-  const num = globalThis.Number(int64.toString());
+  const num = globalThis.Number(int64);
   if (num > globalThis.Number.MAX_SAFE_INTEGER) {
     throw new globalThis.Error("Value is larger than Number.MAX_SAFE_INTEGER");
   }

@@ -5,7 +5,8 @@
 // source: flotilla/v1/schedule_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Event } from "./event.js";
 
 export enum ScheduledState {

@@ -5,7 +5,8 @@
 // source: flotilla/v1/session_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export enum FrameKind {
   UNSPECIFIED = 0,
@@ -139,7 +140,7 @@ export const SessionResponse: MessageFns<SessionResponse> = {
 };
 
 function createBaseSessionFrame(): SessionFrame {
-  return { callId: 0, kind: 0, payload: new Uint8Array(0), method: 0, creditBytes: 0 };
+  return { callId: 0, kind: 0, payload: NO_BYTES, method: 0, creditBytes: 0 };
 }
 
 export const SessionFrame: MessageFns<SessionFrame> = {
@@ -248,3 +249,5 @@ interface MessageFns<T> {
   encode(message: T, writer?: BinaryWriter): BinaryWriter;
   decode(input: BinaryReader | Uint8Array, length?: number): T;
 }
+
+const NO_BYTES = new Uint8Array(0);

@@ -5,7 +5,8 @@
 // source: flotilla/v1/tag_service.proto
 
 /* eslint-disable */
-import { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire";
+import { BinaryWriter } from "@bufbuild/protobuf/wire";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 
 export interface AddTagsRequest {
   stream: string;
