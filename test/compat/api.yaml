@@ -892,6 +892,7 @@ types:
     remedy: $RepairAction
     what: string
   $CreatedEvent:
+    Symbol.createdAs?: { "?": "true" }
     contentType?: string
     data: generic
     delayMs?: number
@@ -1072,11 +1073,20 @@ types:
       {
         ():
           {
-            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] },
+            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ] },
             returns: { Array<0>: $EventInput }
           }
       }
-    event: { (): { arg0: generic, arg1: {}, arg2?: generic, returns: { (of): $CreatedEvent, <0>: generic, <1>: generic } } }
+    event:
+      {
+        ():
+          {
+            arg0: generic,
+            arg1: {},
+            arg2?: generic,
+            returns: { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: generic }
+          }
+      }
     glob: { (): { arg0: generic, arg1?: {}, returns: generic } }
     globs: { Array<0>: string }
     isStrict: generic
@@ -2650,7 +2660,7 @@ types:
                     (of): $Aggregate,
                     <0>: generic,
                     <1>: { (of): $TypedEvent, <0>: string, <1>: unknown },
-                    <2>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ]
+                    <2>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ]
                   }
               },
             {
@@ -2663,7 +2673,7 @@ types:
                     (of): $Aggregate,
                     <0>: generic,
                     <1>: generic,
-                    <2>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ]
+                    <2>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ]
                   }
               }
           ]
@@ -2672,7 +2682,7 @@ types:
       {
         ():
           {
-            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] },
+            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ] },
             arg1?: [ $AppendOptions, { (of): $NamedTagOptions, <0>: generic } ],
             returns: { Promise<0>: $Receipt }
           }
@@ -2692,8 +2702,8 @@ types:
                     arg0: { "[key]": generic },
                     returns:
                       [
-                        { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] },
-                        { Promise<0>: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] } }
+                        { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ] },
+                        { Promise<0>: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ] } }
                       ]
                   }
               },
@@ -2776,7 +2786,16 @@ types:
           }
       }
     erasures: { (): { arg0?: $CallOptions, returns: { AsyncGenerator<0>: $Erasure } } }
-    event: { (): { arg0: generic, arg1: {}, arg2?: generic, returns: { (of): $CreatedEvent, <0>: generic, <1>: generic } } }
+    event:
+      {
+        ():
+          {
+            arg0: generic,
+            arg1: {},
+            arg2?: generic,
+            returns: { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: generic }
+          }
+      }
     exportErasures: { (): { arg0?: $CallOptions, returns: { AsyncGenerator<0>: $ErasedRanges } } }
     findReceipt: { (): { arg0: string, arg1?: $CallOptions, returns: { Promise<0>: [ $Receipt, undefined ] } } }
     forStream: { (): { arg0: string, returns: $TypedClient } }
@@ -2820,9 +2839,25 @@ types:
               {
                 (of): $ConsumerGroup,
                 <0>: generic,
-                <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ],
+                <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ],
                 <2>: generic,
-                <3>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ]
+                <3>:
+                  [
+                    generic,
+                    {
+                        Symbol.createdAs?: { "?": "true" },
+                        contentType?: string,
+                        data: generic,
+                        delayMs?: number,
+                        deliverAt?: [ Date, number, string ],
+                        metadata?: [ { Map<0>: string, Map<1>: string }, { "[key]": string } ],
+                        namespace: string,
+                        occurredAt?: [ Date, number, string ],
+                        parentId?: string,
+                        tags?: { Array<0>: string },
+                        type?: string
+                      }
+                  ]
               }
           }
       }
@@ -2840,10 +2875,10 @@ types:
                     returns:
                       [
                         {
-                            AsyncIterable<0>: { (of): $ImportRow, <0>: generic, <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] }
+                            AsyncIterable<0>: { (of): $ImportRow, <0>: generic, <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ] }
                           },
                         {
-                            Iterable<0>: { (of): $ImportRow, <0>: generic, <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] }
+                            Iterable<0>: { (of): $ImportRow, <0>: generic, <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ] }
                           }
                       ]
                   }
@@ -2861,14 +2896,17 @@ types:
           {
             arg0: string,
             arg1?: $CallOptions,
-            returns: { Promise<0>: { (of): $TypedProducer, <0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] } }
+            returns:
+              {
+                Promise<0>: { (of): $TypedProducer, <0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ] }
+              }
           }
       }
     produce:
       {
         ():
           {
-            arg0: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ],
+            arg0: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ],
             arg1?: [ $AppendOptions, { (of): $NamedTagOptions, <0>: generic } ],
             returns: { Promise<0>: $Receipt }
           }
@@ -2900,7 +2938,7 @@ types:
       {
         ():
           {
-            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] },
+            arg0: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ] },
             arg1?: $CallOptions,
             returns: { Promise<0>: number }
           }
@@ -2994,7 +3032,7 @@ types:
         ():
           {
             arg0: string,
-            returns: { (of): $RecurringSchedule, <0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] }
+            returns: { (of): $RecurringSchedule, <0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ] }
           }
       }
     recurringSchedules: { (): { arg0?: $PageOptions, returns: { Promise<0>: { Array<0>: $RecurringInfo } } } }
@@ -3004,7 +3042,7 @@ types:
         ():
           {
             arg0: { id: string },
-            arg1: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] },
+            arg1: { Array<0>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ] },
             arg2?: [ $AppendOptions, { (of): $NamedTagOptions, <0>: generic } ],
             returns: { Promise<0>: $Receipt }
           }
@@ -3094,10 +3132,10 @@ types:
                     returns:
                       [
                         {
-                            AsyncIterable<0>: { (of): $ImportRow, <0>: generic, <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] }
+                            AsyncIterable<0>: { (of): $ImportRow, <0>: generic, <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ] }
                           },
                         {
-                            Iterable<0>: { (of): $ImportRow, <0>: generic, <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic } ] }
+                            Iterable<0>: { (of): $ImportRow, <0>: generic, <1>: [ generic, { (of): $CreatedEvent, <0>: generic, <1>: generic, <2>: never } ] }
                           }
                       ]
                   }
