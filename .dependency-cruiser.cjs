@@ -80,7 +80,7 @@ const INNER_LAYERS = {
     'event-index',
     'base',
   ],
-  'src/stream/consumers': ['running', 'reading', 'dispatch', 'backlog', 'base'],
+  'src/stream/consumers': ['outcomes', 'running', 'reading', 'dispatch', 'backlog', 'base'],
 };
 
 /** Folders in the same layer, which must not import each other. */

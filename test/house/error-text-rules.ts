@@ -19,7 +19,7 @@ const ADAPTERS: Readonly<Record<string, string>> = {
   'src/upgrade/false-quarantine.ts': 'a message that release 0.1.0b stored',
 
   'src/base/control-characters.ts': 'prints any message on one line',
-  'src/client/consumers/worker.ts': "omits a cause that an application's error already quotes",
+  'src/client/consumers/error-text.ts': "omits a cause that an application's error already quotes",
   'src/node/embedded/options.ts': 'spells the flags in any startup message as options of open()',
   'src/sim/checks/condition-history.ts': 'checks that a message names the right event',
 };

@@ -3,8 +3,6 @@ import { ignoreFailure, LIMITS, logIndex } from '../../base/index.js';
 import { FEATURES } from '../../operations/index.js';
 import {
   type ConsumerGroup,
-  decodeFailures,
-  encodeFailures,
   type FailedJob,
   type FailuresHeader,
   failedJobsIn,
@@ -14,6 +12,7 @@ import {
   type JobFailure,
   type StoredFailure,
 } from '../../state-machines/stream/index.js';
+import { decodeFailures, encodeFailures } from '../base/stored-failures.js';
 import { firstOf, indexFrom, retryIfOvertaken } from '../base/stream-group.js';
 import type { StreamOptions } from '../context/stream-options.js';
 import { type IndexView, RETRIED } from '../event-index/index.js';

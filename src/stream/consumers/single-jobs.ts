@@ -23,7 +23,7 @@ import type { JobInfo } from './base/jobs.js';
 import { parkedCopies } from './base/parked.js';
 import { SingleEvents } from './base/single-event.js';
 import { type CountedLog, EventSet, overlap, rangeOf, scanToCount } from './base/tally.js';
-import { type FoundJob, findJob, infoOf, type JobSource } from './job-search.js';
+import { type FoundJob, findJob, infoOf, type JobSource } from './outcomes/job-search.js';
 import type { Status } from './running/job-list.js';
 import { type LocalGroup, unknownGroup } from './running/local-group.js';
 

@@ -38,7 +38,7 @@ test(
     await failWith(group, ['timeout', 'timeout', 'bad page', 'timeout']);
     assert.deepEqual(await messagesOf(group, id), ['1 timeout', '3 bad page', '4 timeout']);
     const before = await group.job(id);
-    await kill(await leader());
+    await kill(leader());
     assert.deepEqual(await group.job(id), { ...before, state: 'finished' });
     const [{ at, consumer, error }] = before.failures;
     assert.deepEqual([at instanceof Date && at.getTime() > 0, consumer], [true, 'ocr-1']);

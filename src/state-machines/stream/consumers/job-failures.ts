@@ -30,15 +30,6 @@ export interface FailuresHeader {
 export type FailedJob = readonly [counter: number, failures: Uint8Array];
 
 const FORMAT = 1;
-const [ENCODER, DECODER] = [new TextEncoder(), new TextDecoder()];
-
-export function encodeFailures(failures: readonly StoredFailure[]): Uint8Array {
-  return ENCODER.encode(JSON.stringify(failures));
-}
-
-export function decodeFailures(bytes: Uint8Array): StoredFailure[] {
-  return JSON.parse(DECODER.decode(bytes)) as StoredFailure[];
-}
 
 /** Each job may be listed only once. */
 export function encodeFailuresRecord({ group, generation }: FailuresHeader, jobs: readonly FailedJob[]): Uint8Array {

@@ -9,9 +9,9 @@ import type { ScannedLog } from '../../lookup/log-scan.js';
 import { cancelledNamespace, generationOf } from '../base/cancel-marker.js';
 import { parkedNamespaces } from '../base/parked.js';
 import type { SingleEvents } from '../base/single-event.js';
-import type { FoundJob } from '../job-search.js';
 import { unknownGroup } from '../running/local-group.js';
 import { findResponse, type StoredResponse } from './job-responses.js';
+import type { FoundJob } from './job-search.js';
 
 export interface OutcomeSource {
   readonly log: ScannedLog;

@@ -1,10 +1,6 @@
 import type { LogRecord } from '../../../codecs/index.js';
-import {
-  decodeFailures,
-  failedJobsIn,
-  failuresHeaderOf,
-  type StoredFailure,
-} from '../../../state-machines/stream/index.js';
+import { failedJobsIn, failuresHeaderOf, type StoredFailure } from '../../../state-machines/stream/index.js';
+import { decodeFailures } from '../../base/stored-failures.js';
 import { counterKey, KEY_KINDS } from './keys.js';
 import { type IndexPart, type Posting, type PostingSink, type Span, writeRecordPosting } from './posting.js';
 
