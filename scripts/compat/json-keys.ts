@@ -163,8 +163,11 @@ export class JsonKeys {
     this.commands = commands;
   }
 
-  /** Requires a new node that allows webhooks to loopback. Leaves a backup in `backup`, next to the data directory. */
-  async online(cluster: Cluster): Promise<void> {
+  /**
+   * Requires a new node that allows webhooks to loopback. Leaves a backup in `backup`, next to the data directory.
+   * `backsUpFirst` is for the last release, which cannot back up the failures of jobs that a current node records.
+   */
+  async online(cluster: Cluster, { backsUpFirst = false } = {}): Promise<void> {
     const attributes = { type: 't', contentType: 'text/plain', metadata: { key: 'value' } };
     const { FlotillaClient, defineEvents } = await importBuilt<typeof import('../../src/client/index.js')>(
       this.root,
@@ -178,9 +181,8 @@ export class JsonKeys {
       rows.map((row) => row.map((line) => line.replace('URL', receiver.url)));
     const options = ['-H', cluster.node(1).address];
     try {
-      // This comes first, because the last release cannot back up the failures of jobs.
-      await this.runAll(cluster, [['backup backup --json']], options);
-      await this.runAll(cluster, withUrl(ONLINE), options);
+      const steps = [withUrl(ONLINE), [['backup backup --json']]];
+      for (const rows of backsUpFirst ? steps.reverse() : steps) await this.runAll(cluster, rows, options);
       if (this.commands.includes('scheduled')) await this.runAll(cluster, ONLINE_LATER, options);
       if (!this.commands.includes('erase')) return;
       await client.createStream('jobs');

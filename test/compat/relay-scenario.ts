@@ -399,7 +399,10 @@ async function administration(nodes: Nodes, node: Node): Promise<void> {
   if (service.streams.previewRetention !== undefined)
     await node.call('previewRetention', { settings: node.message('StreamSettings', { maxEvents: 1, ...validation }) });
   await node.call('getStream');
-  const keep = (keepUnfinished: boolean) => service.streams.change(ADMIN, { stream: '', changes: { keepUnfinished } });
+  // Any node may lead this stream, and only the others relay the call.
+  const keep = async (keepUnfinished: boolean) => {
+    for (const each of nodes.all) await each.service.streams.change(ADMIN, { stream: '', changes: { keepUnfinished } });
+  };
   if (service.groups.respond !== undefined) await keep(true);
   // A follower asks for the retention hold only after it has applied the setting.
   const isShown = async (node: Node) =>

@@ -117,7 +117,7 @@ test(
     await startWithLimited(cluster, 'default');
     const root = await releaseBuild(LAST_RELEASE);
     const keys = new JsonKeys(root, recordedList(LAST_RELEASE, 'cli'));
-    await keys.online(cluster);
+    await keys.online(cluster, { backsUpFirst: true });
     const ran = new Set(keys.found.map((key) => key.split(':')[0]));
     const missing = missingFrom(keys.found, LAST_RELEASE, 'json').filter((key) => ran.has(key.split(':')[0]));
     assert.deepEqual(missing, []);
