@@ -23,7 +23,13 @@ import type {
   StreamSummary,
 } from '../../src/client/index.js';
 import { jsonSyntaxProblem, repeatedKey } from '../../src/codecs/index.js';
-import { checkProducerName, checkStreamName, compileGlob, DEFAULT_STREAM } from '../../src/event/index.js';
+import {
+  checkPatterns,
+  checkProducerName,
+  checkStreamName,
+  compileGlob,
+  DEFAULT_STREAM,
+} from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { confirm } from '../io/confirm.js';
 import { clientCommand, listingCommand, Settings, streamOf, withClient, withReader } from '../io/options.js';
@@ -74,7 +80,8 @@ function createCommand(): Command {
 
 /** Finds invalid schemas before the stream exists. */
 async function checkSchemas(settings: Settings, schemas: Record<string, EventSchema | null>): Promise<void> {
-  for (const schema of Object.values(schemas)) {
+  for (const [glob, schema] of Object.entries(schemas)) {
+    settings.checked('schema', () => checkPatterns(glob, 'schemas'));
     const { JsonSchema } = await import('../../src/schema/index.js');
     const { refuseMisspelledKeywords } = await import('../../src/stream/index.js');
     if (schema !== null) settings.checked('schema', () => new JsonSchema(JSON.stringify(schema)));

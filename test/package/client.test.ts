@@ -61,6 +61,7 @@ test('the client loads gRPC and little else: no server, no native code', async (
       '@js-sdsl/ordered-map',
       'fastest-levenshtein',
       'flotilla',
+      'lru-cache',
       'msgpackr',
     ],
     native: [],

@@ -287,7 +287,7 @@ function badGroups(): BadRequest[] {
         stream: 'checked',
         replicas: 0,
         settings: {
-          ...{ maxEvents: 0, maxBytes: 0, maxAgeMs: 0, violationPolicy: 0, keepUnfinished: 0 },
+          ...{ maxEvents: 0, maxBytes: 0, maxAgeMs: 0, violationPolicy: 0, keepUnfinished: 0, history: '' },
           schemas: [{ glob: '/a', schema: '{}' }],
           writer: undefined,
         },

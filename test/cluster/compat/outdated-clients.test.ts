@@ -85,7 +85,7 @@ for (const [release, commit] of Object.entries(UNRECOGNIZED))
 
       await backUp({ client, stream: 'default', directory });
       const next = await runCommand(cluster.node(1).port, commit, 'backup', directory);
-      assert.match(next.stderr, /format 6/);
+      assert.match(next.stderr, /format 7/);
       assert.equal((await restoreInto({ client, backupDirectory: directory, stream: 'copy' })).lastCounter, 1);
     }),
   );

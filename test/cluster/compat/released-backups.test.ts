@@ -112,8 +112,9 @@ for (const isSecure of [false, true])
 async function useGroup(client: FlotillaClient, name: string): Promise<void> {
   const namespace = `/app/${name}`;
   const { lastId } = await client.append([{ namespace }, { namespace }]);
-  for await (const delivery of client.group(`${name}-jobs`, { glob: namespace }).deliveries()) {
-    if (delivery.event.id !== lastId) await delivery.park('not now');
+  for await (const delivery of client.group(`${name}-jobs`, { glob: namespace, order: 'none' }).deliveries()) {
+    // Parking would record a failure, which the last release cannot back up.
+    if (delivery.event.id !== lastId) await delivery.postpone({ afterMs: 3_600_000 });
     else return await delivery.acknowledge();
   }
 }
@@ -160,7 +161,7 @@ async function trim(client: FlotillaClient): Promise<void> {
 async function contentsOf(client: FlotillaClient): Promise<object> {
   return {
     events: (await toArray(client.read())).map((event) => event.toJSON()),
-    groups: (await client.groups()).map(({ name, parked }) => [name, parked]),
+    groups: (await client.groups()).map(({ name, acknowledged }) => [name, acknowledged]),
     webhooks: (await client.webhooks()).map(({ name, createdBy }) => [name, createdBy]),
     imports: await client.imports(),
     schedules: (await client.recurringSchedules()).map(({ name, event }) => [name, event]),

@@ -24,7 +24,7 @@ test(
     await start(cluster, 'a8c31cb');
     await withOldClient(cluster, (client) => client.produce(EVENT));
     await node.kill();
-    await assertRefused(cluster, 'current', node, /still running on actor 1 .*All nodes must be stopped/);
+    await assertRefused(cluster, 'current', node, /runs on actor 1 .*stop all nodes/);
     await start(cluster, 'a8c31cb', [node]);
     const events = await cluster.equalDumps();
 

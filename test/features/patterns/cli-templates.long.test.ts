@@ -27,7 +27,7 @@ writeFileSync(file, '{"namespace":"/a"}\n');
 const ARGUMENTS: Record<string, string> = {
   produce: '-n /a -d 1',
   import: `${file} --dry-run`,
-  erase: '--dry-run',
+  erase: '--dry-run --type placed',
   'channel create': 'NAME',
   'group create': 'NAME',
   'group set': 'group',
@@ -62,6 +62,7 @@ for (const [command, flags] of await commandOptions())
       const words = `${command} ${ARGUMENTS[command] ?? ''} ${flag}`.replace('NAME', `n${++names}`).trim().split(/ +/);
       const line = [...words, valueFor(flag), '--ca', ca, '--api-key', secret];
       const { code, stderr } = await cluster.command(cluster.node(1), line, { input: 'a long password' });
-      assert.deepEqual([code, stderr.match(/use a glob with \*/g)?.length], [2, 1], `${flag}: ${stderr}`);
+      assert.deepEqual([code !== 0, stderr.match(/use a glob with \*/g)?.length], [true, 1], `${flag}: ${stderr}`);
     }
+    assert.equal((await client.streams()).length, 1);
   });

@@ -135,6 +135,7 @@ export function everyCall(client: FlotillaClient): Calls {
       reset: ['end'],
       job: [ID],
       cancel: [ID],
+      enqueue: [EVENT],
       parkNow: [{ ids: [ID] }],
     }),
     ...callsOf('Projection', client.projection('projection', { glob: '/a' }), {
