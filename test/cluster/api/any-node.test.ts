@@ -76,6 +76,7 @@ test(
           schemas: [],
           violationPolicy: 0,
           keepUnfinished: 0,
+          history: '',
           writer: undefined,
         },
       });

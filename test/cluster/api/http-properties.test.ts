@@ -226,7 +226,13 @@ test(
     await call(named('ChangePassword'), { user: 'one', password, newPassword: `${password}!` });
     await call(named('SetStream'), { maxEvents: 100 });
     await call(named('SetRecurring'), { cron: '@yearly', event: { namespace: '/a' } });
-    const [{ deliveryId }] = JSON.parse(await call(named('pull'), { waitMs: 10_000 })).deliveries;
+    const pulled = async () => JSON.parse(await call(named('pull'), { limit: 1, waitMs: 10_000 })).deliveries[0];
+    await call(named('acknowledge'), { acknowledge: [(await pulled()).deliveryId] });
+    await call(named('WaitForJobs'));
+    await call(named('ResetGroup'));
+    const { deliveryId } = await pulled();
+    const enqueue = routes.find(({ method, path }) => method === 'POST' && path.endsWith('/jobs')) ?? assert.fail();
+    await call(enqueue, { namespace: '/a' });
     await call(named('acknowledge'), { park: [{ deliveryId, reason: 'a test' }] });
     await call(named('seekProjection'), { startAfter: '1.1', filter: { globs: ['/a'] } });
     await call(named('SkipProjectionEvent'), { eventId: '3.1' });
