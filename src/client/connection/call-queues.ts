@@ -9,7 +9,7 @@ interface CallQueue {
   readonly waiting: Set<() => void>;
   /** When a node last gave a final answer to one of the calls. */
   answeredMs: number;
-  /** Why a call has given up since then. */
+  /** Why a call has failed since then. */
   failure: FlotillaError | undefined;
 }
 

@@ -1,7 +1,7 @@
 import { CounterSet, type LogIndex } from '../../base/index.js';
 import { type RecurringErasure, recurringRecordsOf } from './schedule/recurring.js';
 
-/** The two sets of a {@link Removal}. Whoever handles only one of them keeps personal data. */
+/** The two sets of a {@link Removal}. Code that handles only one of them keeps personal data. */
 export interface RemovedSets {
   /** The erased events. */
   readonly counters: CounterSet;

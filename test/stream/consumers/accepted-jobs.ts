@@ -10,7 +10,7 @@ export class AcceptedJobs {
     for (const [at, namespace] of namespaces.entries()) this.namespaces.set(firstCounter + at, namespace);
   }
 
-  /** The jobs that nobody has acknowledged, cancelled, dropped, erased or knowingly given up. */
+  /** The jobs that nobody has acknowledged, cancelled, dropped, erased or confirmed as lost. */
   get open(): number[] {
     return [...this.namespaces.keys()].filter((counter) => !this.endings.get(counter));
   }
