@@ -15,13 +15,15 @@ import { Meter } from './meter.js';
 export const ACTORS = [1, 2, 3];
 const HTTP_OFFSET = 1000;
 const S3_OFFSET = 10;
-const POLL_MS = 500;
+const POLL_MS = 200;
 const STALL_PROBE = fileURLToPath(new URL('./stall-probe.cjs', import.meta.url));
 
 /** What a later run needs to start the nodes as they were. */
 export interface DeploymentState {
   readonly commands: number;
   readonly segmentBytes: number;
+  /** The data directory of the single node that the cluster was made from. */
+  readonly store?: string;
   /** The checkouts of the nodes that have not been upgraded, by actor id. */
   readonly releases: Readonly<Record<number, string | undefined>>;
   /** The prefix of the continuous backup in the bucket. */

@@ -40,11 +40,11 @@ const CHECK_LIMIT_MS = 120_000;
 const NOTES = `Three nodes serve 20 keyed commands per second, a projection and a worker during each task:
   upgrade     a rolling upgrade from --written-by, until every node has its index
   failover    kill the leader, wait for a command (failoverMs), and start the node again
-  lose-index  kill the leader, delete its index, and start it, until the index is rebuilt
+  lose-index  kill the leader, delete its index, and start it, until it has its index again
   replace     replace a follower with an empty node, until it votes and has its index
   backup      turn on continuous backup, until the bucket has all events (needs rclone)
   restore     kill all nodes and restore one, until the new cluster is backed up
-  grow        add two nodes to the restored one
+  grow        add two nodes to the restored one, or else to the generated store
   migrate     add a tag to a third of the events, until all nodes have indexed it
   repair      flip a bit in one of the leader's sealed segments, and read its events
 
@@ -60,7 +60,8 @@ After a failed command or a problem, the benchmark continues and exits with code
 
 Examples:
   npm run bench -- operations --commands 2000000 --written-by ../before --directory ../large --tasks upgrade
-  npm run bench -- operations --directory ../large --tasks backup,restore,grow`;
+  npm run bench -- operations --directory ../large --tasks backup,restore,grow
+  npm run bench -- operations --written-by ../before --checkout ../before --tasks replace,lose-index,grow`;
 
 export const benchmark = defineBenchmark("The operator's tasks on an aged cluster under load", OPTIONS, run, NOTES);
 
@@ -92,8 +93,9 @@ async function createCluster(directory: string, settings: Settings<typeof OPTION
   const { commands, segmentBytes, writtenBy, cache, limit } = settings;
   mkdirSync(directory, { recursive: true });
   if (readdirSync(directory).length > 0) throw new UsageError(`--directory: ${directory} has other contents`);
-  const state = { commands, segmentBytes, releases: Object.fromEntries(ACTORS.map((actor) => [actor, writtenBy])) };
   const store = await cachedAgedStore({ commands, segmentBytes, writtenBy: writtenBy ?? settings.checkout }, cache);
+  const releases = Object.fromEntries(ACTORS.map((actor) => [actor, writtenBy]));
+  const state = { commands, segmentBytes, store, releases };
   const cluster = await cachedAgedCluster(store, settings, state, AbortSignal.timeout(Math.ceil(1000 * limit)));
   copyFiles(cluster, join(directory, 'data'));
   return state;

@@ -120,7 +120,12 @@ export const TASKS = {
 
   async grow(trial) {
     const { deployment, begin, serve } = trial;
-    assert.ok(membersOf(deployment).length === 1, 'run the task "restore" first');
+    if (membersOf(deployment).length > 1) {
+      await deployment.stop(ACTORS, 'SIGKILL');
+      await remove(deployment.path('data'));
+      copyFiles(present(deployment.state.store, 'the store is known'), deployment.path('data'));
+      deployment.update({ backup: undefined, hadBackup: false });
+    }
     await deployment.start([1]);
     await untilMerged(deployment);
     await serve();
@@ -218,6 +223,7 @@ async function addNodes({ deployment, mark, serve }: Trial, actors: readonly num
   mark('votingMs');
   await probe();
   await untilIndexed(deployment);
+  mark('indexedMs');
   await untilSafeToStop(deployment, member);
   mark('safeToStopMs');
   await untilPurged(deployment);
