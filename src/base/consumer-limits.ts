@@ -33,6 +33,10 @@ export const CONSUMER_LIMITS = {
   /** The rules in a consumer group's `orderBy`, and their total size. */
   orderRules: 1024,
   orderRuleBytes: 128 * 1024,
+  /** The filters in a consumer group's `priorities`. */
+  priorities: 8,
+  /** The tenants with the largest backlogs that a consumer group reports. */
+  listedTenants: 20,
   /** The entries in the filter ledger of a consumer group or projection, and their approximate total size. */
   ledgerEntries: 64,
   ledgerBytes: 1024 * 1024,

@@ -6,7 +6,15 @@ export const GROUP_ORDERS = ['namespace', 'all', 'none'] as const;
 export type GroupOrder = (typeof GROUP_ORDERS)[number];
 
 /** Why a job is not running. The protocol encodes each as its index plus one. */
-export const JOB_REASONS = ['backoff', 'postponed', 'rate-limit', 'parked', 'paused', 'consumer'] as const;
+export const JOB_REASONS = [
+  'backoff',
+  'postponed',
+  'rate-limit',
+  'parked',
+  'paused',
+  'consumer',
+  'tenant-limit',
+] as const;
 
 /** The protocol encodes each state as its index plus one. */
 export const LISTED_JOB_STATES = ['running', 'retrying', 'declined', 'waiting'] as const;

@@ -55,7 +55,12 @@ export class Ordering {
   }
 
   keyOf(event: OrderedEvent): string {
-    return (this.hasRules ? longestMatch(this.root, event, -1)?.key : undefined) ?? event.namespace;
+    return (this.hasRules ? this.ruledKeyOf(event) : undefined) ?? event.namespace;
+  }
+
+  /** Undefined if no rule gives the event a key. */
+  ruledKeyOf(event: OrderedEvent): string | undefined {
+    return longestMatch(this.root, event, -1)?.key;
   }
 }
 

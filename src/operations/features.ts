@@ -19,6 +19,12 @@ export const BASELINE: Feature = { version: VERSION_8, name: 'serving streams' }
 /** A value of the protocol's enum, which this layer cannot import. */
 const KEEP_UNFINISHED_DEFAULT = 3;
 
+/** A client has the protocol's form of these settings, and a node has the service's. */
+interface QueueRequest {
+  readonly priorities?: readonly unknown[] | { readonly filters: readonly unknown[] } | null | undefined;
+  readonly fairness?: { readonly by?: unknown } | null | undefined;
+}
+
 /** What the last release would reject, ignore or misread. The next release deletes these entries. */
 export const FEATURES = {
   // Retention of jobs
@@ -51,6 +57,17 @@ export const FEATURES = {
 
   // Outcomes of jobs
   awaitedJobs: { version: VERSION_9, name: 'waiting for a job' },
+
+  // Priorities and fairness
+  jobQueues: {
+    version: VERSION_9,
+    name: 'a consumer group or webhook with priorities or fairness',
+    usedBy: ({ settings }: { readonly settings?: QueueRequest | undefined }): boolean => {
+      const { priorities, fairness } = settings ?? {};
+      const filters = priorities && 'filters' in priorities ? priorities.filters : priorities;
+      return Boolean(filters?.length || fairness?.by);
+    },
+  },
 
   // Selections and settings
   guardedDots: { version: VERSION_9, name: 'refusing events that a stored glob would overlook' },

@@ -230,6 +230,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
+    requires: [FEATURES.jobQueues],
     audit: true,
   },
   getGroup: {
@@ -263,6 +264,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
+    requires: [FEATURES.jobQueues],
     audit: true,
   },
   /** Not idempotent: a second reset repeats the events handled since the first, or skips those appended since. */
@@ -606,6 +608,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
+    requires: [FEATURES.jobQueues],
     audit: true,
   },
   getWebhook: {
@@ -633,6 +636,7 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
+    requires: [FEATURES.jobQueues],
     audit: true,
   },
   pauseWebhook: {

@@ -13,7 +13,7 @@ export {
   retryIfOvertaken,
   type StreamGroup,
 } from './base/stream-group.js';
-export type { BacklogStats } from './consumers/backlog/backlog.js';
+export type { BacklogStats, TenantBacklog } from './consumers/backlog/backlog.js';
 export type { NewKinds } from './consumers/backlog/passed-events.js';
 export type {
   ConsumerHandle,

@@ -1495,7 +1495,7 @@ export interface operations {
                             behind: number;
                             behindComplete: boolean;
                             nextTry?: string;
-                            reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer";
+                            reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer" | "tenant-limit";
                         }[];
                     };
                 };
@@ -3648,7 +3648,7 @@ export interface operations {
                             error: string;
                         }[];
                         nextTry?: string;
-                        reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer";
+                        reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer" | "tenant-limit";
                         copyId?: string;
                     };
                 };
@@ -3771,7 +3771,7 @@ export interface operations {
                             consumer: string;
                             state: "running" | "retrying" | "declined" | "waiting" | "scheduled" | "parked" | "missed" | "cancelled" | "finished";
                             nextTry?: string;
-                            reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer";
+                            reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer" | "tenant-limit";
                             copyId?: string;
                         }[];
                     };
@@ -3820,7 +3820,7 @@ export interface operations {
                                 error: string;
                             }[];
                             nextTry?: string;
-                            reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer";
+                            reason?: "backoff" | "postponed" | "rate-limit" | "parked" | "paused" | "consumer" | "tenant-limit";
                             copyId?: string;
                         }[];
                     };

@@ -30,6 +30,7 @@ import { storedFilter } from '../auth/stored-filter.js';
 import { requireIncarnation } from '../context/streams.js';
 import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.js';
 import { checkedTime } from '../read/read-request.js';
+import { type NewQueueSettings, queueSettingsOf } from './queue-settings.js';
 
 /** Identifies a consumer group. An empty `stream` means the default stream. */
 export interface GroupName {
@@ -39,7 +40,7 @@ export interface GroupName {
 
 /** Consumer group settings as supplied by a caller. Absent fields use their defaults. */
 export type NewGroupSettings = {
-  readonly [Name in Exclude<keyof GroupSettings, 'filter' | 'rateLimit' | 'holdOnPark'>]?:
+  readonly [Name in Exclude<keyof GroupSettings, 'filter' | 'rateLimit' | 'holdOnPark' | keyof NewQueueSettings>]?:
     | GroupSettings[Name]
     | undefined;
 } & {
@@ -47,7 +48,7 @@ export type NewGroupSettings = {
   /** Null removes the limit. */
   readonly rateLimit?: GroupRateLimit | null | undefined;
   readonly holdOnPark?: boolean | undefined;
-};
+} & NewQueueSettings;
 
 /** A consumer group's start position. `beginning` and `end` refer to the stream. */
 export type GroupStart =
@@ -197,7 +198,14 @@ export function settingsOf({ filter = {}, ...given }: NewGroupSettings, existing
       'holdOnPark: the order "none" has no keys to hold; use another order, or turn holdOnPark off',
     );
   const limits = { ...(rateLimit && { rateLimit: checkedGroupRate(rateLimit) }), ...(holdOnPark && { holdOnPark }) };
-  return { filter: stored, order, ...numbers, ...orderingKeysOf(given, existing), ...limits };
+  return {
+    filter: stored,
+    order,
+    ...numbers,
+    ...orderingKeysOf(given, existing),
+    ...limits,
+    ...queueSettingsOf(given, existing),
+  };
 }
 
 /** Validates the ordering keys. If they are equivalent to the existing rules, the stored form is kept. */

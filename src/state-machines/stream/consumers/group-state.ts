@@ -14,14 +14,26 @@ export interface GroupSettings extends Readonly<Record<GroupSettingName, number>
   readonly order: GroupOrder;
   /**
    * Rules that derive an ordering key other than the namespace. Only used if `order` is `namespace`, and never empty.
-   *
    */
   readonly orderBy?: readonly OrderRule[];
   /** Set if a client derived `orderBy` from its event definitions, so that new definitions may add to it. */
   readonly derivedOrder?: true;
-  /** */
   readonly rateLimit?: GroupRateLimit;
   readonly holdOnPark?: true;
+  /**
+   * Most urgent first, and never empty. This setting and the next are stored from cluster version 9. Under both, all
+   * events of an ordering key have the same priority and tenant.
+   */
+  readonly priorities?: readonly StoredFilter[];
+  readonly fairness?: Fairness;
+}
+
+/** Gives tenants turns. The limits apply to each tenant, across all consumers and priorities. */
+export interface Fairness {
+  /** A job's tenant is the key that this rule gives it. The jobs without one share a tenant. */
+  readonly by: OrderRule;
+  readonly maxInFlight?: number;
+  readonly rateLimit?: GroupRateLimit;
 }
 
 /**

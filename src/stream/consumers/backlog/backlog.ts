@@ -32,6 +32,24 @@ export interface CountedStats extends BacklogStats {
   readonly parked: number;
   /** Retained events that were passed before the filter matched them. Absent if there are none. */
   readonly missed?: number;
+  /** With `priorities`, the backlog of each, and then that of all other jobs. Lower bounds while `backlog` is one. */
+  readonly backlogByPriority?: readonly number[];
+  /** With `fairness`, up to `LIMITS.listedTenants` tenants that have a backlog, largest first. */
+  readonly tenants?: readonly TenantBacklog[];
+  /** With `fairness`, the number of tenants that have a backlog. A lower bound if there are too many. */
+  readonly tenantCount?: number;
+  /** Set while the jobs of further tenants wait in the log, because too many tenants have a backlog. */
+  readonly hasTooManyTenants?: true;
+}
+
+export interface TenantBacklog {
+  /** As in `JobQueue`. */
+  readonly tenant: string;
+  /** Includes the jobs in flight. */
+  readonly backlog: number;
+  readonly inFlight: number;
+  /** Set while a ready job of the tenant waits for this limit of `fairness`. */
+  readonly limitedBy?: 'maxInFlight' | 'rateLimit';
 }
 
 const PARTS = ['unsettled', 'replays', 'parked', 'missed'] as const;

@@ -44,6 +44,7 @@ export enum JobReason {
   PARKED = 4,
   PAUSED = 5,
   CONSUMER = 6,
+  TENANT_LIMIT = 7,
 }
 
 export interface GroupSettings {

@@ -1,0 +1,68 @@
+import { finish } from '../../../base/index.js';
+import { compileStoredFilter } from '../../../codecs/index.js';
+import {
+  type Event,
+  isDueNamespace,
+  matchesItems,
+  Ordering,
+  originalOf,
+  parkedEventOf,
+  selectsNamespaces,
+} from '../../../event/index.js';
+import type { GroupSettings, StoredFilter } from '../../../state-machines/stream/index.js';
+import type { QueuedEvent } from '../../lookup/due-copies.js';
+
+/** The tenant of the jobs that `fairness.by` does not match, and of all jobs if there is no such setting. */
+export const SHARED_TENANT = '';
+
+/** Identifies the queue of a job. */
+export interface JobQueue {
+  /** The position of the first matching filter in `priorities`, or their number if none matches. 0 is most urgent. */
+  readonly priority: number;
+  /** Has the form of an ordering key, and is event content like one. */
+  readonly tenant: string;
+}
+
+export type QueueSettings = Pick<GroupSettings, 'priorities' | 'fairness'>;
+
+/** Assigns jobs to queues. */
+export class QueueClassifier {
+  /** Whether a job's queue depends on more than its namespace, type and tags, so that it needs the job's content. */
+  readonly readsContent: boolean;
+  private readonly tests: readonly ((job: QueuedEvent) => boolean)[];
+  private readonly tenants: Ordering | undefined;
+
+  constructor({ priorities = [], fairness }: QueueSettings) {
+    this.readsContent = priorities.some(({ where }) => where.length > 0);
+    this.tests = priorities.map(testOf);
+    this.tenants = fairness && new Ordering([fairness.by]);
+  }
+
+  /** The number of priorities, including the one of the jobs that match no filter. */
+  get priorityCount(): number {
+    return this.tests.length + 1;
+  }
+
+  /** Accepts a job as consumers see it, or a due copy as it is stored. */
+  queueOf(event: QueuedEvent): JobQueue {
+    const job = event.metadata !== undefined && isDueNamespace(event.namespace) ? originalOf(event) : event;
+    let priority = 0;
+    while (this.tests[priority]?.(job) === false) priority++;
+    return { priority, tenant: this.tenants?.ruledKeyOf(job) ?? SHARED_TENANT };
+  }
+
+  /** Separate from {@link queueOf}, because the parked copies of another consumer group can be jobs themselves. */
+  queueOfParked(copy: Event): JobQueue {
+    return this.queueOf(parkedEventOf(copy).event);
+  }
+}
+
+function testOf(filter: StoredFilter): (job: QueuedEvent) => boolean {
+  const { namespaces, items, condition } = compileStoredFilter(filter);
+  // The default glob would leave out the system namespaces that the consumer group selects.
+  const isAnywhere = filter.exclude.length === 0 && ![filter, ...(filter.anyOf ?? [])].some(selectsNamespaces);
+  const isInside = isAnywhere ? () => true : ({ namespace }: Event) => namespaces.matches(namespace);
+  if (condition === undefined) return isInside;
+  if (filter.where.length === 0 && items !== undefined) return (job) => matchesItems(items, job) && isInside(job);
+  return (job) => isInside(job) && finish(condition(job.original ? { ...job, ...job.original } : job));
+}
