@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { actorId, LIMITS, messageOf } from '../../src/base/index.js';
 import { resolveConfig, type ServerConfig } from '../../src/node/config/index.js';
+import { systemCodeOf } from '../../src/platform/index.js';
 import { actorsIn, nodePathOf, securedMarkerPath } from '../../src/storage/directory/index.js';
 import { warn } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
@@ -36,7 +37,7 @@ async function requireFree(port: number): Promise<void> {
   try {
     await once(server.listen({ port, host: HOST, exclusive: true }), 'listening');
   } catch (error) {
-    const isTaken = error instanceof Error && 'code' in error && error.code === 'EADDRINUSE';
+    const isTaken = systemCodeOf(error) === 'EADDRINUSE';
     const advice =
       'stop the program that uses it, or change --port-base; a second cluster also needs its own --data-dir';
     throw new Error(isTaken ? `port ${port} is taken: ${advice}` : `cannot use port ${port}: ${messageOf(error)}`);

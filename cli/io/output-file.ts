@@ -6,7 +6,7 @@ import type { Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { isatty } from 'node:tty';
 import { promisify } from 'node:util';
-import { renamePath } from '../../src/platform/index.js';
+import { renamePath, unlessCode } from '../../src/platform/index.js';
 import { EXIT, Output } from './output.js';
 
 /**
@@ -15,7 +15,7 @@ import { EXIT, Output } from './output.js';
  * of `run`, or to a failure code if the write fails.
  */
 export async function writeToFile(path: string, run: (output: Output) => Promise<number>): Promise<number> {
-  const present = await unlessMissing(stat(path));
+  const present = await unlessCode(stat(path));
   if (present !== undefined && !present.isFile()) {
     // Open before `run` installs its Ctrl-C handler, because opening a FIFO blocks until it has a reader.
     const fd = await promisify(open)(path, 'w');
@@ -37,19 +37,10 @@ export async function writeToFile(path: string, run: (output: Output) => Promise
 
 /** Resolves symbolic links, including those whose target does not exist yet. */
 async function targetOf(path: string): Promise<string> {
-  const target = await unlessMissing(realpath(path));
+  const target = await unlessCode(realpath(path));
   if (target !== undefined) return target;
   const link = await readlink(path).catch(() => undefined);
   return link === undefined ? path : await targetOf(resolve(dirname(path), link));
-}
-
-async function unlessMissing<Value>(looking: Promise<Value>): Promise<Value | undefined> {
-  try {
-    return await looking;
-  } catch (error) {
-    if (error instanceof Error && 'code' in error && error.code === 'ENOENT') return undefined;
-    throw error;
-  }
 }
 
 async function writeTo(stream: Writable, run: (output: Output) => Promise<number>): Promise<number> {

@@ -11,7 +11,7 @@ import {
   type ServerConfig,
 } from '../../src/node/config/index.js';
 import type { RunningNode } from '../../src/node/node-supervisor.js';
-import { permissionsOf, statusOf } from '../../src/platform/index.js';
+import { permissionsOf, statusOf, systemCodeOf } from '../../src/platform/index.js';
 import type { Logging, Metrics } from '../../src/telemetry/index.js';
 import { collect } from '../command-word.js';
 import { acceptSupervision } from '../dev/supervised-node.js';
@@ -192,11 +192,7 @@ function failed(logging: Logging, error: unknown): number {
 
 /** Returns the log fields for an error. Expected errors are logged without a stack trace. */
 function fieldsOf(error: unknown): Record<string, unknown> {
-  return error instanceof FlotillaError || codeOf(error) !== undefined ? { reason: messageOf(error) } : { error };
-}
-
-function codeOf(error: unknown): unknown {
-  return error instanceof Error && 'code' in error ? error.code : undefined;
+  return error instanceof FlotillaError || systemCodeOf(error) !== undefined ? { reason: messageOf(error) } : { error };
 }
 
 /** Exits immediately on an uncaught exception, because the state is unknown and nothing more may be acknowledged. */
@@ -239,6 +235,6 @@ const START_FAILURES: Readonly<Record<string, string>> = {
 };
 
 function explainStartFailure(error: unknown): string {
-  const advice = START_FAILURES[String(codeOf(error))];
+  const advice = START_FAILURES[String(systemCodeOf(error))];
   return advice === undefined ? messageOf(error) : `${messageOf(error)}; ${advice}`;
 }

@@ -1,23 +1,21 @@
+import { type Deferred, deferred } from './deferred.js';
+
 /** A condition variable. All waiters share one promise, which exists only while someone waits. */
 export class Wakeup {
-  private promise: Promise<void> | undefined;
-  private resolve: (() => void) | undefined;
+  private next: Deferred<void> | undefined;
 
   get isAwaited(): boolean {
-    return this.promise !== undefined;
+    return this.next !== undefined;
   }
 
   /** Resolves at the next {@link wake}. Never rejects. */
   wait(): Promise<void> {
-    this.promise ??= new Promise((resolve) => {
-      this.resolve = resolve;
-    });
-    return this.promise;
+    this.next ??= deferred();
+    return this.next.promise;
   }
 
   wake(): void {
-    this.resolve?.();
-    this.promise = undefined;
-    this.resolve = undefined;
+    this.next?.resolve();
+    this.next = undefined;
   }
 }

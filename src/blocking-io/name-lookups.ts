@@ -1,6 +1,7 @@
 import dns, { type LookupAddress, type LookupOptions } from 'node:dns';
 import { isIP, type LookupFunction } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { LRUCache } from 'lru-cache';
 import { LIMITS } from '../base/index.js';
 import { type CallOptions, POOL_THREADS, ThreadShare } from './thread-share.js';
 
@@ -24,8 +25,8 @@ interface KnownName {
 export class NameLookups {
   readonly share: ThreadShare;
   private readonly resolve: Resolve;
-  /** The names whose last lookup succeeded, oldest first. */
-  private readonly known = new Map<string, KnownName>();
+  /** The names whose last lookup succeeded. */
+  private readonly known = new LRUCache<string, KnownName>({ max: KNOWN_NAMES_MAX });
 
   /** libuv runs lookups on at most half of its threads. */
   constructor(resolve: Resolve = resolveWithSystem, threads: number = Math.ceil(POOL_THREADS / 2)) {
@@ -55,8 +56,6 @@ export class NameLookups {
   private async remember(target: string, lookup: Promise<LookupAddress[]>): Promise<LookupAddress[]> {
     const addresses = await lookup.finally(() => this.known.delete(target));
     this.known.set(target, { addresses });
-    const [oldest = ''] = this.known.keys();
-    if (this.known.size > KNOWN_NAMES_MAX) this.known.delete(oldest);
     return addresses;
   }
 

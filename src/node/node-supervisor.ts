@@ -1,3 +1,4 @@
+import { deferred } from '../async/index.js';
 import { FlotillaError, ignoreFailure, LIMITS, messageOf } from '../base/index.js';
 import { ClusterReplicaLost, MACHINES } from '../cluster/index.js';
 import { isCopyError } from '../peer/index.js';
@@ -79,7 +80,7 @@ export class NodeSupervisor {
   readonly stopped: Promise<{ readonly error?: unknown }>;
   private readonly parts: SharedParts;
   private readonly volume: Volume;
-  private settle: (outcome: { readonly error?: unknown }) => void = () => undefined;
+  private readonly outcome = deferred<{ readonly error?: unknown }>();
   private run: NodeRun = {};
   private restarting: Promise<void> = Promise.resolve();
   private stopping = false;
@@ -88,9 +89,7 @@ export class NodeSupervisor {
   private constructor(parts: SharedParts, volume: Volume) {
     this.parts = parts;
     this.volume = volume;
-    this.stopped = new Promise((resolve) => {
-      this.settle = resolve;
-    });
+    this.stopped = this.outcome.promise;
   }
 
   get isDiskHanging(): boolean {
@@ -207,7 +206,7 @@ export class NodeSupervisor {
    */
   private directoryLost(loss: FlotillaError): void {
     this.run.node?.fail(loss);
-    this.settle({ error: loss });
+    this.outcome.resolve({ error: loss });
     // Ignore the error. Closing fails because the directory is lost, which is already reported.
     this.abort().catch(ignoreFailure);
   }
@@ -218,7 +217,7 @@ export class NodeSupervisor {
     try {
       await this.abandon();
     } finally {
-      this.settle({});
+      this.outcome.resolve({});
       await this.parts.directory.close();
     }
   }
@@ -279,8 +278,8 @@ export class NodeSupervisor {
     const isRolledBack = error instanceof FlotillaError && error.code === 'ROLLED_BACK';
     if (loss !== undefined) this.directoryLost(loss);
     else if (isCopyError(error) && !this.stopping) this.restarting = this.stopAsCopy(messageOf(error));
-    else if (this.stopping || !(isRolledBack || error instanceof ClusterReplicaLost)) this.settle(outcome);
-    else this.restarting = this.resync(error).catch((failure: unknown) => this.settle({ error: failure }));
+    else if (this.stopping || !(isRolledBack || error instanceof ClusterReplicaLost)) this.outcome.resolve(outcome);
+    else this.restarting = this.resync(error).catch((failure: unknown) => this.outcome.resolve({ error: failure }));
   }
 
   /** Never rejects. */
@@ -291,9 +290,9 @@ export class NodeSupervisor {
       logging.logger('node').error({ code: error.code }, error.message);
       await this.abandon();
       await directory.close();
-      this.settle({ error });
+      this.outcome.resolve({ error });
     } catch (error) {
-      this.settle({ error });
+      this.outcome.resolve({ error });
     }
   }
 

@@ -1,4 +1,4 @@
-import { withTimeout } from '../async/index.js';
+import { deferred, withTimeout } from '../async/index.js';
 import { DESCRIPTOR_LIMIT_MIN, FlotillaError, LIMITS, type Member, unrestricted } from '../base/index.js';
 import { CLUSTER_GROUP, ClusterReplicaLost } from '../cluster/index.js';
 import { NodeKey, SUPPORTED_VERSIONS, vouch } from '../codecs/index.js';
@@ -64,7 +64,7 @@ export class FlotillaNode implements NodeBackend {
   private initialAdminPassword: (() => string) | undefined;
   private leaderWatch: NodeJS.Timeout | undefined;
   private boundHttpPort: number | undefined;
-  private settle: ((outcome: { readonly error?: unknown }) => void) | undefined;
+  private readonly outcome = deferred<{ readonly error?: unknown }>();
 
   constructor(parts: NodeParts) {
     const { config, logging, directory } = parts;
@@ -75,9 +75,7 @@ export class FlotillaNode implements NodeBackend {
       instance: directory.identity.instance,
       address: formatAddress(config.advertise),
     };
-    this.stopped = new Promise((resolve) => {
-      this.settle = resolve;
-    });
+    this.stopped = this.outcome.promise;
     this.versions = new SupportedVersions(parts.versions ?? SUPPORTED_VERSIONS, logging.logger('node'));
     if (directory.identity.clusterId !== undefined) this.versions.follow(directory.requiredVersion);
     const { statusLog: stream } = config;
@@ -224,14 +222,7 @@ export class FlotillaNode implements NodeBackend {
   /** Releases everything that {@link listen} started, without a graceful shutdown. */
   async abandon(): Promise<void> {
     this.forming.abort();
-    this.phase = 'ended';
-    void this.copyGuard?.stop();
-    this.backup?.uploader?.stop();
-    this.status?.stop();
-    this.accounts.stop();
-    this.member?.stop();
-    clearInterval(this.leaderWatch);
-    this.stopWatchingLookups();
+    this.stopTasks();
     await this.servers.close(0);
     await this.member?.links.close();
     await this.finishJoining();
@@ -257,7 +248,7 @@ export class FlotillaNode implements NodeBackend {
     await this.copyGuard?.stop();
   }
 
-  private end(outcome: { readonly error?: unknown }): void {
+  private stopTasks(): void {
     this.phase = 'ended';
     void this.copyGuard?.stop();
     this.backup?.uploader?.stop();
@@ -266,7 +257,11 @@ export class FlotillaNode implements NodeBackend {
     this.member?.stop();
     clearInterval(this.leaderWatch);
     this.stopWatchingLookups();
-    this.settle?.(outcome);
+  }
+
+  private end(outcome: { readonly error?: unknown }): void {
+    this.stopTasks();
+    this.outcome.resolve(outcome);
   }
 
   /** Forms or rejoins the cluster, then starts serving as a member. */

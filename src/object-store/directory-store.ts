@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { FlotillaError, messageOf } from '../base/index.js';
 import { outsideFiles } from '../blocking-io/index.js';
-import { hasSystemCode, removePath, renamePath, syncDirectory } from '../platform/index.js';
+import { removePath, renamePath, syncDirectory, unlessCode } from '../platform/index.js';
 import {
   checkedKey,
   checkedPrefix,
@@ -126,19 +126,12 @@ export class DirectoryStore implements ObjectStore {
     const parent = dirname(path);
     if (parent === path || (await this.unlessMissing(() => stat(path))) !== undefined) return;
     await this.createDirectory(parent);
-    await this.call(() => mkdir(path, { mode: 0o700 })).catch((error: unknown) => {
-      if (!hasSystemCode(error, ['EEXIST'])) throw error;
-    });
+    await this.call(() => unlessCode(mkdir(path, { mode: 0o700 }), ['EEXIST']));
     await this.call(() => syncDirectory(parent));
   }
 
-  private async unlessMissing<Result>(operation: () => Promise<Result>): Promise<Result | undefined> {
-    try {
-      return await this.call(operation);
-    } catch (error) {
-      if (hasSystemCode(error, ['ENOENT'])) return undefined;
-      throw error;
-    }
+  private unlessMissing<Result>(operation: () => Promise<Result>): Promise<Result | undefined> {
+    return unlessCode(this.call(operation));
   }
 
   /** Every file operation goes through here, because a mount can hang. A slow one waits, and never times out. */

@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import { FlotillaError, LIMITS, type Member, type NodeInstance } from '../base/index.js';
 import { type BootHistory, type BootRegistry, foreign, type Hello, includesBoot, latestBoot } from './hello.js';
 import type { ProbeAnswer } from './probe.js';
@@ -33,7 +34,7 @@ export interface CopyDetectorOptions {
 export class CopyDetector {
   private readonly options: CopyDetectorOptions;
   /** Pending checks and refusals, by instance and boot id. A copy stays refused while its original restarts. */
-  private readonly checks = new Map<string, Promise<void>>();
+  private readonly checks = new LRUCache<string, Promise<void>>({ max: LIMITS.peerAddresses });
 
   constructor(options: CopyDetectorOptions) {
     this.options = options;
@@ -49,8 +50,6 @@ export class CopyDetector {
     const key = `${caller.instance}/${bootId}`;
     const check = this.checks.get(key) ?? this.check(caller);
     this.checks.set(key, check);
-    const [oldest = key] = this.checks.keys();
-    if (this.checks.size > LIMITS.peerAddresses) this.checks.delete(oldest);
     try {
       await check;
       this.checks.delete(key);

@@ -1,3 +1,4 @@
+import { deferred } from '../async/index.js';
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type Member } from '../base/index.js';
 import { NodeKey, type proto, type VersionRange, voucherFromProto } from '../codecs/index.js';
 import { type ChannelSecurity, problemOfFailure } from '../grpc-transport/index.js';
@@ -98,10 +99,7 @@ export class Formation {
   private lastRound: Round | undefined;
   /** Addresses that an operator has marked as optional. */
   private without: readonly string[] = [];
-  private announceFounded: () => void = () => undefined;
-  private readonly announced = new Promise<void>((resolve) => {
-    this.announceFounded = resolve;
-  });
+  private readonly announced = deferred<void>();
   private members: readonly Member[] = [];
   private pins: KeyPins = {};
   private waiting: readonly string[] = [];
@@ -142,7 +140,7 @@ export class Formation {
     }
     this.waiting = [];
     this.members = this.founded.members;
-    this.announceFounded();
+    this.announced.resolve();
     return this.founded;
   }
 
@@ -160,7 +158,7 @@ export class Formation {
     this.without = [...new Set([...this.without, ...addresses])];
     this.wake();
     const late = new Promise((resolve) => setTimeout(resolve, LIMITS.memberChangeMs).unref());
-    await Promise.race([this.announced, late]);
+    await Promise.race([this.announced.promise, late]);
     if (this.founded !== undefined) return this.founded;
     const why = `no longer waiting for that node, but the cluster has not formed yet: ${this.waiting.join('; ')}`;
     throw new FlotillaError('NOT_READY', why);

@@ -1,3 +1,4 @@
+import { type Deferred, deferred } from '../async/index.js';
 import { type FlotillaError, LIMITS, type Member, type NodeInstance, present } from '../base/index.js';
 import { isFromLeaderOrCandidate, type Message } from '../raft/index.js';
 import type { LinkState } from '../raft-group/index.js';
@@ -194,10 +195,7 @@ export class Peer {
   readonly addresses: PeerAddresses;
   readonly control: PeerConnection;
   readonly bulk: PeerConnection;
-  private resolveAcceptance: () => void = () => undefined;
-  private awaited: Promise<void> | undefined = new Promise((resolve) => {
-    this.resolveAcceptance = resolve;
-  });
+  private awaited: Deferred<void> | undefined = deferred();
 
   constructor(member: Member, connect: (link: LinkKind, peer: Peer) => PeerConnection) {
     this.member = member;
@@ -212,12 +210,12 @@ export class Peer {
    * must not vote or acknowledge anything. Responses could not be sent any earlier anyway.
    */
   get acceptance(): Promise<void> | undefined {
-    return this.awaited;
+    return this.awaited?.promise;
   }
 
   accepted(): void {
+    this.awaited?.resolve();
     this.awaited = undefined;
-    this.resolveAcceptance();
   }
 
   dial(): void {

@@ -1,3 +1,4 @@
+import { deferred } from '../async/index.js';
 import { type ActorId, type ErrorCode, FlotillaError, LIMITS } from '../base/index.js';
 import { decodePlainData, encodePlainData, type proto } from '../codecs/index.js';
 import type { CallContext, ClientDuplex, DuplexStream, OnMessage, RpcClient } from '../grpc-transport/index.js';
@@ -46,10 +47,7 @@ export class OutboundRelay {
   private isSent = false;
   /** Set once the call has failed. The stream is reset slightly later, so headers may still arrive in between. */
   private hasFailed = false;
-  private onSent: () => void = () => undefined;
-  private readonly sent = new Promise<void>((resolve) => {
-    this.onSent = resolve;
-  });
+  private readonly sent = deferred<void>();
 
   constructor(call: RelayedCall, options: OutboundRelayOptions) {
     const { client, handshake, vouchers, isLasting, signal } = options;
@@ -65,7 +63,7 @@ export class OutboundRelay {
         call: { accountRef: '', clientId: '', ...call, permissions, request },
         said: NOTHING,
       });
-      this.onSent();
+      this.sent.resolve();
     };
     handshake.proveOn(this.stream, prove, (refusal) => {
       this.refusal = refusal;
@@ -106,7 +104,7 @@ export class OutboundRelay {
 
   /** Sends a further client message, after the call itself has been sent. Otherwise like `ClientDuplex.send`. */
   send(said: unknown, written?: () => void): Promise<void> | undefined {
-    if (!this.isSent) return this.sent.then(() => this.send(said, written));
+    if (!this.isSent) return this.sent.promise.then(() => this.send(said, written));
     const encoded = encodePlainData(said);
     return this.stream.send({ proof: undefined, call: undefined, said: encoded }, written);
   }

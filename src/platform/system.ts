@@ -16,3 +16,8 @@ export function systemCodeOf(error: unknown): string | undefined {
 export function hasSystemCode(error: unknown, codes: readonly string[]): boolean {
   return codes.includes(systemCodeOf(error) ?? '');
 }
+
+/** Resolves with undefined if the operation fails with one of the codes. By default, that is a missing file. */
+export function unlessCode<Result>(operation: Promise<Result>, codes = ['ENOENT']): Promise<Result | undefined> {
+  return operation.catch((error: unknown) => (hasSystemCode(error, codes) ? undefined : Promise.reject(error)));
+}

@@ -1,4 +1,12 @@
-import { createHash, createPublicKey, generateKeyPairSync, type KeyObject, randomBytes, sign } from 'node:crypto';
+import {
+  createHash,
+  createPublicKey,
+  generateKeyPairSync,
+  type KeyObject,
+  randomBytes,
+  sign,
+  X509Certificate,
+} from 'node:crypto';
 import { createRequire } from 'node:module';
 import { isIP } from 'node:net';
 import type * as Asn1 from '@peculiar/asn1-schema';
@@ -110,7 +118,7 @@ export class CertificateAuthority {
       signatureAlgorithm: algorithm,
       signatureValue: Uint8Array.from(signature).buffer,
     });
-    return pemOf(asn1.AsnConvert.serialize(certificate));
+    return new X509Certificate(Buffer.from(asn1.AsnConvert.serialize(certificate))).toString();
   }
 }
 
@@ -148,12 +156,4 @@ function keyIdentifier(publicKey: KeyObject): Buffer {
   const { x = '', y = '' } = publicKey.export({ format: 'jwk' });
   const point = Buffer.concat([Buffer.from([4]), Buffer.from(x, 'base64url'), Buffer.from(y, 'base64url')]);
   return createHash('sha256').update(point).digest().subarray(0, 20);
-}
-
-function pemOf(der: ArrayBuffer): string {
-  const lines =
-    Buffer.from(der)
-      .toString('base64')
-      .match(/.{1,64}/g) ?? [];
-  return ['-----BEGIN CERTIFICATE-----', ...lines, '-----END CERTIFICATE-----', ''].join('\n');
 }

@@ -1,6 +1,6 @@
 import { closeSync, constants, openSync, writeSync } from 'node:fs';
-import { isError, LIMITS } from '../base/index.js';
-import { isWindows, statusIfPresent, statusOf } from '../platform/index.js';
+import { LIMITS } from '../base/index.js';
+import { isWindows, statusIfPresent, statusOf, systemCodeOf } from '../platform/index.js';
 
 /** The retry interval while the reader is stalled. */
 const RETRY_MS = 20;
@@ -85,7 +85,7 @@ export class LogSink {
     try {
       return writeSync(this.descriptor, line);
     } catch (error) {
-      const code = isError(error) && 'code' in error ? error.code : undefined;
+      const code = systemCodeOf(error);
       if (code === 'EAGAIN') {
         this.tryLater();
         return undefined;

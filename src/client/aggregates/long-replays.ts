@@ -1,3 +1,5 @@
+import { LRUCache } from 'lru-cache';
+import { deferred } from '../../async/index.js';
 /** The claim of the one load that replays a long history, and then saves a snapshot for the others. */
 export interface ReplayClaim {
   /** Postpones the end of the claim, because the replay has made progress. */
@@ -16,8 +18,8 @@ export class LongReplays {
   /** The number of claims that have ended. */
   endings = 0;
   private readonly running = new Map<string, Promise<void>>();
-  /** The value of `endings` after each of the latest claims, oldest first. */
-  private readonly ended = new Map<string, number>();
+  /** The value of `endings` after each of the latest claims. */
+  private readonly ended = new LRUCache<string, number>({ max: REMEMBERED_MAX });
 
   hasEndedSince(id: string, endings: number): boolean {
     return (this.ended.get(id) ?? 0) > endings;
@@ -31,14 +33,11 @@ export class LongReplays {
   /** The id must be free. The claim ends after `stallMs` without a renewal, so a replay that hangs blocks no other. */
   claim(id: string, stallMs: number): ReplayClaim {
     let timer: NodeJS.Timeout | undefined;
-    let wake = (): void => undefined;
-    const ended = new Promise<void>((resolve) => {
-      wake = resolve;
-    });
+    const { promise: ended, resolve: wake } = deferred<void>();
     const isHeld = (): boolean => this.running.get(id) === ended;
     const release = (): void => {
       clearTimeout(timer);
-      if (isHeld()) this.end(id);
+      if (isHeld() && this.running.delete(id)) this.ended.set(id, ++this.endings);
       wake();
     };
     const renew = (): void => {
@@ -48,13 +47,5 @@ export class LongReplays {
     this.running.set(id, ended);
     renew();
     return { renew, release };
-  }
-
-  private end(id: string): void {
-    const { running, ended } = this;
-    running.delete(id);
-    ended.delete(id);
-    ended.set(id, ++this.endings);
-    if (ended.size > REMEMBERED_MAX) ended.delete(ended.keys().next().value ?? id);
   }
 }

@@ -1,6 +1,6 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CoalescedTask } from '../../async/index.js';
+import { CoalescedTask, deferred } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { conditionsToProto, eventFromProto, failureFromProto, packBody, type proto } from '../../codecs/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
@@ -73,11 +73,8 @@ export class ConsumerSession {
   private readonly context: ClientContext;
   private readonly address: string;
   private call: DuplexCall<proto.ConsumeRequest> | undefined;
-  private endWith: (reason: FlotillaError) => void = () => undefined;
   /** Resolves with the reason why the call ended. */
-  private readonly ended = new Promise<FlotillaError>((resolve) => {
-    this.endWith = resolve;
-  });
+  private readonly ended = deferred<FlotillaError>();
   private readonly requests = new Map<string, PendingRequest>();
   private batches: Partial<Record<Verb, Batch>> = {};
   /** The reasons for the deliveries in the batch of `decline`. */
@@ -129,19 +126,19 @@ export class ConsumerSession {
       const call = context.pool.consume(address, timeoutMs, {
         onResponse: (message) => scope.runInAsyncScope(this.receive, this, message, events, join.group),
         onEnd: (failure) =>
-          this.endWith(failure ?? new FlotillaError('UNREACHABLE', `${address} ended the consumer session`)),
+          this.ended.resolve(failure ?? new FlotillaError('UNREACHABLE', `${address} ended the consumer session`)),
       });
       this.call = call;
       await call.opened;
-      refreshMembersDuring(context, call.connection, { ended });
+      refreshMembersDuring(context, call.connection, { ended: ended.promise });
       this.failureDetector = FailureDetector.watching(call.connection, watched);
       this.openedMs = context.clock.runningMs();
       const value = { stream: context.stream, packed: true, tracksLeases: true, followsChanges: true, ...join };
       call.send({ request: { $case: 'join', value: { ...events.claim(), ...value } }, credit: 0 });
     } catch (error) {
-      this.endWith(toFlotillaError(error));
+      this.ended.resolve(toFlotillaError(error));
     }
-    const reason = await ended;
+    const reason = await ended.promise;
     this.failureDetector?.remove(watched);
     this.close(reason);
     events.closed(reason);
@@ -178,7 +175,7 @@ export class ConsumerSession {
       this.state = 'leaving';
       this.call?.end();
     }
-    await this.ended;
+    await this.ended.promise;
     clearTimeout(timer);
   }
 
@@ -190,10 +187,7 @@ export class ConsumerSession {
     const batch = this.batches[verb];
     batch?.ids.push(id);
     if (batch !== undefined) return batch.result;
-    let resolve!: Batch['resolve'];
-    const result = new Promise<Failures>((settle) => {
-      resolve = settle;
-    });
+    const { promise: result, resolve } = deferred<Failures>();
     this.batches[verb] = { ids: [id], result, resolve };
     this.flushTask.schedule();
     return result;
@@ -242,7 +236,7 @@ export class ConsumerSession {
   }
 
   private cancel(reason: FlotillaError): void {
-    this.endWith(reason);
+    this.ended.resolve(reason);
     this.call?.close();
   }
 

@@ -1,3 +1,4 @@
+import { deferred } from '../../async/index.js';
 import { invalidArgument, LIMITS } from '../../base/index.js';
 import { linkSignals } from '../connection/signals.js';
 import type { Delivery } from './delivery.js';
@@ -57,16 +58,11 @@ async function* yieldDeliveries<Out, In>(
   if (!Number.isSafeInteger(prefetch) || prefetch < 0 || prefetch >= LIMITS.groupMemberEvents)
     throw invalidArgument(`prefetch: ${prefetch} is not a number from 0 to ${LIMITS.groupMemberEvents - 1}`);
   const { signal, release } = linkSignals([ending, stop.signal]);
-  let hand: (turn: Turn<Out, In> | undefined) => void = () => undefined;
-  const nextTurn = (): Promise<Turn<Out, In> | undefined> =>
-    new Promise((resolve) => {
-      hand = resolve;
-    });
-  let next = nextTurn();
+  let next = deferred<Turn<Out, In> | undefined>();
   const handler = (delivery: Delivery<Out, In>): Promise<void> =>
     new Promise((done, failed) => {
-      hand({ delivery, done, failed });
-      next = nextTurn();
+      next.resolve({ delivery, done, failed });
+      next = deferred();
     });
   const running = run({
     handler,
@@ -77,10 +73,10 @@ async function* yieldDeliveries<Out, In>(
     maxRunMs,
     consumerName,
   });
-  const end = (): void => hand(undefined);
+  const end = (): void => next.resolve(undefined);
   void running.then(end, end);
   try {
-    for (let turn = await next; turn !== undefined; turn = await next) {
+    for (let turn = await next.promise; turn !== undefined; turn = await next.promise) {
       let isDone = false;
       try {
         yield turn.delivery;

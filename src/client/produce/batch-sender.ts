@@ -1,4 +1,4 @@
-import { CoalescedTask } from '../../async/index.js';
+import { CoalescedTask, type Deferred, deferred } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { proto } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
@@ -20,7 +20,7 @@ import {
 import type { AppendTerms } from './append-options.js';
 import { type Batch, PendingCall } from './batch.js';
 import { CongestionWindow } from './congestion-window.js';
-import { type Deferred, deferred, PendingBatches } from './pending-batches.js';
+import { PendingBatches } from './pending-batches.js';
 import { LeaderHints, type ProduceLink, type ProduceLinkEvents, RpcProduceLink } from './produce-link.js';
 import { ProducerConnection } from './producer-connection.js';
 import type { Receipt } from './receipt.js';

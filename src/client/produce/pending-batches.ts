@@ -1,3 +1,4 @@
+import { type Deferred, deferred } from '../../async/index.js';
 import { BoundedQueue, FlotillaError, LIMITS } from '../../base/index.js';
 import { Batch, type PendingCall } from './batch.js';
 
@@ -242,18 +243,4 @@ export class PendingBatches {
     for (const batch of this.inFlight.values()) return batch.mustSendAlone;
     return false;
   }
-}
-
-/** A promise and its resolve function. */
-export interface Deferred<Value> {
-  readonly promise: Promise<Value>;
-  readonly resolve: (value: Value) => void;
-}
-
-export function deferred<Value>(): Deferred<Value> {
-  let resolve: Deferred<Value>['resolve'] = () => undefined;
-  const promise = new Promise<Value>((onResolve) => {
-    resolve = onResolve;
-  });
-  return { promise, resolve };
 }

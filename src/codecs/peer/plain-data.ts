@@ -1,16 +1,13 @@
 import { deserialize } from 'node:v8';
 import { invalidArgument } from '../../base/index.js';
-import { packTagged, unpackTagged } from './tagged-values.js';
+import { unpackTagged } from './tagged-values.js';
+
+export { packTagged as encodePlainData } from './tagged-values.js';
 
 const V8_HEADER = 0xff;
 
-/** Encodes the types of src/service for a relayed call, as tagged-values.ts defines. */
-export function encodePlainData(value: unknown): Uint8Array {
-  return packTagged(value);
-}
-
 /**
- * The inverse of {@link encodePlainData}. It also reads `v8.serialize`, which a node of 0.7.0 sends until it has
+ * The inverse of `encodePlainData`. It also reads `v8.serialize`, which a node of 0.7.0 sends until it has
  * learned the active version. Byte arrays may be views of the input. Throws INVALID_ARGUMENT.
  */
 export function decodePlainData(bytes: Uint8Array): unknown {

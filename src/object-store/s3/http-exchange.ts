@@ -22,11 +22,9 @@ const RESPONSE_BYTES_MAX = 1024 ** 3;
 export async function exchange(url: URL, options: HttpRequest): Promise<HttpResponse> {
   const { method, headers, body, signal, idleMs } = options;
   const { request } = url.protocol === 'https:' ? await import('node:https') : await import('node:http');
-  signal?.throwIfAborted();
   const ended = new AbortController();
-  const outgoing = request(url, { method, headers, timeout: idleMs, lookup: nameLookups.forSocket(ended.signal) });
-  const abort = (): void => void outgoing.destroy(new Error('the request was cancelled'));
-  signal?.addEventListener('abort', abort);
+  const lookup = nameLookups.forSocket(ended.signal);
+  const outgoing = request(url, { method, headers, timeout: idleMs, lookup, signal });
   try {
     return await new Promise((resolve, reject) => {
       outgoing.on('error', reject);
@@ -39,7 +37,6 @@ export async function exchange(url: URL, options: HttpRequest): Promise<HttpResp
       outgoing.end(body);
     });
   } finally {
-    signal?.removeEventListener('abort', abort);
     // A server may refuse a request without reading its body.
     if (!outgoing.writableFinished) outgoing.destroy();
     ended.abort();

@@ -1,5 +1,6 @@
 import { closeSync, openSync, statSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
+import { deferred } from '../../async/index.js';
 import { FlotillaError } from '../../base/index.js';
 import { type Fence, systemCodeOf } from '../disk/index.js';
 
@@ -27,7 +28,7 @@ interface Watched {
 export class DirectoryGuard implements Fence {
   /** Resolves when a loss is detected, before the operation that detected it rejects. */
   readonly lost: Promise<FlotillaError>;
-  private report: (loss: FlotillaError) => void = () => undefined;
+  private readonly report = deferred<FlotillaError>();
   private loss: FlotillaError | undefined;
   private watched: readonly Watched[] = [];
   private folderDescriptor: number | undefined;
@@ -35,9 +36,7 @@ export class DirectoryGuard implements Fence {
   private checkedMs = Number.NEGATIVE_INFINITY;
 
   constructor() {
-    this.lost = new Promise((resolve) => {
-      this.report = resolve;
-    });
+    this.lost = this.report.promise;
   }
 
   /** Starts checking that both paths keep their current inodes. The caller must keep the lock file open. */
@@ -67,7 +66,7 @@ export class DirectoryGuard implements Fence {
       `${changed.path} was deleted, moved or replaced while the node was running; ` +
         'stop a node before you change its data directory',
     );
-    this.report(this.loss);
+    this.report.resolve(this.loss);
     return this.loss;
   }
 

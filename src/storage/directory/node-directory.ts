@@ -11,6 +11,7 @@ import {
   present,
   type Voucher,
 } from '../../base/index.js';
+import { unlessCode } from '../../platform/index.js';
 import {
   type Disk,
   type FileObserver,
@@ -424,13 +425,7 @@ async function namesIn(path: string): Promise<string[]> {
 }
 
 async function exists(path: string): Promise<boolean> {
-  try {
-    await stat(path);
-    return true;
-  } catch (error) {
-    if (systemCodeOf(error) === 'ENOENT' || systemCodeOf(error) === 'ENOTDIR') return false;
-    throw error;
-  }
+  return (await unlessCode(stat(path), ['ENOENT', 'ENOTDIR'])) !== undefined;
 }
 
 /** Runs `action` and converts system errors to INVALID_ARGUMENT with advice for the operator. */

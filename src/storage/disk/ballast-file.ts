@@ -3,10 +3,10 @@ import { open, readdir, rm, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { Semaphore, SerialQueue } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import { type DiskSpace, diskSpaceOf } from '../../platform/index.js';
+import { type DiskSpace, diskSpaceOf, unlessCode } from '../../platform/index.js';
 import { systemClock } from '../../raft-group/index.js';
 import { retrying } from './budgeted-disk.js';
-import { type DatabaseEntry, type Disk, type DiskDatabase, type DiskFile, systemCodeOf } from './disk.js';
+import type { DatabaseEntry, Disk, DiskDatabase, DiskFile } from './disk.js';
 import { isDiskFull, lacksDescriptors } from './failure-texts.js';
 
 /*
@@ -66,7 +66,7 @@ export class BallastFile {
   }
 
   static async find(options: BallastFileOptions): Promise<BallastFile> {
-    return new BallastFile(options, (await sizeOf(ballastPath(options.nodePath))) ?? 0);
+    return new BallastFile(options, await sizeOf(ballastPath(options.nodePath)));
   }
 
   get bytes(): number {
@@ -254,14 +254,7 @@ const BLOCK_BYTES = 4096;
 
 const ballastPath = (nodePath: string): string => join(nodePath, 'ballast');
 
-async function sizeOf(path: string): Promise<number | undefined> {
-  try {
-    return (await stat(path)).size;
-  } catch (error) {
-    if (systemCodeOf(error) === 'ENOENT') return undefined;
-    throw error;
-  }
-}
+const sizeOf = async (path: string): Promise<number> => (await unlessCode(stat(path)))?.size ?? 0;
 
 /** Wraps a disk so that essential operations use the ballast when it is full. */
 export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
@@ -274,7 +267,7 @@ export function ballastedDisk(disk: Disk, ballast: BallastFile): Disk {
     async openFile(path, options) {
       const file = await disk.openFile(path, options);
       if (file === undefined || options?.isJournal !== true) return file;
-      const bytes = (await sizeOf(path)) ?? 0;
+      const bytes = await sizeOf(path);
       if (bytes > 0) await ballast.freeForReplay(bytes);
       return ballastedJournal(file, ballast);
     },
@@ -354,11 +347,6 @@ const SMALL_FILE_BYTES = LIMITS.runningSpareBytes / 8;
 
 /** Returns the sizes of a LevelDB's write-ahead logs, or an empty array if the database does not exist. */
 export async function logSizesIn(path: string): Promise<number[]> {
-  try {
-    const logs = (await readdir(path)).filter((name) => name.endsWith('.log'));
-    return await Promise.all(logs.map(async (name) => (await stat(join(path, name))).size));
-  } catch (error) {
-    if (systemCodeOf(error) === 'ENOENT' || systemCodeOf(error) === 'ENOTDIR') return [];
-    throw error;
-  }
+  const names = (await unlessCode(readdir(path), ['ENOENT', 'ENOTDIR'])) ?? [];
+  return await Promise.all(names.filter((name) => name.endsWith('.log')).map((name) => sizeOf(join(path, name))));
 }

@@ -142,11 +142,6 @@ export function isDataLoss(error: unknown): error is FlotillaError {
 }
 
 /** Returns the result of a read, or undefined if it fails with DATA_LOSS. Rethrows other errors. */
-export async function unlessDataLoss<Result>(reading: Promise<Result>): Promise<Result | undefined> {
-  try {
-    return await reading;
-  } catch (error) {
-    if (isDataLoss(error)) return undefined;
-    throw error;
-  }
+export function unlessDataLoss<Result>(reading: Promise<Result>): Promise<Result | undefined> {
+  return reading.catch((error: unknown) => (isDataLoss(error) ? undefined : Promise.reject(error)));
 }

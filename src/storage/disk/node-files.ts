@@ -3,8 +3,15 @@ import { type FileHandle, mkdir, open, readdir, readFile } from 'node:fs/promise
 import { performance } from 'node:perf_hooks';
 import { isMainThread } from 'node:worker_threads';
 import { Semaphore } from '../../async/index.js';
-import { bindCachedRead, type CachedRead, removePath, renamePath, syncDirectory } from '../../platform/index.js';
-import { type DiskFile, type FileSystem, systemCodeOf } from './disk.js';
+import {
+  bindCachedRead,
+  type CachedRead,
+  removePath,
+  renamePath,
+  syncDirectory,
+  unlessCode,
+} from '../../platform/index.js';
+import type { DiskFile, FileSystem } from './disk.js';
 import { InlineReads } from './inline-reads.js';
 
 const INLINE_READ_BYTES = 64 * 1024;
@@ -20,7 +27,7 @@ export const pooledReads = new Semaphore(4);
 
 /** The host's file system. */
 export const nodeFiles: FileSystem = {
-  readFile: (path) => orUndefined(readFile(path)),
+  readFile: (path) => unlessCode(readFile(path)),
   async writeFile(path, content) {
     const file = await open(path, 'w', 0o600);
     try {
@@ -31,7 +38,7 @@ export const nodeFiles: FileSystem = {
     }
   },
   async openFile(path) {
-    const handle = await orUndefined(open(path, 'r+'));
+    const handle = await unlessCode(open(path, 'r+'));
     // Binding is not worth its memory in the merge thread, which can block on the disk.
     if (isMainThread) binding ??= bindCachedRead(INLINE_READ_BYTES);
     cachedRead = await binding;
@@ -117,14 +124,5 @@ function timed<Result>(call: () => Result): Result | undefined {
     return undefined;
   } finally {
     inlineReads.record(startMs, performance.now());
-  }
-}
-
-async function orUndefined<Result>(action: Promise<Result>): Promise<Result | undefined> {
-  try {
-    return await action;
-  } catch (error) {
-    if (systemCodeOf(error) === 'ENOENT') return undefined;
-    throw error;
   }
 }

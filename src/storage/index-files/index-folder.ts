@@ -1,5 +1,6 @@
 import { basename, dirname, join } from 'node:path';
 import { FlotillaError, messageOf } from '../../base/index.js';
+import { unlessCode } from '../../platform/index.js';
 import {
   type FileEntry,
   type FlushJob,
@@ -46,7 +47,7 @@ export class StoredIndexFolder implements IndexFolder {
   }
 
   list(): Promise<string[]> {
-    return this.run(async () => (await unlessCode('ENOENT', this.settings.disk.list(this.directory))) ?? []);
+    return this.run(async () => (await unlessCode(this.settings.disk.list(this.directory))) ?? []);
   }
 
   read(name: string, position: number, bytes: number): Uint8Array | Promise<Uint8Array> {
@@ -92,7 +93,7 @@ export class StoredIndexFolder implements IndexFolder {
   }
 
   sync(): Promise<void> {
-    return this.run(() => unlessCode('ENOENT', this.settings.disk.syncDirectory(this.directory)));
+    return this.run(() => unlessCode(this.settings.disk.syncDirectory(this.directory)));
   }
 
   async remove(name: string): Promise<void> {
@@ -133,10 +134,8 @@ export class StoredIndexFolder implements IndexFolder {
   private async create(path: string): Promise<DiskFile> {
     const { directory } = this;
     const { disk } = this.settings;
-    await unlessCode(
-      'EEXIST',
-      disk.makeDirectory(directory).then(() => disk.syncDirectory(dirname(directory))),
-    );
+    const made = disk.makeDirectory(directory).then(() => disk.syncDirectory(dirname(directory)));
+    await unlessCode(made, ['EEXIST']);
     await disk.writeFile(path, new Uint8Array(0));
     const file = await disk.openFile(path);
     if (file === undefined) throw new IndexFault('corrupt', `${path} is missing`);
@@ -159,15 +158,6 @@ export class StoredIndexFolder implements IndexFolder {
     } finally {
       this.operations.delete(running);
     }
-  }
-}
-
-async function unlessCode<Result>(code: string, operation: Promise<Result>): Promise<Result | undefined> {
-  try {
-    return await operation;
-  } catch (error) {
-    if (systemCodeOf(error) === code) return undefined;
-    throw error;
   }
 }
 

@@ -1,6 +1,7 @@
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { LIMITS, messageOf } from '../../base/index.js';
+import { unlessCode } from '../../platform/index.js';
 import { IndexFault, type IndexReader } from '../../stream/event-index/index.js';
 import { type Pace, systemCodeOf } from '../disk/index.js';
 
@@ -25,10 +26,8 @@ export class UncachedIndexReader implements IndexReader {
     this.pace = pace;
   }
 
-  list(): Promise<string[]> {
-    return readdir(this.directory).catch((error: unknown) =>
-      ['ENOENT', 'ENOTDIR'].includes(systemCodeOf(error) ?? '') ? [] : Promise.reject(error),
-    );
+  async list(): Promise<string[]> {
+    return (await unlessCode(readdir(this.directory), ['ENOENT', 'ENOTDIR'])) ?? [];
   }
 
   async read(name: string, position: number, bytes: number): Promise<Uint8Array> {

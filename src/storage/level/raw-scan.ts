@@ -2,7 +2,8 @@ import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { uncompress } from 'snappyjs';
-import { rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.js';
+import { unlessCode } from '../../platform/index.js';
+import { rethrowEnvironmentFailure } from '../disk/index.js';
 import { BlockCursor } from './block-cursor.js';
 import { masked, maskedChecksum } from './format.js';
 import { CorruptTableError, dataBlocks, TableFile } from './table-check.js';
@@ -32,9 +33,7 @@ const EXPANSION_MAX = 32;
  * the corrupt blocks, then the logs from oldest to newest.
  */
 export async function piecesOfDatabase(path: string): Promise<DatabasePiece[]> {
-  const entries = await readdir(path, { withFileTypes: true }).catch((error: unknown) =>
-    ['ENOENT', 'ENOTDIR', 'EIO'].includes(systemCodeOf(error) ?? '') ? [] : Promise.reject(error),
-  );
+  const entries = (await unlessCode(readdir(path, { withFileTypes: true }), ['ENOENT', 'ENOTDIR', 'EIO'])) ?? [];
   const names = entries
     .filter((entry) => !entry.isDirectory())
     .map(({ name }) => name)
