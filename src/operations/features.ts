@@ -20,7 +20,7 @@ export const BASELINE: Feature = { version: VERSION_8, name: 'serving streams' }
 const KEEP_UNFINISHED_DEFAULT = 3;
 
 /** A client has the protocol's form of these settings, and a node has the service's. */
-interface QueueRequest {
+export interface QueueRequest {
   readonly priorities?: readonly unknown[] | { readonly filters: readonly unknown[] } | null | undefined;
   readonly fairness?: { readonly by?: unknown } | null | undefined;
 }
