@@ -11,8 +11,9 @@ import { jobsCommand } from './group-jobs.js';
 import { missedCommand } from './group-missed.js';
 import { type Family, NOUNS, parkedCommand } from './group-parked.js';
 import { parseGroupStart, warnIfExisting } from './group-start.js';
-import { addLimitFlags, LIMIT_FLAGS, readLimitFlags } from './limit-flags.js';
+import { addLimitFlags, LIMIT_FLAGS, rateText, readLimitFlags } from './limit-flags.js';
 import { addOrderKeyFlags, ORDER_KEY_FLAGS, orderText, readOrderKeyFlags } from './order-flags.js';
+import { addQueueFlags, fairnessRows, QUEUE_FLAGS, queueTables, readQueueFlags } from './queue-flags.js';
 import { addSettingFlags, readSettingFlags, settingFlags } from './setting-flags.js';
 
 /** `flotilla group …`: manages consumer groups. */
@@ -39,10 +40,17 @@ function addSettings(command: Command): Command {
     'delivery order: namespace (per namespace; default), all (stream order) or none',
   );
   addSettingFlags(addOrderKeyFlags(command), GROUP_SETTING_NAMES, 'group');
-  return addLimitFlags(command).option('--json', 'print the consumer group as JSON');
+  return addQueueFlags(addLimitFlags(command)).option('--json', 'print the consumer group as JSON');
 }
 
-const SETTINGS = [...FILTER_OPTIONS, 'order', ...ORDER_KEY_FLAGS, ...settingFlags(GROUP_SETTING_NAMES), ...LIMIT_FLAGS];
+const SETTINGS = [
+  ...FILTER_OPTIONS,
+  'order',
+  ...ORDER_KEY_FLAGS,
+  ...settingFlags(GROUP_SETTING_NAMES),
+  ...LIMIT_FLAGS,
+  ...QUEUE_FLAGS,
+];
 
 async function settingsOf(settings: Settings): Promise<Omit<GroupOptions, 'start'>> {
   return {
@@ -51,6 +59,7 @@ async function settingsOf(settings: Settings): Promise<Omit<GroupOptions, 'start
     orderBy: readOrderKeyFlags(settings),
     ...readSettingFlags(settings, GROUP_SETTING_NAMES),
     ...readLimitFlags(settings),
+    ...readQueueFlags(settings),
   };
 }
 
@@ -64,6 +73,8 @@ that reached --max-deliveries, run "flotilla group parked list NAME".
 
 Examples:
   $ flotilla group create billing -n '/orders/**' --order-by '/orders/{id}'
+  $ flotilla group create exports -n '/exports/**' --priority '/exports/*/urgent/**' \\
+      --fairness-by '/exports/{tenant}' --fairness-max-in-flight 4
   $ flotilla group create audit --order all --start end`;
 
 function createCommand(): Command {
@@ -147,7 +158,8 @@ function showCommand(): Command {
 }
 
 const SET_HELP = `Omitted settings are unchanged, but any filter option replaces the whole filter.
-Consumers continue automatically. --order replaces all ordering keys.
+--order replaces all ordering keys, --priority all priorities, and --fairness-by
+the tenants' limits too. Consumers continue automatically.
 To change the position, use "flotilla group reset".
 
 Examples:
@@ -244,8 +256,9 @@ async function print(settings: Settings, group: GroupInfo): Promise<void> {
     ['max deliveries', String(group.maxDeliveries)],
     ['back-off', `${group.backoffMs} ms, up to ${group.backoffMaxMs} ms`],
     ['max in flight', `${group.maxInFlight}, ${group.maxInFlightPerMember} per consumer`],
-    ...(group.rateLimit ? [['rate limit', `${group.rateLimit.max} per ${group.rateLimit.perMs} ms`]] : []),
+    ...(group.rateLimit ? [['rate limit', rateText(group.rateLimit)]] : []),
     ...(group.holdOnPark ? [['hold on park', 'yes']] : []),
+    ...fairnessRows(group),
   ];
   const members = group.members.map(({ address, name, inFlight }) => [
     name === undefined ? address : `${name} (${address})`,
@@ -257,7 +270,7 @@ async function print(settings: Settings, group: GroupInfo): Promise<void> {
     group.failing + group.declined + group.heldKeys === 0
       ? ''
       : `\nTo see the events and their errors, run "${command}".\n`;
-  await printResult(`${tableOf(rows)}${listed}${hint}${missedHint(group)}`);
+  await printResult(`${tableOf(rows)}${queueTables(group)}${listed}${hint}${missedHint(group)}`);
 }
 
 function missedHint({ name, missed, missedGlobs }: GroupInfo): string {

@@ -20,7 +20,11 @@ export function readLimitFlags(settings: Settings): Pick<GroupChanges, 'rateLimi
   };
 }
 
-function parseRate(text: string): GroupRateLimit | null {
+export function rateText({ max, perMs }: GroupRateLimit): string {
+  return `${max} per ${perMs} ms`;
+}
+
+export function parseRate(text: string): GroupRateLimit | null {
   if (text.toLowerCase() === 'none') return null;
   const [, count = '', period = ''] = /^([^/]+)\/([^/]+)$/.exec(text) ?? [];
   const max = parseQuantity(count, COUNT_UNITS);

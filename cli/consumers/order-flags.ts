@@ -25,7 +25,7 @@ export function orderText({ order, orderBy }: Pick<GroupInfo, 'order' | 'orderBy
   return orderBy === undefined ? order : `by ${orderBy.map(keyText).join(', ')}`;
 }
 
-function keyText(key: OrderKey): string {
+export function keyText(key: OrderKey): string {
   if (typeof key === 'string') return key;
   return `tag ${key.tag}${key.namespace === undefined ? '' : ` in ${key.namespace}`}`;
 }

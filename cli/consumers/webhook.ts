@@ -22,6 +22,7 @@ import { jobsCommand } from './group-jobs.js';
 import { parkedCommand } from './group-parked.js';
 import { parseGroupStart } from './group-start.js';
 import { addOrderKeyFlags, ORDER_KEY_FLAGS, orderText, readOrderKeyFlags } from './order-flags.js';
+import { addQueueFlags, fairnessRows, QUEUE_FLAGS, queueTables, readQueueFlags } from './queue-flags.js';
 import { addSettingFlags, readSettingFlags, settingFlags } from './setting-flags.js';
 
 /** `flotilla webhook …`: manages webhooks, which send a stream's events to a URL. */
@@ -49,7 +50,7 @@ function addSettings(command: Command): Command {
     .option('--unique-ids', 'make webhook-id unique across streams (default)')
     .option('--no-unique-ids', 'send the bare event id as webhook-id')
     .option('--order <order>', 'delivery order: all (stream order; default), namespace (per namespace) or none');
-  addOrderKeyFlags(command)
+  addQueueFlags(addOrderKeyFlags(command))
     .option('--format <format>', 'body format: json (default) or cloudevents')
     .option('--timeout <duration>', 'timeout for each attempt (default: 10s)');
   return addSettingFlags(command, SHARED_SETTING_NAMES, 'webhook')
@@ -64,6 +65,7 @@ const SETTINGS = [
   'url',
   'order',
   ...ORDER_KEY_FLAGS,
+  ...QUEUE_FLAGS,
   'format',
   'timeout',
   ...settingFlags(SHARED_SETTING_NAMES),
@@ -81,6 +83,7 @@ async function settingsOf(settings: Settings): Promise<WebhookChanges> {
     ...(await filterOf(settings, { isStored: true })),
     order: settings.word('order', GROUP_ORDERS),
     orderBy: readOrderKeyFlags(settings),
+    ...readQueueFlags(settings),
     format: settings.word('format', ['json', 'cloudevents']),
     timeoutMs: settings.parsed('timeout', durationOf),
     ...readSettingFlags(settings, SHARED_SETTING_NAMES),
@@ -309,7 +312,7 @@ async function change(
 ): Promise<void> {
   checkName(settings, name);
   const webhook = await withClient(settings, run);
-  await printResult(settings.flag('json') ? webhook : tableOf(rowsOf(webhook)));
+  await printResult(settings.flag('json') ? webhook : tableOf(rowsOf(webhook)) + queueTables(webhook));
 }
 
 function activeText({ failing, blockedReason }: WebhookInfo): string {
@@ -341,6 +344,7 @@ function rowsOf(webhook: WebhookInfo): string[][] {
     ['back-off', `${webhook.backoffMs} ms, up to ${webhook.backoffMaxMs} ms`],
     ['max redirects', String(webhook.maxRedirects)],
     ['max per minute', String(webhook.maxPerMinute || 'no limit')],
+    ...fairnessRows(webhook),
   ];
 }
 

@@ -423,3 +423,13 @@ export function isError(value: unknown): value is Error {
 export function callerGone(): FlotillaError {
   return new FlotillaError('CANCELLED', 'the caller disconnected');
 }
+
+/** Runs the check of a nested value, and puts `field` before the field that its INVALID_ARGUMENT names. */
+export function withinField<Result>(field: string, check: () => Result): Result {
+  try {
+    return check();
+  } catch (error) {
+    if (!(error instanceof FlotillaError) || error.code !== 'INVALID_ARGUMENT') throw error;
+    throw invalidArgument(`${field}.${error.message}`);
+  }
+}

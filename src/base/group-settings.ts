@@ -16,6 +16,9 @@ export const JOB_REASONS = [
   'tenant-limit',
 ] as const;
 
+/** The limits of `fairness`. The protocol encodes each as its index plus one. */
+export const TENANT_LIMITS = ['maxInFlight', 'rateLimit'] as const;
+
 /** The protocol encodes each state as its index plus one. */
 export const LISTED_JOB_STATES = ['running', 'retrying', 'declined', 'waiting'] as const;
 export const JOB_STATES = [...LISTED_JOB_STATES, 'scheduled', 'parked', 'missed', 'cancelled', 'finished'] as const;

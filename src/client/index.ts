@@ -76,10 +76,11 @@ export { Delivery, type RetryOptions } from './consumers/delivery.js';
 export type { LoopOptions } from './consumers/delivery-loop.js';
 export type { GroupInfo, GroupMember } from './consumers/group-info.js';
 export type { GroupJob, JobFailure, JobInfo, JobSelection, JobsOptions } from './consumers/group-jobs.js';
-export type { GroupChanges, GroupOptions, GroupStart, OrderKey } from './consumers/group-options.js';
+export type { GroupChanges, GroupOptions, GroupStart } from './consumers/group-options.js';
 export type { EnqueueOptions } from './consumers/job-producer.js';
 export type { JobWaitOptions } from './consumers/job-waits.js';
 export type { ParkedEvent, ParkedOptions, UnparkOptions } from './consumers/parked-events.js';
+export type { Fairness, OrderKey, QueueInfo, QueueOptions, TenantInfo } from './consumers/queue-options.js';
 export type { ReleaseOptions } from './consumers/release-options.js';
 export type {
   ImportDifference,

@@ -57,6 +57,7 @@ export * from './protobuf/message-schema.js';
 export * from './protobuf/messages.js';
 export * from './protobuf/order-mapping.js';
 export * as proto from './protobuf/proto.js';
+export * from './protobuf/queue-mapping.js';
 export * from './protobuf/scan-message.js';
 export * from './scan/event-formats.js';
 export * from './scan/scan-task.js';

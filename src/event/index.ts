@@ -13,6 +13,7 @@ export * from './grant-input.js';
 export * from './idempotency-key.js';
 export * from './literal-parameters.js';
 export * from './names.js';
+export * from './namespace-classes.js';
 export * from './namespace-filter.js';
 export * from './namespace-patterns.js';
 export * from './occurrence.js';

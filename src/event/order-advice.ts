@@ -10,19 +10,30 @@ export function orderProblemOf(rules: readonly OrderRule[], filter: NamespacePat
   const patterns = [...filter.globs, ...filter.templates, ...filter.subtrees.map((root) => `${root}/**`)];
   const isKeyed = patterns.every((glob) => rules.some((rule) => applies(rule, glob)));
   for (const rule of rules) {
-    const { namespace = '', tag } = rule;
-    const key = JSON.stringify(tag === undefined ? namespace : rule);
-    if (tag !== undefined && /[*{}<>]|::\w+$/.test(tag))
-      return `${key} is taken literally; write a tag as a plain prefix, without wildcards, as in { tag: 'order:' }`;
-    if (/\/(?::\w+|<\w+>|\$\w+)(?:\/|$)/.test(namespace.slice(1)))
-      return `${key} is taken literally; write a parameter in braces, as in '/orders/{id}'`;
+    const problem = literalRuleProblemOf(rule);
+    if (problem !== undefined) return problem;
     if (!isKeyed && !globs.some((glob) => applies(rule, glob)))
       return (
-        `${key} matches no namespace of the filter; use a template with its leading slash, as in '/orders/{id}', or ` +
-        "a tag prefix, as in { tag: 'order:' }; to order by a field of the data, append it as a tag"
+        `${textOf(rule)} matches no namespace of the filter; use a template with its leading slash, as in ` +
+        "'/orders/{id}', or a tag prefix, as in { tag: 'order:' }; to order by a field of the data, append it as a tag"
       );
   }
   return undefined;
+}
+
+/** Describes a valid rule whose wildcard or parameter would match only itself. */
+export function literalRuleProblemOf(rule: OrderRule): string | undefined {
+  const { namespace = '', tag } = rule;
+  const taken = `${textOf(rule)} is taken literally`;
+  if (tag !== undefined && /[*{}<>]|::\w+$/.test(tag))
+    return `${taken}; write a tag as a plain prefix, without wildcards, as in { tag: 'order:' }`;
+  if (/\/(?::\w+|<\w+>|\$\w+)(?:\/|$)/.test(namespace.slice(1)))
+    return `${taken}; write a parameter in braces, as in '/orders/{id}'`;
+  return undefined;
+}
+
+function textOf(rule: OrderRule): string {
+  return JSON.stringify(rule.tag === undefined ? rule.namespace : rule);
 }
 
 /** False only if no match of the glob is in or below a namespace of the template. */

@@ -7,6 +7,7 @@ import {
   JOB_STATES,
   mapSettings,
   pageOf,
+  TENANT_LIMITS,
 } from '../base/index.js';
 import {
   eventToProto,
@@ -15,6 +16,8 @@ import {
   orderRulesFromProto,
   orderRulesToProto,
   proto,
+  queuesFromProto,
+  queuesToProto,
   rejectSeconds,
 } from '../codecs/index.js';
 import type { ParkedEvent } from '../event/index.js';
@@ -127,7 +130,14 @@ function settingsFromProto(settings: proto.GroupSettings | undefined): NewGroupS
   const numbers = mapSettings(GROUP_SETTING_NAMES, (name) => settings[name] || undefined);
   const { filter, order, orderBy, derivedOrder } = settings;
   const keys = orderBy.length > 0 && { orderBy: orderRulesFromProto(orderBy), ...(derivedOrder && { derivedOrder }) };
-  return { filter, order: orderOf(order), ...numbers, ...keys, ...limitsFromProto(settings) };
+  return {
+    filter,
+    order: orderOf(order),
+    ...numbers,
+    ...keys,
+    ...limitsFromProto(settings),
+    ...queuesFromProto(settings),
+  };
 }
 
 function limitsFromProto({ rateLimit, holdOnPark }: proto.GroupSettings): NewGroupSettings {
@@ -174,6 +184,13 @@ export function groupToProto(group: GroupInfo): proto.Group {
     blockedReason: group.blockedReason ?? '',
     missed: group.missed ?? 0,
     missedGlobs: [...(group.missedGlobs ?? [])],
+    backlogByPriority: [...(group.backlogByPriority ?? [])],
+    tenants: (group.tenants ?? []).map(({ limitedBy, ...tenant }) => ({
+      ...tenant,
+      limitedBy: limitedBy === undefined ? 0 : TENANT_LIMITS.indexOf(limitedBy) + 1,
+    })),
+    tenantCount: group.tenantCount ?? 0,
+    hasTooManyTenants: group.hasTooManyTenants ?? false,
     members: members.map(({ name = '', ...member }) => ({ name, ...member })),
     acknowledged,
     parked,
@@ -187,6 +204,7 @@ function settingsToProto(settings: GroupSettings): proto.GroupSettings {
   const { filter, order, orderBy, derivedOrder, rateLimit, holdOnPark, ...numbers } = settings;
   return {
     ...numbers,
+    ...queuesToProto(settings),
     rateLimit,
     holdOnPark: holdOnPark ? proto.HoldOnPark.ON : proto.HoldOnPark.UNSPECIFIED,
     order: GROUP_ORDERS.indexOf(order) + 1,

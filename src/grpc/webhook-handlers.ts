@@ -1,5 +1,12 @@
 import { GROUP_ORDERS, invalidArgument, mapSettings, pageOf, SHARED_SETTING_NAMES } from '../base/index.js';
-import { filterToProto, orderRulesFromProto, orderRulesToProto, proto } from '../codecs/index.js';
+import {
+  filterToProto,
+  orderRulesFromProto,
+  orderRulesToProto,
+  proto,
+  queuesFromProto,
+  queuesToProto,
+} from '../codecs/index.js';
 import type { Handlers } from '../grpc-transport/index.js';
 import type { WebhookInfo, WebhookSettings, WebhookUseCases, WebhookWithSecret } from '../service/index.js';
 import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../state-machines/stream/index.js';
@@ -47,6 +54,7 @@ function settingsFromProto(settings: proto.WebhookSettings | undefined): Webhook
     filter,
     order: enumFromProto('order', order, GROUP_ORDERS),
     ...(settings.orderBy.length > 0 && { orderBy: orderRulesFromProto(settings.orderBy) }),
+    ...queuesFromProto(settings),
     format: enumFromProto('format', format, WEBHOOK_FORMATS),
     timeoutMs: timeoutMs || undefined,
     ...mapSettings(SHARED_SETTING_NAMES, (name) => settings[name] || undefined),
@@ -83,6 +91,7 @@ function webhookToProto(info: WebhookInfo): proto.Webhook {
       filter: filterToProto(filter),
       order: GROUP_ORDERS.indexOf(order) + 1,
       orderBy: orderRulesToProto(settings.orderBy),
+      ...queuesToProto(settings),
       format: WEBHOOK_FORMATS.indexOf(format) + 1,
       onUndeliverable: UNDELIVERABLE.indexOf(onUndeliverable) + 1,
       headers: undefined,

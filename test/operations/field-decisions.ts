@@ -99,8 +99,10 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   GroupSettings: {
     checked: 'filter',
     stored: `order ack_timeout_ms max_deliveries backoff_ms backoff_max_ms max_in_flight
-      max_in_flight_per_member order_by derived_order rate_limit hold_on_park`,
+      max_in_flight_per_member order_by derived_order rate_limit hold_on_park priorities fairness`,
   },
+  GroupPriorities: { stored: 'filters' },
+  GroupFairness: { stored: 'by max_in_flight rate_limit' },
   GroupRateLimit: { stored: 'max per_ms' },
   OrderRule: { stored: 'namespace tag' },
   GroupStart: { position: 'after_id end since_ms incarnation' },
@@ -211,7 +213,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   CreateWebhookRequest: { target: 'stream', unrestricted: 'name settings start secret refuse_backlog' },
   WebhookSettings: {
     unrestricted: `url filter order format timeout_ms max_deliveries backoff_ms backoff_max_ms on_undeliverable
-      max_redirects max_per_minute headers ids order_by`,
+      max_redirects max_per_minute headers ids order_by priorities fairness`,
   },
   WebhookHeaders: { unrestricted: 'values' },
   'WebhookHeaders.ValuesEntry': { unrestricted: 'key value' },

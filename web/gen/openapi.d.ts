@@ -2475,6 +2475,35 @@ export interface operations {
                                     namespace?: string;
                                     tag?: string;
                                 }[];
+                                priorities?: {
+                                    globs?: string[];
+                                    exclude?: string[];
+                                    types?: string[];
+                                    where?: string[];
+                                    ignoreCase?: boolean;
+                                    tags?: string[];
+                                    anyOf?: {
+                                        globs?: string[];
+                                        types?: string[];
+                                        tags?: string[];
+                                        subtrees?: string[];
+                                        templates?: string[];
+                                    }[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                    skipDotted?: boolean;
+                                }[];
+                                fairness?: {
+                                    by: {
+                                        namespace?: string;
+                                        tag?: string;
+                                    };
+                                    maxInFlight?: number;
+                                    rateLimit?: {
+                                        max: number;
+                                        perMs: number;
+                                    };
+                                };
                                 derivedOrder?: boolean;
                                 rateLimit?: {
                                     max: number;
@@ -2509,6 +2538,15 @@ export interface operations {
                                 name?: string;
                             }[];
                             blockedReason?: string;
+                            backlogByPriority?: number[];
+                            tenants?: {
+                                tenant: string;
+                                backlog: number;
+                                inFlight: number;
+                                limitedBy?: "maxInFlight" | "rateLimit";
+                            }[];
+                            tenantCount?: number;
+                            hasTooManyTenants?: boolean;
                         }[];
                         next?: string;
                     };
@@ -2554,6 +2592,35 @@ export interface operations {
                             namespace?: string;
                             tag?: string;
                         }[];
+                        priorities?: {
+                            globs?: string[];
+                            exclude?: string[];
+                            types?: string[];
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
+                            where?: string[];
+                            ignoreCase?: boolean;
+                            skipDotted?: boolean;
+                        }[] | null;
+                        fairness?: {
+                            by: {
+                                namespace?: string;
+                                tag?: string;
+                            };
+                            maxInFlight?: number;
+                            rateLimit?: {
+                                max: number;
+                                perMs: number;
+                            } | null;
+                        } | null;
                         ackTimeoutMs?: number;
                         maxDeliveries?: number;
                         backoffMs?: number;
@@ -2617,6 +2684,35 @@ export interface operations {
                                 namespace?: string;
                                 tag?: string;
                             }[];
+                            priorities?: {
+                                globs?: string[];
+                                exclude?: string[];
+                                types?: string[];
+                                where?: string[];
+                                ignoreCase?: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
+                                skipDotted?: boolean;
+                            }[];
+                            fairness?: {
+                                by: {
+                                    namespace?: string;
+                                    tag?: string;
+                                };
+                                maxInFlight?: number;
+                                rateLimit?: {
+                                    max: number;
+                                    perMs: number;
+                                };
+                            };
                             derivedOrder?: boolean;
                             rateLimit?: {
                                 max: number;
@@ -2651,6 +2747,15 @@ export interface operations {
                             name?: string;
                         }[];
                         blockedReason?: string;
+                        backlogByPriority?: number[];
+                        tenants?: {
+                            tenant: string;
+                            backlog: number;
+                            inFlight: number;
+                            limitedBy?: "maxInFlight" | "rateLimit";
+                        }[];
+                        tenantCount?: number;
+                        hasTooManyTenants?: boolean;
                     };
                 };
             };
@@ -2711,6 +2816,35 @@ export interface operations {
                                 namespace?: string;
                                 tag?: string;
                             }[];
+                            priorities?: {
+                                globs?: string[];
+                                exclude?: string[];
+                                types?: string[];
+                                where?: string[];
+                                ignoreCase?: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
+                                skipDotted?: boolean;
+                            }[];
+                            fairness?: {
+                                by: {
+                                    namespace?: string;
+                                    tag?: string;
+                                };
+                                maxInFlight?: number;
+                                rateLimit?: {
+                                    max: number;
+                                    perMs: number;
+                                };
+                            };
                             derivedOrder?: boolean;
                             rateLimit?: {
                                 max: number;
@@ -2745,6 +2879,15 @@ export interface operations {
                             name?: string;
                         }[];
                         blockedReason?: string;
+                        backlogByPriority?: number[];
+                        tenants?: {
+                            tenant: string;
+                            backlog: number;
+                            inFlight: number;
+                            limitedBy?: "maxInFlight" | "rateLimit";
+                        }[];
+                        tenantCount?: number;
+                        hasTooManyTenants?: boolean;
                     };
                 };
             };
@@ -2820,6 +2963,35 @@ export interface operations {
                         namespace?: string;
                         tag?: string;
                     }[];
+                    priorities?: {
+                        globs?: string[];
+                        exclude?: string[];
+                        types?: string[];
+                        tags?: string[];
+                        anyOf?: {
+                            globs?: string[];
+                            types?: string[];
+                            tags?: string[];
+                            subtrees?: string[];
+                            templates?: string[];
+                        }[];
+                        subtrees?: string[];
+                        templates?: string[];
+                        where?: string[];
+                        ignoreCase?: boolean;
+                        skipDotted?: boolean;
+                    }[] | null;
+                    fairness?: {
+                        by: {
+                            namespace?: string;
+                            tag?: string;
+                        };
+                        maxInFlight?: number;
+                        rateLimit?: {
+                            max: number;
+                            perMs: number;
+                        } | null;
+                    } | null;
                     ackTimeoutMs?: number;
                     maxDeliveries?: number;
                     backoffMs?: number;
@@ -2879,6 +3051,35 @@ export interface operations {
                                 namespace?: string;
                                 tag?: string;
                             }[];
+                            priorities?: {
+                                globs?: string[];
+                                exclude?: string[];
+                                types?: string[];
+                                where?: string[];
+                                ignoreCase?: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
+                                skipDotted?: boolean;
+                            }[];
+                            fairness?: {
+                                by: {
+                                    namespace?: string;
+                                    tag?: string;
+                                };
+                                maxInFlight?: number;
+                                rateLimit?: {
+                                    max: number;
+                                    perMs: number;
+                                };
+                            };
                             derivedOrder?: boolean;
                             rateLimit?: {
                                 max: number;
@@ -2913,6 +3114,15 @@ export interface operations {
                             name?: string;
                         }[];
                         blockedReason?: string;
+                        backlogByPriority?: number[];
+                        tenants?: {
+                            tenant: string;
+                            backlog: number;
+                            inFlight: number;
+                            limitedBy?: "maxInFlight" | "rateLimit";
+                        }[];
+                        tenantCount?: number;
+                        hasTooManyTenants?: boolean;
                     };
                 };
             };
@@ -2985,6 +3195,35 @@ export interface operations {
                                 namespace?: string;
                                 tag?: string;
                             }[];
+                            priorities?: {
+                                globs?: string[];
+                                exclude?: string[];
+                                types?: string[];
+                                where?: string[];
+                                ignoreCase?: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
+                                skipDotted?: boolean;
+                            }[];
+                            fairness?: {
+                                by: {
+                                    namespace?: string;
+                                    tag?: string;
+                                };
+                                maxInFlight?: number;
+                                rateLimit?: {
+                                    max: number;
+                                    perMs: number;
+                                };
+                            };
                             derivedOrder?: boolean;
                             rateLimit?: {
                                 max: number;
@@ -3019,6 +3258,15 @@ export interface operations {
                             name?: string;
                         }[];
                         blockedReason?: string;
+                        backlogByPriority?: number[];
+                        tenants?: {
+                            tenant: string;
+                            backlog: number;
+                            inFlight: number;
+                            limitedBy?: "maxInFlight" | "rateLimit";
+                        }[];
+                        tenantCount?: number;
+                        hasTooManyTenants?: boolean;
                     };
                 };
             };
@@ -3080,6 +3328,35 @@ export interface operations {
                                 namespace?: string;
                                 tag?: string;
                             }[];
+                            priorities?: {
+                                globs?: string[];
+                                exclude?: string[];
+                                types?: string[];
+                                where?: string[];
+                                ignoreCase?: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
+                                skipDotted?: boolean;
+                            }[];
+                            fairness?: {
+                                by: {
+                                    namespace?: string;
+                                    tag?: string;
+                                };
+                                maxInFlight?: number;
+                                rateLimit?: {
+                                    max: number;
+                                    perMs: number;
+                                };
+                            };
                             derivedOrder?: boolean;
                             rateLimit?: {
                                 max: number;
@@ -3114,6 +3391,15 @@ export interface operations {
                             name?: string;
                         }[];
                         blockedReason?: string;
+                        backlogByPriority?: number[];
+                        tenants?: {
+                            tenant: string;
+                            backlog: number;
+                            inFlight: number;
+                            limitedBy?: "maxInFlight" | "rateLimit";
+                        }[];
+                        tenantCount?: number;
+                        hasTooManyTenants?: boolean;
                     };
                 };
             };
@@ -3175,6 +3461,35 @@ export interface operations {
                                 namespace?: string;
                                 tag?: string;
                             }[];
+                            priorities?: {
+                                globs?: string[];
+                                exclude?: string[];
+                                types?: string[];
+                                where?: string[];
+                                ignoreCase?: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
+                                skipDotted?: boolean;
+                            }[];
+                            fairness?: {
+                                by: {
+                                    namespace?: string;
+                                    tag?: string;
+                                };
+                                maxInFlight?: number;
+                                rateLimit?: {
+                                    max: number;
+                                    perMs: number;
+                                };
+                            };
                             derivedOrder?: boolean;
                             rateLimit?: {
                                 max: number;
@@ -3209,6 +3524,15 @@ export interface operations {
                             name?: string;
                         }[];
                         blockedReason?: string;
+                        backlogByPriority?: number[];
+                        tenants?: {
+                            tenant: string;
+                            backlog: number;
+                            inFlight: number;
+                            limitedBy?: "maxInFlight" | "rateLimit";
+                        }[];
+                        tenantCount?: number;
+                        hasTooManyTenants?: boolean;
                     };
                 };
             };
@@ -3903,8 +4227,46 @@ export interface operations {
                                 namespace?: string;
                                 tag?: string;
                             }[];
+                            priorities?: {
+                                globs?: string[];
+                                exclude?: string[];
+                                types?: string[];
+                                where?: string[];
+                                ignoreCase?: boolean;
+                                tags?: string[];
+                                anyOf?: {
+                                    globs?: string[];
+                                    types?: string[];
+                                    tags?: string[];
+                                    subtrees?: string[];
+                                    templates?: string[];
+                                }[];
+                                subtrees?: string[];
+                                templates?: string[];
+                                skipDotted?: boolean;
+                            }[];
+                            fairness?: {
+                                by: {
+                                    namespace?: string;
+                                    tag?: string;
+                                };
+                                maxInFlight?: number;
+                                rateLimit?: {
+                                    max: number;
+                                    perMs: number;
+                                };
+                            };
                             createdBy?: string;
                             blockedReason?: string;
+                            backlogByPriority?: number[];
+                            tenants?: {
+                                tenant: string;
+                                backlog: number;
+                                inFlight: number;
+                                limitedBy?: "maxInFlight" | "rateLimit";
+                            }[];
+                            tenantCount?: number;
+                            hasTooManyTenants?: boolean;
                         }[];
                         next?: string;
                     };
@@ -3951,6 +4313,35 @@ export interface operations {
                             namespace?: string;
                             tag?: string;
                         }[];
+                        priorities?: {
+                            globs?: string[];
+                            exclude?: string[];
+                            types?: string[];
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
+                            where?: string[];
+                            ignoreCase?: boolean;
+                            skipDotted?: boolean;
+                        }[] | null;
+                        fairness?: {
+                            by: {
+                                namespace?: string;
+                                tag?: string;
+                            };
+                            maxInFlight?: number;
+                            rateLimit?: {
+                                max: number;
+                                perMs: number;
+                            } | null;
+                        } | null;
                         format?: "json" | "cloudevents";
                         timeoutMs?: number;
                         maxDeliveries?: number;
@@ -4034,8 +4425,46 @@ export interface operations {
                             namespace?: string;
                             tag?: string;
                         }[];
+                        priorities?: {
+                            globs?: string[];
+                            exclude?: string[];
+                            types?: string[];
+                            where?: string[];
+                            ignoreCase?: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
+                            skipDotted?: boolean;
+                        }[];
+                        fairness?: {
+                            by: {
+                                namespace?: string;
+                                tag?: string;
+                            };
+                            maxInFlight?: number;
+                            rateLimit?: {
+                                max: number;
+                                perMs: number;
+                            };
+                        };
                         createdBy?: string;
                         blockedReason?: string;
+                        backlogByPriority?: number[];
+                        tenants?: {
+                            tenant: string;
+                            backlog: number;
+                            inFlight: number;
+                            limitedBy?: "maxInFlight" | "rateLimit";
+                        }[];
+                        tenantCount?: number;
+                        hasTooManyTenants?: boolean;
                     };
                 };
             };
@@ -4113,8 +4542,46 @@ export interface operations {
                             namespace?: string;
                             tag?: string;
                         }[];
+                        priorities?: {
+                            globs?: string[];
+                            exclude?: string[];
+                            types?: string[];
+                            where?: string[];
+                            ignoreCase?: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
+                            skipDotted?: boolean;
+                        }[];
+                        fairness?: {
+                            by: {
+                                namespace?: string;
+                                tag?: string;
+                            };
+                            maxInFlight?: number;
+                            rateLimit?: {
+                                max: number;
+                                perMs: number;
+                            };
+                        };
                         createdBy?: string;
                         blockedReason?: string;
+                        backlogByPriority?: number[];
+                        tenants?: {
+                            tenant: string;
+                            backlog: number;
+                            inFlight: number;
+                            limitedBy?: "maxInFlight" | "rateLimit";
+                        }[];
+                        tenantCount?: number;
+                        hasTooManyTenants?: boolean;
                     };
                 };
             };
@@ -4191,6 +4658,35 @@ export interface operations {
                         namespace?: string;
                         tag?: string;
                     }[];
+                    priorities?: {
+                        globs?: string[];
+                        exclude?: string[];
+                        types?: string[];
+                        tags?: string[];
+                        anyOf?: {
+                            globs?: string[];
+                            types?: string[];
+                            tags?: string[];
+                            subtrees?: string[];
+                            templates?: string[];
+                        }[];
+                        subtrees?: string[];
+                        templates?: string[];
+                        where?: string[];
+                        ignoreCase?: boolean;
+                        skipDotted?: boolean;
+                    }[] | null;
+                    fairness?: {
+                        by: {
+                            namespace?: string;
+                            tag?: string;
+                        };
+                        maxInFlight?: number;
+                        rateLimit?: {
+                            max: number;
+                            perMs: number;
+                        } | null;
+                    } | null;
                     format?: "json" | "cloudevents";
                     timeoutMs?: number;
                     maxDeliveries?: number;
@@ -4268,8 +4764,46 @@ export interface operations {
                             namespace?: string;
                             tag?: string;
                         }[];
+                        priorities?: {
+                            globs?: string[];
+                            exclude?: string[];
+                            types?: string[];
+                            where?: string[];
+                            ignoreCase?: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
+                            skipDotted?: boolean;
+                        }[];
+                        fairness?: {
+                            by: {
+                                namespace?: string;
+                                tag?: string;
+                            };
+                            maxInFlight?: number;
+                            rateLimit?: {
+                                max: number;
+                                perMs: number;
+                            };
+                        };
                         createdBy?: string;
                         blockedReason?: string;
+                        backlogByPriority?: number[];
+                        tenants?: {
+                            tenant: string;
+                            backlog: number;
+                            inFlight: number;
+                            limitedBy?: "maxInFlight" | "rateLimit";
+                        }[];
+                        tenantCount?: number;
+                        hasTooManyTenants?: boolean;
                     };
                 };
             };
@@ -4388,8 +4922,46 @@ export interface operations {
                             namespace?: string;
                             tag?: string;
                         }[];
+                        priorities?: {
+                            globs?: string[];
+                            exclude?: string[];
+                            types?: string[];
+                            where?: string[];
+                            ignoreCase?: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
+                            skipDotted?: boolean;
+                        }[];
+                        fairness?: {
+                            by: {
+                                namespace?: string;
+                                tag?: string;
+                            };
+                            maxInFlight?: number;
+                            rateLimit?: {
+                                max: number;
+                                perMs: number;
+                            };
+                        };
                         createdBy?: string;
                         blockedReason?: string;
+                        backlogByPriority?: number[];
+                        tenants?: {
+                            tenant: string;
+                            backlog: number;
+                            inFlight: number;
+                            limitedBy?: "maxInFlight" | "rateLimit";
+                        }[];
+                        tenantCount?: number;
+                        hasTooManyTenants?: boolean;
                     };
                 };
             };
@@ -4468,8 +5040,46 @@ export interface operations {
                             namespace?: string;
                             tag?: string;
                         }[];
+                        priorities?: {
+                            globs?: string[];
+                            exclude?: string[];
+                            types?: string[];
+                            where?: string[];
+                            ignoreCase?: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
+                            skipDotted?: boolean;
+                        }[];
+                        fairness?: {
+                            by: {
+                                namespace?: string;
+                                tag?: string;
+                            };
+                            maxInFlight?: number;
+                            rateLimit?: {
+                                max: number;
+                                perMs: number;
+                            };
+                        };
                         createdBy?: string;
                         blockedReason?: string;
+                        backlogByPriority?: number[];
+                        tenants?: {
+                            tenant: string;
+                            backlog: number;
+                            inFlight: number;
+                            limitedBy?: "maxInFlight" | "rateLimit";
+                        }[];
+                        tenantCount?: number;
+                        hasTooManyTenants?: boolean;
                     };
                 };
             };
@@ -4594,8 +5204,46 @@ export interface operations {
                             namespace?: string;
                             tag?: string;
                         }[];
+                        priorities?: {
+                            globs?: string[];
+                            exclude?: string[];
+                            types?: string[];
+                            where?: string[];
+                            ignoreCase?: boolean;
+                            tags?: string[];
+                            anyOf?: {
+                                globs?: string[];
+                                types?: string[];
+                                tags?: string[];
+                                subtrees?: string[];
+                                templates?: string[];
+                            }[];
+                            subtrees?: string[];
+                            templates?: string[];
+                            skipDotted?: boolean;
+                        }[];
+                        fairness?: {
+                            by: {
+                                namespace?: string;
+                                tag?: string;
+                            };
+                            maxInFlight?: number;
+                            rateLimit?: {
+                                max: number;
+                                perMs: number;
+                            };
+                        };
                         createdBy?: string;
                         blockedReason?: string;
+                        backlogByPriority?: number[];
+                        tenants?: {
+                            tenant: string;
+                            backlog: number;
+                            inFlight: number;
+                            limitedBy?: "maxInFlight" | "rateLimit";
+                        }[];
+                        tenantCount?: number;
+                        hasTooManyTenants?: boolean;
                     };
                 };
             };

@@ -265,6 +265,8 @@ function settingsOf(options: WebhookChanges): proto.WebhookSettings {
     filter: group.filter,
     order: group.order,
     orderBy: group.orderBy,
+    priorities: group.priorities,
+    fairness: group.fairness,
     ...mapSettings(SHARED_SETTING_NAMES, (name) => group[name]),
     format: numberOf('format', options.format, FORMATS),
     onUndeliverable: numberOf('onUndeliverable', options.onUndeliverable, UNDELIVERABLE),

@@ -37,7 +37,6 @@ import {
   type GroupChanges,
   type GroupOptions,
   type GroupStart,
-  type OrderKey,
   settingsOf,
   startOf,
 } from './group-options.js';
@@ -45,6 +44,7 @@ import { type EnqueueOptions, JobProducer, type JobTarget } from './job-producer
 import { type JobWaitOptions, waitForJob } from './job-waits.js';
 import { durationOf } from './numbers.js';
 import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions, unpark } from './parked-events.js';
+import type { OrderKey } from './queue-options.js';
 import { type ReleaseOptions, releaseTermsOf } from './release-options.js';
 import { Worker, type WorkerOptions } from './worker.js';
 

@@ -25,7 +25,7 @@ export interface ConsumerSessionEvents {
   claim(): Pick<proto.JoinGroup, 'worker' | 'lateWorker'>;
   joined(incarnation: string, worker: proto.WorkerJoined | undefined): void;
   /** Called before `joined`, and whenever the order may have changed. */
-  ordered(settings: Pick<proto.GroupSettings, 'order' | 'orderBy' | 'rateLimit'>): void;
+  ordered(settings: proto.GroupSettings): void;
   delivered(deliveries: readonly Delivered[]): void;
   expired(ids: readonly number[], reason: FlotillaError): void;
   erased(ids: readonly number[]): void;

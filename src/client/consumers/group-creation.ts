@@ -6,7 +6,8 @@ import type { ClientContext } from '../connection/client-context.js';
 import { warnOnce } from '../options/warnings.js';
 import type { FollowedDefinitions } from './followed-definitions.js';
 import { type GroupInfo, infoOf } from './group-info.js';
-import { type GroupOptions, type OrderKey, orderRulesOf, settingsOf, startOf } from './group-options.js';
+import { type GroupOptions, orderRulesOf, settingsOf, startOf } from './group-options.js';
+import type { OrderKey } from './queue-options.js';
 
 const GROUP = proto.GroupServiceDefinition;
 
@@ -45,6 +46,7 @@ export async function createGroup(
     // An older instance must not remove what a newer one has added to a growing filter or a derived order.
     const hasDerivedOrder = settings.derivedOrder && group?.settings?.derivedOrder === true;
     const filter = growFilter ? undefined : settings.filter;
+    if (growFilter && (settings.priorities ?? settings.fairness)) await growFirst(context, request, signal);
     await store({ ...settings, filter, ...(hasDerivedOrder && { order: 0, orderBy: [] }) });
     return await create();
   });
@@ -57,6 +59,19 @@ export async function createGroup(
     kinds?.checkOrder(name, orderRulesFromProto(group.settings.orderBy), group.settings.filter);
   else requireEntityOrder(target, group, settings.filter);
   return info;
+}
+
+/** New priorities or tenants may name namespaces that only the grown filter has. */
+async function growFirst(
+  context: ClientContext,
+  { settings, ...request }: proto.CreateGroupRequest,
+  signal: AbortSignal | undefined,
+): Promise<void> {
+  const growth = { ...request, settings: { ...settingsOf({}), filter: settings?.filter } };
+  await callWithRetry(context, GROUP, 'createGroup', growth, { signal }).catch((error: unknown) => {
+    // The stored settings may forbid the growth. It is tried again once they are replaced.
+    if (!(error instanceof FlotillaError) || error.code !== 'INVALID_ARGUMENT') throw error;
+  });
 }
 
 /** Undefined if the consumer group does not exist, or the caller may not look it up. */

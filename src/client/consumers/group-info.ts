@@ -1,7 +1,7 @@
 import { FlotillaError, GROUP_ORDERS, type GroupRateLimit } from '../../base/index.js';
 import { orderRulesFromProto, proto } from '../../codecs/index.js';
 import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
-import type { OrderKey } from './group-options.js';
+import { keyOfRule, type OrderKey, type QueueInfo, queueInfoOf } from './queue-options.js';
 
 /** A connected consumer, as reported by the stream's leader. */
 export interface GroupMember {
@@ -14,7 +14,7 @@ export interface GroupMember {
 }
 
 /** A consumer group's settings and progress, as reported by the stream's leader. */
-export interface GroupInfo extends FilterInfo {
+export interface GroupInfo extends FilterInfo, QueueInfo {
   readonly name: string;
   /** Increases each time the consumer group is reset. */
   readonly generation: number;
@@ -79,10 +79,10 @@ export interface GroupInfo extends FilterInfo {
 
 export function infoOf({ group }: proto.GetGroupResponse): GroupInfo {
   if (group?.settings === undefined) throw incomplete();
-  const { settings, blockedReason, ...state } = group;
-  const { filter, order, orderBy, derivedOrder: _, rateLimit, holdOnPark, ...numbers } = settings;
+  const { settings, blockedReason, backlogByPriority, tenants, tenantCount, hasTooManyTenants, ...state } = group;
+  const { filter, order, orderBy, derivedOrder: _, rateLimit, holdOnPark, priorities, fairness, ...numbers } = settings;
   if (filter === undefined) throw incomplete();
-  const keys = orderRulesFromProto(orderBy).map((rule) => (rule.tag === undefined && rule.namespace) || rule);
+  const keys = orderRulesFromProto(orderBy).map(keyOfRule);
   return {
     ...state,
     ...(blockedReason && { blockedReason }),
@@ -93,6 +93,7 @@ export function infoOf({ group }: proto.GetGroupResponse): GroupInfo {
     ...numbers,
     ...(rateLimit && { rateLimit: { max: rateLimit.max, perMs: rateLimit.perMs } }),
     holdOnPark: holdOnPark === proto.HoldOnPark.ON,
+    ...queueInfoOf({ priorities, fairness }, { backlogByPriority, tenants, tenantCount, hasTooManyTenants }),
   };
 }
 

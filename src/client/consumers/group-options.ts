@@ -1,5 +1,4 @@
 import {
-  checkedGroupRate,
   GROUP_ORDERS,
   GROUP_SETTING_NAMES,
   type GroupRateLimit,
@@ -8,12 +7,21 @@ import {
   SHARED_SETTING_NAMES,
 } from '../../base/index.js';
 import { orderRulesToProto, proto } from '../../codecs/index.js';
-import { checkedOrderRules, formatEventId, type OrderRule, parseEventId } from '../../event/index.js';
+import { checkedOrderRules, formatEventId, parseEventId } from '../../event/index.js';
 import { wordOf } from '../options/arguments.js';
 import { optionsCheck } from '../options/option-check.js';
 import { timeOf } from '../read/bounds.js';
 import { FILTER_KINDS, type FilterOptions, hasFilter, storedFilterOf } from '../read/filter-options.js';
 import { settingOf } from './numbers.js';
+import {
+  checkedRateLimit,
+  type OrderKey,
+  QUEUE_KINDS,
+  QUEUE_PROGRESS_KEYS,
+  type QueueOptions,
+  queueSettingsOf,
+  ruleOfKey,
+} from './queue-options.js';
 
 /**
  * A consumer group's position: the first retained event, the end of the stream, after an event id, or the first event
@@ -26,15 +34,8 @@ export type GroupStart =
   /** A number is interpreted as Unix milliseconds. */
   | { readonly since: Date | number | string };
 
-/**
- * Selects events that are delivered in order relative to each other. A template such as `/orders/{id}` orders each
- * matching namespace together with everything below it. `tag` orders the events that share a tag with this prefix,
- * optionally only within the template `namespace`.
- */
-export type OrderKey = string | { readonly tag?: string | undefined; readonly namespace?: string | undefined };
-
 /** A consumer group's filter and delivery settings. */
-export interface GroupChanges extends FilterOptions {
+export interface GroupChanges extends FilterOptions, QueueOptions {
   /**
    * `namespace` (default) delivers each namespace's events one at a time. `all` delivers one event at a time in stream
    * order. `none` delivers concurrently in any order. `entity` uses the keys of a typed client's definitions,
@@ -93,6 +94,7 @@ export const DELIVERY_KINDS = {
   ...FILTER_KINDS,
   order: 'string',
   orderBy: 'any',
+  ...QUEUE_KINDS,
   ...mapSettings(SHARED_SETTING_NAMES, () => 'any'),
 } as const;
 const SETTINGS = {
@@ -111,6 +113,7 @@ export const PROGRESS_KEYS = [
   'blockedReason',
   'parkedLost',
   'releasedKeys',
+  ...QUEUE_PROGRESS_KEYS,
 ];
 
 const CREATION = { start: 'any', growFilter: 'boolean', applySettings: 'boolean' } as const;
@@ -126,10 +129,6 @@ export const checkGroupChanges = optionsCheck<GroupChanges>(SETTINGS, {
   echoed: [...PROGRESS_KEYS, 'growFilter', 'applySettings'],
 });
 
-const checkOrderKey = optionsCheck<Exclude<OrderKey, string>>({ tag: 'string', namespace: 'string' });
-
-const checkRateLimit = optionsCheck<GroupRateLimit>({ max: 'any', perMs: 'any' });
-
 const checkStart = optionsCheck<{ after: unknown; since: unknown }>({ after: 'string', since: 'any' });
 
 /**
@@ -140,6 +139,7 @@ export function settingsOf(options: GroupChanges, entityKeys?: readonly OrderKey
   return {
     filter: hasFilter(options) ? storedFilterOf(options) : undefined,
     ...orderOf(options, entityKeys),
+    ...queueSettingsOf(options),
     rateLimit: rateLimitOf(options),
     holdOnPark: proto.HoldOnPark[options.holdOnPark === undefined ? 'UNSPECIFIED' : options.holdOnPark ? 'ON' : 'OFF'],
     ...mapSettings(GROUP_SETTING_NAMES, (name, { kind }) => settingOf(options[name], name, kind)),
@@ -148,10 +148,7 @@ export function settingsOf(options: GroupChanges, entityKeys?: readonly OrderKey
 
 function rateLimitOf({ rateLimit }: GroupChanges): proto.GroupRateLimit | undefined {
   if (rateLimit === undefined) return undefined;
-  if (rateLimit === null) return { max: 0, perMs: 0 };
-  if (typeof rateLimit !== 'object') throw invalidArgument('rateLimit: must be { max, perMs }, or null for no limit');
-  checkRateLimit(rateLimit, 'rateLimit');
-  return checkedGroupRate(rateLimit);
+  return rateLimit === null ? { max: 0, perMs: 0 } : checkedRateLimit(rateLimit);
 }
 
 function orderOf(
@@ -174,11 +171,7 @@ function orderOf(
 }
 
 export function orderRulesOf(keys: OrderKey | readonly OrderKey[]): proto.OrderRule[] {
-  const rules = [keys].flat().map((key): OrderRule => {
-    if (typeof key === 'string') return { namespace: key };
-    checkOrderKey(key, 'orderBy');
-    return key;
-  });
+  const rules = [keys].flat().map((key) => ruleOfKey(key, 'orderBy'));
   return orderRulesToProto(checkedOrderRules(rules));
 }
 

@@ -44,7 +44,10 @@ export class JobQueue {
   private readonly running = new Set<Job>();
   /** The number of running jobs per key. It exceeds 1 only after the order was changed. */
   private readonly busy = new Map<string, number>();
-  /** 0 under a rate limit, because a buffered event occupies a slot that another worker could use. */
+  /**
+   * 0 under a rate limit, priorities or fairness, because a buffered event occupies a slot that another worker could
+   * use, and would start before a more urgent one.
+   */
   private prefetch: number;
   private isRenewing = false;
   /** True if prefetched events have waited too long. Prefetching is then off until a handler returns. */
@@ -78,8 +81,8 @@ export class JobQueue {
     this.proceed();
   }
 
-  ordered({ order, orderBy, rateLimit }: Pick<proto.GroupSettings, 'order' | 'orderBy' | 'rateLimit'>): void {
-    this.prefetch = rateLimit === undefined ? this.options.prefetch : 0;
+  ordered({ order, orderBy, rateLimit, priorities, fairness }: proto.GroupSettings): void {
+    this.prefetch = (rateLimit ?? priorities ?? fairness) === undefined ? this.options.prefetch : 0;
     this.order = GROUP_ORDERS[order - 1] ?? 'namespace';
     this.ordering = new Ordering(orderRulesFromProto(orderBy));
     this.busy.clear();

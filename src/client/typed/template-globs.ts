@@ -42,6 +42,8 @@ export function withPlainTerms<Options>(events: Vocabulary, options: unknown): O
   };
   const changes: Record<string, unknown> = {};
   for (const key of GLOB_KEYS) if (options[key] !== undefined) changes[key] = convert(options[key]);
+  if (Array.isArray(options['priorities']))
+    changes['priorities'] = options['priorities'].map((filter) => withPlainTerms(events, filter));
   if (isRecord(options['tags'])) changes['tags'] = selectedTags(events, options['tags']);
   if (Object.keys(changes).length === 0) return options as Options;
   // The prototype is kept for callers whose options have getters or inherit defaults.

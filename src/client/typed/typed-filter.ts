@@ -14,13 +14,16 @@ import type { CheckedGlob, EventSchemas } from './event-types.js';
  */
 export type TypedFilter<Options, Schemas extends EventSchemas, IsStrict extends boolean, Glob extends string> = Omit<
   Options,
-  'glob' | 'tags' | 'anyOf'
+  'glob' | 'tags' | 'anyOf' | 'priorities'
 > & {
   readonly glob?: CheckedGlob<Schemas, IsStrict, Glob> | readonly CheckedGlob<Schemas, IsStrict, Glob>[] | undefined;
 } & ('tags' extends keyof Options
     ? { readonly tags?: readonly string[] | NamedTagValues<TagNameOf<Schemas, IsStrict>> | undefined }
     : unknown) &
-  ('anyOf' extends keyof Options ? Pick<TypedQuery<TagNameOf<Schemas, IsStrict>>, 'anyOf'> : unknown);
+  ('anyOf' extends keyof Options ? Pick<TypedQuery<TagNameOf<Schemas, IsStrict>>, 'anyOf'> : unknown) &
+  ('priorities' extends keyof Options
+    ? { readonly priorities?: readonly TypedFilter<FilterOptions, Schemas, IsStrict, string>[] | null | undefined }
+    : unknown);
 
 export interface Selection<Options> {
   readonly options: Options;

@@ -10,6 +10,7 @@ import {
   PROJECTION_STATES,
   RECURRING_PAUSES,
   SHARED_SETTING_NAMES,
+  TENANT_LIMITS,
 } from '../../base/index.js';
 import { UNDELIVERABLE, WEBHOOK_FORMATS } from '../../state-machines/stream/index.js';
 import { EVENT, UNTIMED_EVENT } from './event-json-schema.js';
@@ -253,7 +254,29 @@ export const IMPORTS = object({
 // Consumer groups and webhooks
 
 const DELIVERING = { filter: FILTER, order: ORDER, ...mapSettings(SHARED_SETTING_NAMES, () => COUNT) };
-const ORDER_BY = { orderBy: listOf(object({}, { namespace: text('a template'), tag: text('a tag prefix') })) } as const;
+const ORDER_RULE = object({}, { namespace: text('a template'), tag: text('a tag prefix') });
+const RATE_LIMIT = object({ max: COUNT, perMs: COUNT });
+export const QUEUES = object(
+  {},
+  {
+    priorities: listOf(object({}, FILTER.properties)),
+    fairness: object({ by: ORDER_RULE }, { maxInFlight: COUNT, rateLimit: RATE_LIMIT }),
+  },
+);
+const ORDERING = { orderBy: listOf(ORDER_RULE), ...QUEUES.properties } as const;
+const TENANT = object(
+  { tenant: text('a namespace or a tag; empty for the jobs without a tenant'), backlog: COUNT, inFlight: COUNT },
+  { limitedBy: { type: 'string', enum: TENANT_LIMITS } },
+);
+export const QUEUE_BACKLOG = object(
+  {},
+  {
+    backlogByPriority: listOf(count('the backlog of each priority, and then that of all other jobs')),
+    tenants: { ...listOf(TENANT), description: 'the 20 largest, if the caller may read or consume their jobs' },
+    tenantCount: count('tenants with a backlog'),
+    hasTooManyTenants: { ...FLAG, description: 'further tenants get no turns, because too many have a backlog' },
+  },
+);
 const PROGRESS = {
   lag: count('events after the position, matching or not'),
   backlog: count('matching events that are not yet settled'),
@@ -269,14 +292,17 @@ const PROGRESS = {
   releasedKeys: count('ordering keys that those events held'),
 };
 
-const BLOCKED = { blockedReason: text('why deliveries wait for disk space or an absent worker') } as const;
+const WAITS = {
+  blockedReason: text('why deliveries wait for disk space or an absent worker'),
+  ...QUEUE_BACKLOG.properties,
+} as const;
 
 export const GROUP = object(
   {
     name: TEXT,
     settings: object(
       { ...DELIVERING, ...mapSettings(GROUP_SETTING_NAMES, () => COUNT) },
-      { ...ORDER_BY, derivedOrder: FLAG, rateLimit: object({ max: COUNT, perMs: COUNT }), holdOnPark: FLAG },
+      { ...ORDERING, derivedOrder: FLAG, rateLimit: RATE_LIMIT, holdOnPark: FLAG },
     ),
     generation: count('incremented by each reset'),
     paused: FLAG,
@@ -290,7 +316,7 @@ export const GROUP = object(
     missedGlobs: listOf(TEXT),
     members: listOf(object({ address: TEXT, inFlight: COUNT }, { name: TEXT })),
   },
-  BLOCKED,
+  WAITS,
 );
 export const GROUPS = page('groups', GROUP);
 export const DELIVERY = object({ deliveryId: COUNT, attempt: COUNT, event: EVENT });
@@ -354,8 +380,8 @@ const CREATOR = {
   createdBy: text('such as "API key shop"; shown only to that account and to administrators'),
 } as const;
 
-export const WEBHOOK = object(WEBHOOK_KEYS, { ...ORDER_BY, ...CREATOR, ...BLOCKED });
-export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET }, { ...ORDER_BY, ...CREATOR, ...BLOCKED });
+export const WEBHOOK = object(WEBHOOK_KEYS, { ...ORDERING, ...CREATOR, ...WAITS });
+export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET }, { ...ORDERING, ...CREATOR, ...WAITS });
 export const WEBHOOKS = page('webhooks', WEBHOOK);
 
 export const REVOCATION = object(

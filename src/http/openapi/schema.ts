@@ -40,12 +40,12 @@ export type ValueOf<S> = S extends { readonly enum: readonly (infer Each)[] }
       : S extends { readonly type: 'object'; readonly additionalProperties: infer Each }
         ? Readonly<Record<string, ValueOf<Each>>>
         : S extends { readonly type: readonly (infer Name)[] }
-          ? TypeOf[Name & keyof TypeOf] | ('object' extends Name ? ValueOf<AsObject<S>> : never)
+          ? TypeOf[Name & keyof TypeOf] | ValueOf<Narrowed<S, Name & ('object' | 'array')>>
           : S extends { readonly type: infer Name }
             ? TypeOf[Name & keyof TypeOf]
             : unknown;
 
-type AsObject<S> = Omit<S, 'type'> & { readonly type: 'object' };
+type Narrowed<S, Name> = Name extends unknown ? Omit<S, 'type'> & { readonly type: Name } : never;
 
 type ValuesOf<Schemas> = { readonly [Key in keyof Schemas]: ValueOf<Schemas[Key]> };
 

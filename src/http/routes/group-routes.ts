@@ -15,6 +15,7 @@ import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.js';
 import { apiRoute } from './api-route.js';
 import { ANSWERS, answersIn, deliveryToJson, responseOf, settlementOf } from './deliveries.js';
+import { queueBacklogToJson, queueSettingsToJson } from './queue-json.js';
 import type { Request, Route } from './route.js';
 import { linkedPage, listResponse, nextPath, PAGE_QUERY } from './stream-routes.js';
 import { created } from './typed-response.js';
@@ -52,29 +53,43 @@ export const START = {
   fromNow: { type: 'boolean', description: 'skip existing events (default: start at the first event)' },
 } as const;
 
-export const ORDER_BY = {
-  type: 'array',
-  description: 'ordering keys other than the namespace',
-  items: {
-    type: 'object',
-    properties: {
-      namespace: { type: 'string', description: 'a template', examples: ['/orders/{id}'] },
-      tag: { type: 'string', description: 'a tag prefix' },
-    },
+const ORDER_RULE = {
+  type: 'object',
+  properties: {
+    namespace: { type: 'string', description: 'a template', examples: ['/orders/{id}'] },
+    tag: { type: 'string', description: 'a tag prefix' },
   },
 } as const satisfies Schema;
 
+const RATE_LIMIT = {
+  type: ['object', 'null'],
+  description: 'at most max deliveries in any period of perMs, for all consumers together; null for no limit',
+  properties: { max: COUNT, perMs: COUNT },
+  required: ['max', 'perMs'],
+} as const satisfies Schema;
+
+/** The settings that decide which event is next. Webhooks have them too. */
+export const ORDERING = {
+  order: { type: 'string', enum: GROUP_ORDERS },
+  orderBy: { type: 'array', description: 'ordering keys other than the namespace', items: ORDER_RULE },
+  priorities: {
+    type: ['array', 'null'],
+    description: 'up to 8 filters, most urgent first; other jobs come last; null removes them',
+    items: FILTER,
+  },
+  fairness: {
+    type: ['object', 'null'],
+    description: 'gives turns to the tenants that "by" names, with optional limits for each; null removes it',
+    properties: { by: ORDER_RULE, maxInFlight: COUNT, rateLimit: RATE_LIMIT },
+    required: ['by'],
+  },
+} as const;
+
 const SETTINGS = {
   filter: FILTER,
-  order: { type: 'string', enum: GROUP_ORDERS },
-  orderBy: ORDER_BY,
+  ...ORDERING,
   ...mapSettings(GROUP_SETTING_NAMES, () => COUNT),
-  rateLimit: {
-    type: ['object', 'null'],
-    description: 'at most max deliveries in any period of perMs, for all consumers together; null for no limit',
-    properties: { max: COUNT, perMs: COUNT },
-    required: ['max', 'perMs'],
-  },
+  rateLimit: RATE_LIMIT,
   holdOnPark: { type: 'boolean', description: "a parked event holds its key's later events" },
 } as const;
 
@@ -400,7 +415,16 @@ function groupToJson(info: GroupInfo): Json<typeof responses.GROUP> {
   const numbers = mapSettings(GROUP_SETTING_NAMES, (setting) => info.settings[setting]);
   return jsonOf(responses.GROUP, {
     name: info.name,
-    settings: { filter: filterToJson(filter), order, ...numbers, orderBy, derivedOrder, rateLimit, holdOnPark },
+    settings: {
+      filter: filterToJson(filter),
+      order,
+      ...numbers,
+      orderBy,
+      derivedOrder,
+      rateLimit,
+      holdOnPark,
+      ...queueSettingsToJson(info.settings),
+    },
     generation: info.generation,
     acknowledged: info.acknowledged,
     redelivered: info.redelivered,
@@ -412,6 +436,7 @@ function groupToJson(info: GroupInfo): Json<typeof responses.GROUP> {
     lag: info.lag,
     parked: info.parked,
     ...backlogOf(info),
+    ...queueBacklogToJson(info),
     ...parkedLossOf(info),
     failing: info.failing ?? 0,
     declined: info.declined ?? 0,

@@ -1,4 +1,4 @@
-import { GROUP_ORDERS, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
+import { LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { backlogOf, parkedLossOf, type Service, type WebhookInfo } from '../../service/index.js';
 import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../state-machines/stream/index.js';
@@ -7,7 +7,8 @@ import * as responses from '../openapi/response-schemas.js';
 import { type Json, jsonOf } from '../openapi/response-types.js';
 import type { Schema } from '../openapi/schema.js';
 import { apiRoute } from './api-route.js';
-import { FILTER, filterToJson, ORDER_BY, RELEASE_QUERY, START, startOf } from './group-routes.js';
+import { FILTER, filterToJson, ORDERING, RELEASE_QUERY, START, startOf } from './group-routes.js';
+import { queueBacklogToJson, queueSettingsToJson } from './queue-json.js';
 import type { Route } from './route.js';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
 import { created } from './typed-response.js';
@@ -17,8 +18,7 @@ const COUNT = { type: 'integer', minimum: 1 } as const;
 const SETTINGS = {
   url: { type: 'string', description: 'target URL (http or https)', examples: ['https://shop.example/hook'] },
   filter: FILTER,
-  order: { type: 'string', enum: GROUP_ORDERS },
-  orderBy: ORDER_BY,
+  ...ORDERING,
   format: { type: 'string', enum: WEBHOOK_FORMATS },
   timeoutMs: COUNT,
   ...mapSettings(SHARED_SETTING_NAMES, () => COUNT),
@@ -204,6 +204,8 @@ function webhookToJson({ settings, ...info }: WebhookInfo): Json<typeof response
     failing: info.failing ?? 0,
     blockedReason: info.blockedReason,
     ...(orderBy && { orderBy }),
+    ...queueSettingsToJson(settings),
+    ...queueBacklogToJson(info),
     headerNames: info.headerNames ?? [],
     uniqueIds: info.uniqueIds ?? false,
     ...(info.createdBy && { createdBy: info.createdBy }),

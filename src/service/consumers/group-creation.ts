@@ -24,6 +24,7 @@ import {
   startOf,
 } from './group-info.js';
 import { filterWithin, isVisible, requireAccess } from './group-scope.js';
+import { checkQueues } from './queue-settings.js';
 
 export interface NewGroup extends GroupName {
   readonly settings: NewGroupSettings;
@@ -60,13 +61,14 @@ export async function create(context: StreamContext, request: NewGroup): Promise
     );
   // An existing group ignores `start`, which retention may have removed by now.
   if (groups.get(name) === undefined) {
-    checkOrder(wanted);
-    const marked = { ...wanted, filter: await filterToStore(stream, wanted.filter) };
     const derived = { orderBy: request.derivedOrderBy, derivedOrder: true } as const;
+    const marked = { ...wanted, filter: await filterToStore(stream, wanted.filter) };
+    const ordered = wantsDefaultOrder(request) ? changedSettings(marked, derived) : marked;
+    checkOrder(ordered);
     await stream.consumers.change({
       action: 'create',
       name,
-      settings: wantsDefaultOrder(request) ? changedSettings(marked, derived) : marked,
+      settings: ordered,
       ...(await startOf(stream, start)),
       ...(request.definitions && { known: withKnown(stream, undefined, textsToRemember(request)) }),
       ...originOf(scope),
@@ -85,13 +87,13 @@ export async function create(context: StreamContext, request: NewGroup): Promise
     missedEvent = await grow(context, given);
     requireSameDots(`consumer group "${found.name}"`, settings.filter, groupOf(stream, name).settings.filter);
   }
-  const created = infoOf(stream, name);
+  const created = infoOf(stream, name, context);
   const requested = expectedSettings(created.settings, given);
   if (isVisible(created, scope) && JSON.stringify(created.settings) === JSON.stringify(requested)) {
     const info =
       created.lag > COUNTED_AT_CREATION && groupOf(stream, name).ledger === undefined
         ? created
-        : await countedInfoOf(stream, name);
+        : await countedInfoOf(context, name);
     return missedEvent === undefined ? info : { missedEvent, ...info };
   }
   const conflict = `consumer group "${created.name}" already exists with different settings`;
@@ -127,6 +129,7 @@ async function grow(context: StreamContext, request: NewGroup): Promise<string |
     const { skipDotted: _, guardsDots: __, ...terms } = changes.settings.filter;
     const marked = { ...terms, ...(skipDotted && { skipDotted }), ...(guardsDots && { guardsDots }) };
     const settings = grown === filter ? changes.settings : { ...changes.settings, filter: marked };
+    checkQueues(settings, group.settings);
     return { newKinds, ...changes, settings, ...(group.limitedTo && { limitedTo: group.limitedTo }) };
   });
   const added = addedNamespaces(filter, grown);

@@ -9,7 +9,7 @@ import {
   logIndex,
   mapSettings,
 } from '../../base/index.js';
-import type { FilterTerms } from '../../codecs/index.js';
+import type { FilterTerms, QueueTerms } from '../../codecs/index.js';
 import {
   areSameRules,
   checkedOrderRules,
@@ -30,7 +30,8 @@ import { storedFilter } from '../auth/stored-filter.js';
 import { requireIncarnation } from '../context/streams.js';
 import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.js';
 import { checkedTime } from '../read/read-request.js';
-import { type NewQueueSettings, queueSettingsOf } from './queue-settings.js';
+import { queueBacklogOf, type Viewer } from './queue-backlog.js';
+import { checkQueues, queueSettingsOf } from './queue-settings.js';
 
 /** Identifies a consumer group. An empty `stream` means the default stream. */
 export interface GroupName {
@@ -40,7 +41,7 @@ export interface GroupName {
 
 /** Consumer group settings as supplied by a caller. Absent fields use their defaults. */
 export type NewGroupSettings = {
-  readonly [Name in Exclude<keyof GroupSettings, 'filter' | 'rateLimit' | 'holdOnPark' | keyof NewQueueSettings>]?:
+  readonly [Name in Exclude<keyof GroupSettings, 'filter' | 'rateLimit' | 'holdOnPark' | keyof QueueTerms>]?:
     | GroupSettings[Name]
     | undefined;
 } & {
@@ -48,7 +49,7 @@ export type NewGroupSettings = {
   /** Null removes the limit. */
   readonly rateLimit?: GroupRateLimit | null | undefined;
   readonly holdOnPark?: boolean | undefined;
-} & NewQueueSettings;
+} & QueueTerms;
 
 /** A consumer group's start position. `beginning` and `end` refer to the stream. */
 export type GroupStart =
@@ -78,26 +79,31 @@ export interface GroupInfo
   readonly releasedKeys?: number;
 }
 
-/** Describes a consumer group on the leader without reading the log. Throws NOT_FOUND if it does not exist. */
-export function infoOf(stream: Stream, name: string): GroupInfo {
+/**
+ * Describes a consumer group on the leader without reading the log. Throws NOT_FOUND if it does not exist. Without a
+ * viewer, it names no tenants.
+ */
+export function infoOf(stream: Stream, name: string, viewer?: Viewer): GroupInfo {
   const group = groupOf(stream, name);
-  return describe(stream, group, stream.consumers.statsOf(group));
+  return describe(stream, group, stream.consumers.statsOf(group), viewer);
 }
 
 /** Like {@link infoOf}, but waits briefly for the backlog to be counted. */
-export async function countedInfoOf(stream: Stream, name: string): Promise<GroupInfo> {
+export async function countedInfoOf(context: Viewer & { readonly stream: Stream }, name: string): Promise<GroupInfo> {
+  const { stream } = context;
   const found = groupOf(stream, name);
   await stream.consumers.catchUp(name);
   // The caller was authorized for `found`, which may have been replaced or changed meanwhile.
   const current = stream.state.groups.get(name);
   const group = current?.settings === found.settings ? current : found;
-  return describe(stream, group, await stream.consumers.count(group, LIMITS.backlogWaitMs));
+  return describe(stream, group, await stream.consumers.count(group, LIMITS.backlogWaitMs), context);
 }
 
 function describe(
   stream: Stream,
   group: ConsumerGroup,
-  { declined, isFull: _, ...stats }: ConsumerGroupStats,
+  { declined, isFull: _, backlogByPriority, tenants, tenantCount, hasTooManyTenants, ...stats }: ConsumerGroupStats,
+  viewer: Viewer | undefined,
 ): GroupInfo {
   const failing = failingCountOf(group);
   const { name, settings, generation, position, acknowledged, redelivered, parkedLoss } = group;
@@ -110,6 +116,7 @@ function describe(
     redelivered,
     paused: isPausedIn(stream, group),
     ...stats,
+    ...queueBacklogOf(group, { backlogByPriority, tenants, tenantCount, hasTooManyTenants }, viewer),
     ...(failing > 0 && { failing }),
     ...(declined > 0 && { declined }),
     ...(stats.missed !== undefined && { missedGlobs: missedGlobsOf(group) }),
@@ -220,8 +227,14 @@ function orderingKeysOf(
   return { orderBy: same?.orderBy ?? rules, ...((derivedOrder ?? same?.derivedOrder) && { derivedOrder: true }) };
 }
 
-/** Refuses ordering keys that would order nothing. A problem of the stored settings does not stop other changes. */
+/** Refuses settings that would not keep the order that they ask for. */
 export function checkOrder(settings: GroupSettings, stored?: GroupSettings): void {
+  checkOrderKeys(settings, stored);
+  checkQueues(settings, stored);
+}
+
+/** Refuses ordering keys that would order nothing. A problem of the stored settings does not stop other changes. */
+function checkOrderKeys(settings: GroupSettings, stored?: GroupSettings): void {
   const problemOf = ({ orderBy = [], derivedOrder, filter }: GroupSettings): string | undefined =>
     derivedOrder ? undefined : orderProblemOf(orderBy, patternsOf(filter));
   if (stored !== undefined && settings.orderBy === stored.orderBy && problemOf(stored) !== undefined) return;

@@ -198,18 +198,19 @@ async function change(context: StreamContext, { name, settings, dropUnfinished }
     const origin = choosesFilter ? originOf(scope) : before.limitedTo && { limitedTo: before.limitedTo };
     return { settings: wanted, ...origin };
   });
-  return await countedInfoOf(stream, name);
+  return await countedInfoOf(context, name);
 }
 
 async function show(context: StreamContext, { name }: GroupName): Promise<GroupInfo> {
   const { stream } = context;
   requireAccess(stream, name, context);
-  return await countedInfoOf(stream, name);
+  return await countedInfoOf(context, name);
 }
 
-async function list({ stream, caller }: StreamContext, request: Pick<GroupName, 'stream'>): Promise<GroupInfo[]> {
+async function list(context: StreamContext, request: Pick<GroupName, 'stream'>): Promise<GroupInfo[]> {
+  const { stream, caller } = context;
   const visible = stream.state.groups.all().filter((group) => isListedFor(caller, request.stream, group));
-  return await Promise.all(visible.map(({ name }) => countedInfoOf(stream, name)));
+  return await Promise.all(visible.map(({ name }) => countedInfoOf(context, name)));
 }
 
 async function reset(context: StreamContext, { name, start, dropUnfinished }: GroupReset): Promise<GroupInfo> {
@@ -220,14 +221,14 @@ async function reset(context: StreamContext, { name, start, dropUnfinished }: Gr
   // A webhook may have taken the name in the meantime.
   requireAccess(stream, name, context);
   await stream.consumers.change({ action: 'reset', name, ...position });
-  return await countedInfoOf(stream, name);
+  return await countedInfoOf(context, name);
 }
 
 async function setPaused(context: StreamContext, name: string, isPaused: boolean): Promise<GroupInfo> {
   const { stream } = context;
   requireAccess(stream, name, context);
   await changePause(stream, groupOf(stream, name), isPaused);
-  return await countedInfoOf(stream, name);
+  return await countedInfoOf(context, name);
 }
 
 async function remove(context: StreamContext, { name, dropUnfinished }: GroupRelease): Promise<void> {

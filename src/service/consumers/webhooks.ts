@@ -45,7 +45,7 @@ import {
 import type { GroupRelease } from './groups.js';
 
 /** The configurable settings of a webhook's consumer group. */
-type Choices = Pick<NewGroupSettings, 'filter' | 'order' | 'orderBy' | SharedSettingName>;
+type Choices = Pick<NewGroupSettings, 'filter' | 'order' | 'orderBy' | 'priorities' | 'fairness' | SharedSettingName>;
 
 /** The configurable settings of the webhook itself. */
 type Target = Pick<
@@ -306,7 +306,7 @@ async function webhookInfoOf(context: StreamContext, name: string): Promise<Webh
   } = webhookOf(stream, name).webhook;
   const pausedFor = pauseOf({ ...webhook, incarnation }, stream.group.incarnation);
   const creator = createdBy === undefined ? undefined : shownAccount(context, createdBy);
-  const info = await countedInfoOf(stream, name);
+  const info = await countedInfoOf(context, name);
   return { ...webhook, pausedFor, headerNames: Object.keys(headers), ...(creator && { createdBy: creator }), ...info };
 }
 
@@ -348,8 +348,9 @@ async function withSecret(context: StreamContext, name: string, { secret }: Webh
 }
 
 function choicesOf(settings: WebhookSettings): Choices {
-  const { filter, order, orderBy } = settings;
-  return { filter, order, orderBy, ...mapSettings(SHARED_SETTING_NAMES, (name) => settings[name]) };
+  const { filter, order, orderBy, priorities, fairness } = settings;
+  const numbers = mapSettings(SHARED_SETTING_NAMES, (name) => settings[name]);
+  return { filter, order, orderBy, priorities, fairness, ...numbers };
 }
 
 /** Applies `settings` to `before`. Throws INVALID_ARGUMENT if the result is invalid. */

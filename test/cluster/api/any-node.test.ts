@@ -24,6 +24,8 @@ const NO_SETTINGS: proto.GroupSettings = {
   maxInFlightPerMember: 0,
   orderBy: [],
   derivedOrder: false,
+  priorities: undefined,
+  fairness: undefined,
 };
 
 async function fill(cluster: Cluster, count: number): Promise<void> {

@@ -248,7 +248,15 @@ function badGroups(): BadRequest[] {
     start: { start: { $case: 'sinceMs', value }, incarnation: '' },
   });
   const settings = { order: 0, ackTimeoutMs: 0, maxDeliveries: 0, backoffMs: 0, backoffMaxMs: 0 };
-  const bounds = { filter: undefined, maxInFlight: 0, maxInFlightPerMember: 0, rateLimit: undefined, holdOnPark: 0 };
+  const bounds = {
+    filter: undefined,
+    maxInFlight: 0,
+    maxInFlightPerMember: 0,
+    rateLimit: undefined,
+    holdOnPark: 0,
+    priorities: undefined,
+    fairness: undefined,
+  };
   const parked = { stream: '', group: 'billing', globs: [], limit: 0, afterCopyId: '', dryRun: false };
   const list = (name: string, wrong: Partial<proto.ListParkedRequest>, says: RegExp): BadRequest => ({
     name: `parked events: ${name}`,

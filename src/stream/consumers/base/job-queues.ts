@@ -1,5 +1,5 @@
 import { finish } from '../../../base/index.js';
-import { compileStoredFilter } from '../../../codecs/index.js';
+import { compileStoredFilter, overlookedBy, skipsDots } from '../../../codecs/index.js';
 import {
   type Event,
   isDueNamespace,
@@ -57,7 +57,17 @@ export class QueueClassifier {
   }
 }
 
+/** Wildcards also match leading dots here, so that a dot in an id neither delays a job nor splits an ordering key. */
 function testOf(filter: StoredFilter): (job: QueuedEvent) => boolean {
+  const matches = exactTestOf(filter);
+  if (!skipsDots(filter)) return matches;
+  const { namespaces, condition } = overlookedBy(filter);
+  const isOverlooked = (job: QueuedEvent): boolean =>
+    namespaces.matches(job.namespace) && (condition === undefined || finish(condition({ ...job, ...job.original })));
+  return (job) => matches(job) !== isOverlooked(job);
+}
+
+function exactTestOf(filter: StoredFilter): (job: QueuedEvent) => boolean {
   const { namespaces, items, condition } = compileStoredFilter(filter);
   // The default glob would leave out the system namespaces that the consumer group selects.
   const isAnywhere = filter.exclude.length === 0 && ![filter, ...(filter.anyOf ?? [])].some(selectsNamespaces);

@@ -23,6 +23,12 @@ export enum HoldOnPark {
   OFF = 2,
 }
 
+export enum TenantLimit {
+  UNSPECIFIED = 0,
+  MAX_IN_FLIGHT = 1,
+  RATE_LIMIT = 2,
+}
+
 export enum JobState {
   UNSPECIFIED = 0,
   RUNNING = 1,
@@ -60,6 +66,18 @@ export interface GroupSettings {
   derivedOrder: boolean;
   rateLimit: GroupRateLimit | undefined;
   holdOnPark: HoldOnPark;
+  priorities: GroupPriorities | undefined;
+  fairness: GroupFairness | undefined;
+}
+
+export interface GroupPriorities {
+  filters: Filter[];
+}
+
+export interface GroupFairness {
+  by: OrderRule | undefined;
+  maxInFlight: number;
+  rateLimit: GroupRateLimit | undefined;
 }
 
 export interface GroupRateLimit {
@@ -196,6 +214,17 @@ export interface Group {
   blockedReason: string;
   parkedLost: number;
   releasedKeys: number;
+  backlogByPriority: number[];
+  tenants: TenantBacklog[];
+  tenantCount: number;
+  hasTooManyTenants: boolean;
+}
+
+export interface TenantBacklog {
+  tenant: string;
+  backlog: number;
+  inFlight: number;
+  limitedBy: TenantLimit;
 }
 
 export interface GroupMember {
@@ -499,6 +528,8 @@ function createBaseGroupSettings(): GroupSettings {
     derivedOrder: false,
     rateLimit: undefined,
     holdOnPark: 0,
+    priorities: undefined,
+    fairness: undefined,
   };
 }
 
@@ -539,6 +570,12 @@ export const GroupSettings: MessageFns<GroupSettings> = {
     }
     if (message.holdOnPark !== 0) {
       writer.uint32(96).int32(message.holdOnPark);
+    }
+    if (message.priorities !== undefined) {
+      GroupPriorities.encode(message.priorities, writer.uint32(106).fork()).join();
+    }
+    if (message.fairness !== undefined) {
+      GroupFairness.encode(message.fairness, writer.uint32(114).fork()).join();
     }
     return writer;
   },
@@ -650,6 +687,136 @@ export const GroupSettings: MessageFns<GroupSettings> = {
             }
 
             message.holdOnPark = reader.int32() as any;
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.priorities = GroupPriorities.decode(reader, reader.uint32());
+            continue;
+          }
+          case 14: {
+            if (tag !== 114) {
+              break;
+            }
+
+            message.fairness = GroupFairness.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGroupPriorities(): GroupPriorities {
+  return { filters: [] };
+}
+
+export const GroupPriorities: MessageFns<GroupPriorities> = {
+  encode(message: GroupPriorities, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.filters) {
+      Filter.encode(v!, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GroupPriorities {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGroupPriorities();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.filters.push(Filter.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGroupFairness(): GroupFairness {
+  return { by: undefined, maxInFlight: 0, rateLimit: undefined };
+}
+
+export const GroupFairness: MessageFns<GroupFairness> = {
+  encode(message: GroupFairness, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.by !== undefined) {
+      OrderRule.encode(message.by, writer.uint32(10).fork()).join();
+    }
+    if (message.maxInFlight !== 0) {
+      writer.uint32(16).int32(message.maxInFlight);
+    }
+    if (message.rateLimit !== undefined) {
+      GroupRateLimit.encode(message.rateLimit, writer.uint32(26).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GroupFairness {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGroupFairness();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.by = OrderRule.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.maxInFlight = reader.int32();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.rateLimit = GroupRateLimit.decode(reader, reader.uint32());
             continue;
           }
         }
@@ -1908,6 +2075,10 @@ function createBaseGroup(): Group {
     blockedReason: "",
     parkedLost: 0,
     releasedKeys: 0,
+    backlogByPriority: [],
+    tenants: [],
+    tenantCount: 0,
+    hasTooManyTenants: false,
   };
 }
 
@@ -1987,6 +2158,22 @@ export const Group: MessageFns<Group> = {
     }
     if (message.releasedKeys !== 0) {
       writer.uint32(200).int64(message.releasedKeys);
+    }
+    if (message.backlogByPriority.length !== 0) {
+      writer.uint32(210).fork();
+      for (const v of message.backlogByPriority) {
+        writer.int64(v);
+      }
+      writer.join();
+    }
+    for (const v of message.tenants) {
+      TenantBacklog.encode(v!, writer.uint32(218).fork()).join();
+    }
+    if (message.tenantCount !== 0) {
+      writer.uint32(224).int32(message.tenantCount);
+    }
+    if (message.hasTooManyTenants !== false) {
+      writer.uint32(232).bool(message.hasTooManyTenants);
     }
     return writer;
   },
@@ -2202,6 +2389,127 @@ export const Group: MessageFns<Group> = {
             }
 
             message.releasedKeys = longToNumber(reader.int64());
+            continue;
+          }
+          case 26: {
+            if (tag === 208) {
+              message.backlogByPriority.push(longToNumber(reader.int64()));
+
+              continue;
+            }
+
+            if (tag === 210) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.backlogByPriority.push(longToNumber(reader.int64()));
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 27: {
+            if (tag !== 218) {
+              break;
+            }
+
+            message.tenants.push(TenantBacklog.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 28: {
+            if (tag !== 224) {
+              break;
+            }
+
+            message.tenantCount = reader.int32();
+            continue;
+          }
+          case 29: {
+            if (tag !== 232) {
+              break;
+            }
+
+            message.hasTooManyTenants = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseTenantBacklog(): TenantBacklog {
+  return { tenant: "", backlog: 0, inFlight: 0, limitedBy: 0 };
+}
+
+export const TenantBacklog: MessageFns<TenantBacklog> = {
+  encode(message: TenantBacklog, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.tenant !== "") {
+      writer.uint32(10).string(message.tenant);
+    }
+    if (message.backlog !== 0) {
+      writer.uint32(16).int64(message.backlog);
+    }
+    if (message.inFlight !== 0) {
+      writer.uint32(24).int32(message.inFlight);
+    }
+    if (message.limitedBy !== 0) {
+      writer.uint32(32).int32(message.limitedBy);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): TenantBacklog {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseTenantBacklog();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.tenant = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.backlog = longToNumber(reader.int64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.inFlight = reader.int32();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.limitedBy = reader.int32() as any;
             continue;
           }
         }

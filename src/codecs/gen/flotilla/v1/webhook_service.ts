@@ -8,7 +8,7 @@
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
 import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
 import { Filter } from "./event_service.js";
-import { Group, GroupOrder, GroupStart, OrderRule } from "./group_service.js";
+import { Group, GroupFairness, GroupOrder, GroupPriorities, GroupStart, OrderRule } from "./group_service.js";
 
 export enum WebhookFormat {
   UNSPECIFIED = 0,
@@ -43,6 +43,8 @@ export interface WebhookSettings {
   headers: WebhookHeaders | undefined;
   ids: WebhookIds;
   orderBy: OrderRule[];
+  priorities: GroupPriorities | undefined;
+  fairness: GroupFairness | undefined;
 }
 
 export interface WebhookHeaders {
@@ -192,6 +194,8 @@ function createBaseWebhookSettings(): WebhookSettings {
     headers: undefined,
     ids: 0,
     orderBy: [],
+    priorities: undefined,
+    fairness: undefined,
   };
 }
 
@@ -238,6 +242,12 @@ export const WebhookSettings: MessageFns<WebhookSettings> = {
     }
     for (const v of message.orderBy) {
       OrderRule.encode(v!, writer.uint32(114).fork()).join();
+    }
+    if (message.priorities !== undefined) {
+      GroupPriorities.encode(message.priorities, writer.uint32(122).fork()).join();
+    }
+    if (message.fairness !== undefined) {
+      GroupFairness.encode(message.fairness, writer.uint32(130).fork()).join();
     }
     return writer;
   },
@@ -365,6 +375,22 @@ export const WebhookSettings: MessageFns<WebhookSettings> = {
             }
 
             message.orderBy.push(OrderRule.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 15: {
+            if (tag !== 122) {
+              break;
+            }
+
+            message.priorities = GroupPriorities.decode(reader, reader.uint32());
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.fairness = GroupFairness.decode(reader, reader.uint32());
             continue;
           }
         }
