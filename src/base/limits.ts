@@ -353,6 +353,14 @@ export const LIMITS = {
   rewrittenBytes: 4 * MiB,
   /** The records between two old checkpoints take up to this many times the size of one. */
   checkpointSpacing: 256,
+  /** A replica copies the log from a peer if it lacks this much. A follower under load stays within half of it. */
+  logCopyBacklogBytes: 32 * MiB,
+  /** The logs that a node copies at once. Its other replicas catch up through appends meanwhile. */
+  logCopiesAtOnce: 4,
+  /** The size of one message of a copy. Verifying its records takes a few milliseconds. */
+  logCopyPartBytes: 512 * KiB,
+  /** A round of a copy ends at the first checkpoint after this many segments. An interruption loses only one round. */
+  logCopyRoundSegments: 16,
   /** The size of one read of uncached records. */
   readChunkBytes: 1 * MiB,
   /** Pending writes are merged up to this size. A single write may be larger. */

@@ -450,6 +450,7 @@ function createReplication(
     group,
     observer: {
       appended: ({ bytes }) => space.take(bytes.byteLength),
+      copying: (bytes) => space.take(bytes),
       diverged: (divergence) => {
         const { stream, report } = describeDivergence(replication, group, divergence);
         raftLogger.error({ group, stream, ...divergence }, report);

@@ -52,6 +52,9 @@ export function observeGroup(
       metrics.electionsWon.inc();
       onElected(term, streamName());
     },
+    copied: (peer, { index }, bytes) => logger.info({ group, peer, index, bytes }, 'copied records from a peer'),
+    copyFailed: (peer, { code, message }) =>
+      logger.warn({ group, peer, code, reason: message }, 'failed to copy records from a peer; using another source'),
     campaigned: () => metrics.electionsStarted.inc(),
     persisted: (seconds, records) => {
       metrics.persistSeconds.observe(seconds);
@@ -144,6 +147,7 @@ export function countedEvents(metrics: Metrics, here: () => Replication): PeerEv
     onForward: (from, group, batch) => here().streams.onForward(from, group, batch),
     onLink: (peer, state) => here().groups.onLink(peer, state),
     onFetch: (...request) => here().groups.onFetch(...request),
+    onCopy: (request) => here().groups.onCopy(request),
   };
 }
 
@@ -161,6 +165,7 @@ export function countedTransport(metrics: Metrics, links: PeerLinks): NodeTransp
     },
     heartbeat: (to) => links.heartbeat(to),
     sendClock: (to, message) => links.sendClock(to, message),
+    copyLog: (...request) => links.copyLog(...request),
   };
 }
 

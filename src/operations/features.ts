@@ -80,6 +80,9 @@ export const FEATURES = {
       Boolean((request.settings ?? request.changes)?.history),
   },
 
+  // Catching up
+  logCopies: { version: VERSION_9, name: 'copying a log in bulk' },
+
   // Webhooks and copies
 } as const satisfies Record<string, Feature>;
 

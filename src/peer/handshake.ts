@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { FlotillaError, LIMITS, type NodeInstance } from '../base/index.js';
 import { instanceOf, isSignedBy, type NodeKey, type proto } from '../codecs/index.js';
-import type { CallContext, ClientDuplex, ClientReadable, DuplexStream } from '../grpc-transport/index.js';
+import type { CallContext, ClientDuplex, ClientReadable, DuplexStream, OnMessage } from '../grpc-transport/index.js';
 import { type BootHistory, bootMetadata, foreign, type Hello, helloMetadata, seenBootsMetadata } from './hello.js';
 import type { MigratedKeys } from './migrated-keys.js';
 
@@ -150,14 +150,17 @@ export class CalleeHandshake {
   }
 }
 
-/** Sends one request, built after the callee has proved its identity, and resolves with the single response. */
-export async function callAfterHandshake<Request, Response>(
+/** Sends one request, built after the callee has proved its identity, and resolves when the callee ends the call. */
+export function receiveAfterHandshake<Request, Response>(
   call: ClientDuplex<Request, Response>,
   handshake: CallerHandshake,
   request: () => Request,
-): Promise<Response> {
-  return await new Promise((resolve, reject) => {
+  onResponse: OnMessage<Response>,
+): Promise<void> {
+  return new Promise((resolve, reject) => {
+    let isProved = false;
     const prove = (): void => {
+      isProved = true;
       void call.send(request());
       call.end();
     };
@@ -165,12 +168,21 @@ export async function callAfterHandshake<Request, Response>(
       reject(failure);
       call.cancel();
     });
-    call
-      .receive((response) => resolve(response))
-      .then(
-        () => reject(new FlotillaError('OUTCOME_UNKNOWN', 'the other node ended the call without an answer')),
-        reject,
-      );
+    call.receive((response) => (isProved ? onResponse(response) : undefined)).then(resolve, reject);
+  });
+}
+
+/** Like {@link receiveAfterHandshake}, and resolves with the single response. */
+export function callAfterHandshake<Request, Response>(
+  call: ClientDuplex<Request, Response>,
+  handshake: CallerHandshake,
+  request: () => Request,
+): Promise<Response> {
+  return new Promise((resolve, reject) => {
+    receiveAfterHandshake(call, handshake, request, (response) => resolve(response)).then(
+      () => reject(new FlotillaError('OUTCOME_UNKNOWN', 'the other node ended the call without an answer')),
+      reject,
+    );
   });
 }
 

@@ -19,13 +19,13 @@ import {
   proto,
   voucherToProto,
 } from '../codecs/index.js';
-import { RpcClient } from '../grpc-transport/index.js';
+import { type OnMessage, RpcClient } from '../grpc-transport/index.js';
 import type { Message } from '../raft/index.js';
-import type { GroupsTransport, LinkState, RecordSource } from '../raft-group/index.js';
+import type { GroupsTransport, LinkState, LogPart, RecordSource, RoundRequest } from '../raft-group/index.js';
 import type { Proposed } from '../state-machines/index.js';
 import type { SubmittedBatch } from '../stream/index.js';
 import { CopyDetector } from './copies.js';
-import { CallerHandshake, callAfterHandshake } from './handshake.js';
+import { CallerHandshake, receiveAfterHandshake } from './handshake.js';
 import type { Boot, Hello, LinkKind } from './hello.js';
 import { InboundStreams, type InboundStreamsOptions } from './inbound-streams.js';
 import { isFatalRejection } from './outbound-streams.js';
@@ -234,25 +234,48 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     group: GroupId,
     range: { from: LogIndex; to: LogIndex; erasureIndex?: LogIndex | undefined },
   ): Promise<LogRecord[]> {
+    const request = { group, fromIndex: range.from, toIndex: range.to, erasureIndex: range.erasureIndex ?? 0 };
+    const records: LogRecord[] = [];
+    await this.callFetch(actor, { ...request, inBulk: false }, { timeoutMs: LIMITS.repairFetchMs }, (response) => {
+      for (const bytes of response.records) records.push(openRecord(bytes));
+    });
+    return records;
+  }
+
+  copyLog(
+    from: ActorId,
+    { group, after, through }: RoundRequest,
+    take: (part: LogPart) => Promise<void>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const request = { group, fromIndex: after + 1, toIndex: through, erasureIndex: 0, inBulk: true };
+    return this.callFetch(from, request, { signal }, ({ blocks, checkpoint }) => {
+      if (blocks !== undefined) return take({ kind: 'blocks', ...blocks });
+      return checkpoint && take({ kind: 'checkpoint', ...checkpoint });
+    });
+  }
+
+  /** Uses a dedicated connection, so that the responses do not delay new appends. */
+  private async callFetch(
+    actor: ActorId,
+    request: Omit<proto.FetchRecordsRequest, 'proof'>,
+    limits: { readonly timeoutMs?: number; readonly signal?: AbortSignal },
+    onResponse: OnMessage<proto.FetchRecordsResponse>,
+  ): Promise<void> {
     const peer = this.peers.get(actor);
     if (peer === undefined) throw new FlotillaError('UNREACHABLE', `actor ${actor} is not a peer of this node`);
-    // Use a dedicated connection, so that repair traffic does not delay new appends.
     const { security, key, membership } = this.options;
     const client = new RpcClient(proto.PeerServiceDefinition, this.located(peer.member).address, { security });
+    const handshake = new CallerHandshake(
+      this.helloTo(peer.member, 'bulk'),
+      key,
+      'FetchRecords',
+      membership.migratedKeys,
+    );
     try {
-      const handshake = new CallerHandshake(
-        this.helloTo(peer.member, 'bulk'),
-        key,
-        'FetchRecords',
-        membership.migratedKeys,
-      );
-      const call = client.duplex('fetchRecords', { metadata: handshake.metadata, timeoutMs: LIMITS.repairFetchMs });
-      const request = { group, fromIndex: range.from, toIndex: range.to, erasureIndex: range.erasureIndex ?? 0 };
-      const answer = await callAfterHandshake(call, handshake, () => ({
-        ...request,
-        proof: handshake.proof(this.ownVouchers()),
-      }));
-      return answer.records.map(openRecord);
+      const call = client.duplex('fetchRecords', { metadata: handshake.metadata, ...limits });
+      const proved = (): proto.FetchRecordsRequest => ({ ...request, proof: handshake.proof(this.ownVouchers()) });
+      await receiveAfterHandshake(call, handshake, proved, onResponse).finally(() => call.cancel());
     } finally {
       client.close();
     }

@@ -204,15 +204,21 @@ export class PeerServer {
     call: CallContext,
   ): Promise<void> {
     const inbound = await this.greet(call, 'FetchRecords');
-    const { group, fromIndex, toIndex, erasureIndex, proof } = await firstRequestOf(stream);
+    const { fromIndex, toIndex, erasureIndex, inBulk, proof, ...request } = await firstRequestOf(stream);
     await this.withRejectionLog(call.peer, () => this.options.streams.authenticate(inbound, proof));
-    const records = await this.options.events.onFetch(
-      groupId(group),
-      logIndex(fromIndex),
-      logIndex(toIndex),
-      logIndex(erasureIndex),
-    );
-    await stream.send({ records: records.map(({ bytes }) => bytes) });
+    const { events } = this.options;
+    const [group, through] = [groupId(request.group), logIndex(toIndex)];
+    const nothing = { records: [], blocks: undefined, checkpoint: undefined };
+    if (!inBulk) {
+      const records = await events.onFetch(group, logIndex(fromIndex), through, logIndex(erasureIndex));
+      return await stream.send({ ...nothing, records: records.map(({ bytes }) => bytes) });
+    }
+    for await (const part of events.onCopy({ group, after: logIndex(fromIndex - 1), through }))
+      await stream.send(
+        part.kind === 'blocks'
+          ? { ...nothing, blocks: { ...part, sizes: [...part.sizes] } }
+          : { ...nothing, checkpoint: part },
+      );
   }
 
   /**

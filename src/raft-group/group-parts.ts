@@ -6,6 +6,7 @@ import type { Campaigns } from './host/campaigns.js';
 import { Inbox } from './inbox.js';
 import { AppliedState } from './log/applied-state.js';
 import { CachedLog } from './log/cached-log.js';
+import type { LogCopying } from './log/log-copier.js';
 import type { CacheBudget } from './log/record-cache.js';
 import type { Clock, CommandTransport, GroupLog, GroupObserver, PeerTransport, Storage } from './ports.js';
 import { ReplicaIds } from './replica-ids.js';
@@ -34,6 +35,8 @@ export interface SharedOptions {
   readonly clocks: ClockReadings;
   readonly deadlines: Deadlines;
   readonly campaigns: Campaigns;
+  /** If absent, replicas catch up through appends alone. */
+  readonly copying?: LogCopying | undefined;
   readonly random: Random;
   /** Called once with a Raft group's first fatal error. The node must then stop. */
   readonly onFatal: (error: unknown) => void;

@@ -29,6 +29,68 @@ export interface PersistRequest {
   readonly cutThrough?: LogIndex;
   /** The checkpoint that {@link GroupLog.checkpointDue} requested. */
   readonly checkpoint?: IndexedState;
+  /** Appends a finished copy, whose records count as committed. Nothing else may have been appended since it began. */
+  readonly copy?: LogCopy;
+}
+
+/** Consecutive records in the form in which storage keeps them. */
+export interface LogBlocks {
+  readonly kind: 'blocks';
+  readonly data: Uint8Array;
+  /** The size of each block in `data`. */
+  readonly sizes: readonly number[];
+  readonly endsSegment: boolean;
+}
+
+/** A piece of an encoded checkpoint. */
+export interface CheckpointPart extends Pick<RoundEnd, 'isLast'> {
+  readonly kind: 'checkpoint';
+  readonly data: Uint8Array;
+  /** The SHA-256 of all pieces in the last one, and otherwise empty. */
+  readonly digest: string;
+}
+
+/** One message of a round, in which a replica copies records and then the checkpoint after them. */
+export type LogPart = LogBlocks | CheckpointPart;
+
+export interface RoundRequest {
+  readonly group: GroupId;
+  readonly after: LogIndex;
+  /** The round may end earlier. */
+  readonly through: LogIndex;
+}
+
+export interface RoundEnd {
+  readonly checkpoint: Checkpoint;
+  /** Whether the sender has no later checkpoint in the requested range. */
+  readonly isLast: boolean;
+}
+
+/** How a stored log sends and receives committed records in bulk. */
+export interface LogCopies {
+  /** Chooses the stored checkpoint at which a round ends, if there is any in this range. */
+  roundEnd(after: LogIndex, through: LogIndex): Promise<RoundEnd | undefined>;
+  /** Reads from `from` to `last`, which is at most `to`. Rejects like `GroupLog.read`. */
+  readBlocks(from: LogIndex, to: LogIndex): Promise<{ readonly blocks: LogBlocks; readonly last: LogIndex }>;
+  /** Starts to stage the records after the durable log. The previous copy must have been discarded. */
+  begin(): LogCopy;
+}
+
+/** Records from a peer that are staged beside the log, until {@link PersistRequest.copy} appends them. */
+export interface LogCopy {
+  readonly tail: LogTail;
+  /** The terms, configurations and total size of the records, once the copy is finished. */
+  readonly termStarts: readonly TermStart[];
+  readonly memberships: readonly IndexedMembership[];
+  readonly bytes: number;
+  /** Stays false after the write if a purge or retention has interfered. The copy must then be repeated. */
+  readonly isInstalled: boolean;
+  /** Rejects with DATA_LOSS unless the records are intact and continue the log. */
+  add(blocks: LogBlocks): Promise<void>;
+  /** Makes the staged records durable. Rejects with DATA_LOSS unless they end at the checkpoint. */
+  finish(checkpoint: Checkpoint): Promise<void>;
+  /** Deletes what has not been installed. Must be called in any case. */
+  discard(): Promise<void>;
 }
 
 /** The encoded state machine after applying the record at `index`. */
@@ -70,6 +132,8 @@ export interface RecoveredGroup {
 /** The log of one Raft group, for reading. Writing is node-wide: {@link Storage.persist}. */
 export interface GroupLog {
   readonly recovered: RecoveredGroup;
+  /** If absent, the replica catches up through appends alone. */
+  readonly copies?: LogCopies;
   /**
    * Reads and verifies the persisted records from `from` to `to` inclusive that fit in `maxBytes`, but at least one.
    * Throws DATA_LOSS on corruption, and POSITION_REMOVED if `from` is before the start of the log.
@@ -231,6 +295,13 @@ export interface GroupsTransport extends PeerTransport {
   sendClock(to: ActorId, message: ClockMessage): void;
   /** Sends a node heartbeat, if the link is open. */
   heartbeat(to: ActorId): void;
+  /** Fetches one round of a copy, and waits for `take` before each further part. Rejects if it fails or on `signal`. */
+  copyLog?(
+    from: ActorId,
+    request: RoundRequest,
+    take: (part: LogPart) => Promise<void>,
+    signal: AbortSignal,
+  ): Promise<void>;
 }
 
 /**
@@ -253,6 +324,8 @@ export interface GroupsEvents {
    * known to be committed, or if this replica has not applied `erasureIndex`, the member's last erasure.
    */
   onFetch(group: GroupId, from: LogIndex, to: LogIndex, erasureIndex?: LogIndex): Promise<LogRecord[]>;
+  /** Serves one round of a copy. Yields nothing if this node lacks the first record, or a checkpoint in the range. */
+  onCopy(request: RoundRequest): AsyncIterable<LogPart>;
 }
 
 /** Fetches records from other nodes to repair the local copy. */
@@ -304,6 +377,12 @@ export interface GroupObserver {
    * fails an assertion, as the simulator requires.
    */
   diverged?(divergence: Divergence): void;
+  /** Blocks of this size are about to be staged for a copy. */
+  copying?(bytes: number): void;
+  /** Records of this total size were copied from a peer, and the log now ends at `tail`. */
+  copied?(from: ActorId, tail: LogTail, bytes: number): void;
+  /** A copy from this peer failed. Another peer or appends take over. */
+  copyFailed?(from: ActorId, error: FlotillaError): void;
   /** Log compaction failed and will be retried. */
   cutFailed?(error: FlotillaError): void;
   /**

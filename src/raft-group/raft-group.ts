@@ -15,10 +15,12 @@ import { type GroupOptions, type GroupParts, partsOf } from './group-parts.js';
 import type { AppliedState } from './log/applied-state.js';
 import { EarlyBlanks } from './log/early-blanks.js';
 import { LogCompactor } from './log/log-compactor.js';
+import { LogCopier } from './log/log-copier.js';
+import { partsOfRound } from './log/log-parts.js';
 import { Replicator } from './log/replicator.js';
 import { SnapshotTransfers } from './log/snapshot-transfers.js';
 import { Members } from './members.js';
-import type { CurrentRedaction, Divergence, LinkState } from './ports.js';
+import type { CurrentRedaction, Divergence, LinkState, LogPart } from './ports.js';
 import { AdmissionQueue } from './requests/admission-queue.js';
 import { noLeader, nothingProposed, notLeader } from './requests/proposals.js';
 import { DISK_SHORTAGES, diskNearlyFull, Proposer } from './requests/proposer.js';
@@ -71,6 +73,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
   private readonly proposer: Proposer<C, M>;
   private readonly snapshots: SnapshotTransfers;
   private readonly compactor: LogCompactor;
+  private readonly copier: LogCopier;
   private readonly earlyBlanks: EarlyBlanks;
   private readonly replicator: Replicator;
   private readonly deadline: Deadline;
@@ -101,6 +104,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.proposer = new Proposer(parts, new AdmissionQueue(parts));
     this.snapshots = new SnapshotTransfers(parts);
     this.compactor = new LogCompactor(parts);
+    this.copier = new LogCopier(parts);
     this.earlyBlanks = new EarlyBlanks(parts);
     this.replicator = new Replicator(parts, this.snapshots);
     const tick = (): boolean => inbox.post(() => core.tick(clock.nowMs(), parts.deadlines.awakeGroups));
@@ -179,6 +183,11 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
 
   get storedBytes(): number {
     return this.parts.stored.storedBytes;
+  }
+
+  /** Whether this replica is copying committed records from a peer, so that its log and state advance in jumps. */
+  get isCopyingLog(): boolean {
+    return this.copier.isActive;
   }
 
   get isQuiesced(): boolean {
@@ -292,6 +301,13 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     return this.parts.log.read(from, logIndex(Math.min(to, this.core.commitIndex)), maxBytes);
   }
 
+  /** See `GroupsEvents.onCopy`. The records may still hold erased events, like those of an append. */
+  serveCopy(after: LogIndex, through: LogIndex): AsyncIterable<LogPart> | undefined {
+    const { copies } = this.parts.stored;
+    if (copies === undefined || this.stopped || after < this.begin.index) return undefined;
+    return partsOfRound(copies, after, logIndex(Math.min(through, this.commitIndex)));
+  }
+
   /** Drops the cached records up to an applied index, after they were purged on disk. */
   evictThrough(index: LogIndex): void {
     this.parts.log.evictThrough(index);
@@ -377,10 +393,12 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     }
     inbox.post(() => {
       if (this.stopsIfDiverged(from, message)) return;
-      this.received = records;
       if (message.type === 'append') this.members.observeLeaderCommit(message.commitIndex);
+      if (this.copier.isActive && (message.type === 'append' || message.type === 'snapshot')) return;
+      this.received = records;
       const nowMs = clock.nowMs();
       core.step(from, message, nowMs);
+      if (message.type === 'append') this.copier.consider(message, records);
       if (!records.every(isRoutine)) core.expectCommits(nowMs);
     });
   }
@@ -489,6 +507,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     this.replicator.stop();
     this.proposer.stop();
     this.compactor.stop();
+    this.copier.stop();
     this.parts.readIndexes.stop();
     this.parts.committed.stop();
     this.parts.roles.wake();
@@ -519,6 +538,7 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     if (this.proposer.canForward)
       for (const { command, resolve, reject } of this.proposer.takeHeld()) this.forward(command).then(resolve, reject);
     this.compactor.cut();
+    this.copier.onTurn();
     this.members.onTurn();
     this.replicator.planCommitNotices(this.proposer.isBusy);
     this.notifyListeners(hasNewRole);

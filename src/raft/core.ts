@@ -11,7 +11,14 @@ import { diskShortage, type EventRejection, eventRejection, type SpaceNeed } fro
 import { contradictedIndex } from './divergence.js';
 import type { PersistStep } from './durability.js';
 import { hardStatePersisted, startPreVote } from './election.js';
-import { acknowledgeDurable, expectCommits, installSnapshot, isLeaderOverdue } from './follower.js';
+import {
+  acknowledgeDurable,
+  appendCommitted,
+  type CommittedEntries,
+  expectCommits,
+  installSnapshot,
+  isLeaderOverdue,
+} from './follower.js';
 import {
   type AppendPlan,
   advanceCommit,
@@ -89,6 +96,11 @@ export class RaftCore {
 
   get durableIndex(): LogIndex {
     return this.server.durability.durableIndex;
+  }
+
+  /** Whether the whole log, the term and the vote are durable. */
+  get isDurable(): boolean {
+    return this.durableIndex === this.lastIndex && this.server.durability.hardStateIsDurable;
   }
 
   /** The latest configuration in the log, committed or not. */
@@ -389,6 +401,12 @@ export class RaftCore {
    */
   installSnapshot(begin: TermStart, configuration: IndexedConfiguration): void {
     installSnapshot(this.server, begin, configuration);
+  }
+
+  /** See {@link appendCommitted}. */
+  appendCommitted(entries: CommittedEntries, nowMs: number): void {
+    this.observe(nowMs);
+    appendCommitted(this.server, entries);
   }
 
   /** Compacts the log up to `index`, which must be committed, durable and covered by a checkpoint. */

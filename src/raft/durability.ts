@@ -78,6 +78,13 @@ export class Durability {
     if (this.durableIndex > commitIndex) this.durableIndex = commitIndex;
   }
 
+  /** Records that the driver has appended durable entries to a durable log. */
+  extendedTo(index: LogIndex): void {
+    assert(this.durableIndex === this.handedOutIndex, 'entries were appended during a write');
+    this.durableIndex = index;
+    this.handedOutIndex = index;
+  }
+
   /**
    * Returns the next write, or undefined if there is nothing to write or a write is in progress. Changes that arrive
    * during a write are batched into the next one.
@@ -109,7 +116,8 @@ export class Durability {
     // A snapshot installed during the write supersedes all of its entries.
     if (this.snapshotIndex !== undefined) return;
     // Entries truncated during the write must not count as durable.
-    this.durableIndex = logIndex(Math.min(step.throughIndex, this.handedOutIndex));
+    const written = Math.min(step.throughIndex, this.handedOutIndex);
+    this.durableIndex = logIndex(Math.max(this.durableIndex, written));
   }
 
   /** Returns the message if it may be sent now. Otherwise holds it until {@link release}. */

@@ -99,6 +99,30 @@ export function installSnapshot(server: ServerState, begin: TermStart, configura
   server.matchedIndex = begin.index;
 }
 
+/** Committed entries that continue a log. */
+export interface CommittedEntries {
+  readonly termStarts: readonly TermStart[];
+  readonly configurations: readonly IndexedConfiguration[];
+  readonly lastIndex: LogIndex;
+}
+
+/**
+ * Appends entries that the driver has copied from any member and made durable. A leader of this or an earlier term must
+ * have reported them as committed, so they match the current leader's log.
+ */
+export function appendCommitted(server: ServerState, entries: CommittedEntries): void {
+  const { log } = server;
+  const { termStarts, configurations, lastIndex } = entries;
+  assert(server.role.name !== 'leader', 'a leader has all committed entries');
+  assert(server.commitIndex === log.lastIndex, 'committed entries must follow a committed log');
+  server.durability.extendedTo(lastIndex);
+  log.extend(termStarts, lastIndex);
+  for (const configuration of configurations) server.configurations.append(configuration);
+  server.commitIndex = lastIndex;
+  server.matchedIndex = lastIndex;
+  acknowledgeDurable(server);
+}
+
 /** Throws ROLLED_BACK if the heartbeat proves that this server has lost entries. It must not be used afterwards. */
 export function handleHeartbeat(server: ServerState, from: ActorId, message: Heartbeat): void {
   // The heartbeat may have been delayed, so a quiesced leader must be notified that this server has woken.

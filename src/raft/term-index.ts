@@ -75,6 +75,17 @@ export class TermIndex {
     this.last = index;
   }
 
+  /** Appends the entries up to `lastIndex`, among which these terms start. */
+  extend(starts: readonly TermStart[], lastIndex: LogIndex): void {
+    for (const start of starts) {
+      assert(start.index > this.last, `a term cannot start at ${start.index}, which is in the log`);
+      this.last = logIndex(start.index - 1);
+      this.append(start.index, start.term);
+    }
+    assert(lastIndex >= this.last, `the log already extends beyond ${lastIndex}`);
+    this.last = lastIndex;
+  }
+
   /** Removes all entries after `index`. */
   truncateAfter(index: LogIndex): void {
     assert(index >= this.beginIndex && index <= this.last, `can't truncate after ${index}`);

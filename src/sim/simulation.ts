@@ -35,7 +35,7 @@ const ORDERS = 0x0dde_75a1;
 const GROUPS = 0x67726f75;
 const LOSSES = 0x6c6f7373;
 const CHANNELS = 0x6368616e;
-const SNAPSHOT_SAVES = 0x736e6170;
+const SAVES = 0x736e6170;
 const STALE_FILES = 0x7374616c;
 const ERASURES = 0x65726173;
 const HOLDS = 0x401d;
@@ -51,6 +51,13 @@ const LATE_MS = 1500;
 export interface SimulationOptions {
   readonly seed: number;
   readonly bug?: PlantedBug | undefined;
+}
+
+/** In some runs, every replica that is behind tries to copy the log. Small segments let it find a checkpoint. */
+function logOptionsOf(seed: number, bug: PlantedBug | undefined, random: Random) {
+  const copiesLogs = bug === undefined ? seed % 5 < 2 : bug.concernsLogCopies === true;
+  if (copiesLogs) return { segmentBytes: Math.floor(512 * 2 ** (2 * random())), logCopyBacklogBytes: 1 };
+  return { segmentBytes: Math.floor(1024 * 2 ** (1 + 5 * random())) };
 }
 
 /** A simulated cluster with its clients, operators and faults. The seed determines the whole run. */
@@ -80,7 +87,7 @@ export class Simulation {
       random: this.random,
       founders,
       spares,
-      segmentBytes: Math.floor(1024 * 2 ** (1 + 5 * this.random())),
+      ...logOptionsOf(seed, bug, this.random),
       cacheBytes: Math.floor(512 * 2 ** (10 * this.random())),
       quiescence: this.quiescence,
       sparseHeartbeats: seed % 4 === 3,
@@ -126,8 +133,7 @@ export class Simulation {
       this.groupMembers.begin();
       new ChannelChanges(cluster, seededRandom(seed ^ CHANNELS)).begin();
     }
-    if (bug === undefined || bug.concernsErasure === true)
-      new SnapshotSaves(cluster, seededRandom(seed ^ SNAPSHOT_SAVES)).begin();
+    if (bug === undefined || bug.concernsErasure) new SnapshotSaves(cluster, seededRandom(seed ^ SAVES)).begin();
     cluster.clocks.begin();
   }
 

@@ -18,6 +18,7 @@ export function emptyStats() {
     memberChanges: 0,
     transfers: 0,
     ...noSavedMessages(),
+    ...noLogCopies(),
     /** Processes that stopped themselves after a failed fsync, a full disk or corruption found at run time. */
     failStops: 0,
     ...noCorruption(),
@@ -67,6 +68,15 @@ function noSavedMessages() {
     quiescedReads: 0,
     /** Acknowledgements of passive followers. */
     passiveAcknowledgements: 0,
+  };
+}
+
+function noLogCopies() {
+  return {
+    /** Rounds of a copy that replicas installed, the parts that they received, and the corrupt ones among them. */
+    logCopies: 0,
+    copiedParts: 0,
+    corruptParts: 0,
   };
 }
 

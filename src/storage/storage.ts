@@ -210,6 +210,9 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     return {
       ...this.settings,
       wakeWriter,
+      countWritten: (bytes) => {
+        this.writer.bytesWritten += bytes;
+      },
       contain,
       nodePurge,
       onFailure: (error) => contain(error) || this.fail(error),

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { Readable } from 'node:stream';
 import type { TestContext } from 'node:test';
 import {
   actorId,
@@ -163,6 +164,7 @@ export async function startNode(context: TestContext, options: TestNodeOptions):
         options.onForward ??
         (async () => ({ firstCounter: counter(1), actor: actorId(1), index: logIndex(1), term: term(1) })),
       onFetch: options.onFetch ?? (async () => []),
+      onCopy: () => Readable.from([]),
       onClock: options.onClock ?? (() => undefined),
       configuredNode: options.configuredNode ?? (() => undefined),
       onHeard: options.onHeard ?? (() => undefined),

@@ -47,6 +47,8 @@ const SHARES: Partial<Record<keyof SimulationStats, number>> = {
   finishedRetentions: 0.03,
   cuts: 0.6,
   snapshots: 0.25,
+  logCopies: 0.2,
+  corruptParts: 0.05,
   quiesced: 0.3,
   quiescedReads: 0.2,
   passiveAcknowledgements: 0.5,

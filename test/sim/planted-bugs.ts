@@ -13,6 +13,7 @@ import {
 } from './internals.js';
 import type { Planted } from './planted-bug.js';
 import { PLANTED_CONDITION_BUGS } from './planted-condition-bugs.js';
+import { PLANTED_COPY_BUGS } from './planted-copy-bugs.js';
 import { PLANTED_ERASURE_BUGS } from './planted-erasure-bugs.js';
 import { PLANTED_GROUP_BUGS } from './planted-group-bugs.js';
 import { PLANTED_PRODUCER_BUGS } from './planted-producer-bugs.js';
@@ -213,6 +214,7 @@ export const PLANTED_BUGS: Readonly<Record<string, Planted>> = {
     },
   },
   ...PLANTED_CONDITION_BUGS,
+  ...PLANTED_COPY_BUGS,
   ...PLANTED_ERASURE_BUGS,
   ...PLANTED_GROUP_BUGS,
   ...PLANTED_PRODUCER_BUGS,

@@ -159,6 +159,7 @@ const CASES: Record<string, [change: Change, afterKill: Outcome, afterStop?: Out
   'sealed database from before a truncation': [putBack(`${SEALED}/db`), 'unreadable'],
   'segment that a truncation deleted': [putBack('groups/2/segments/0000000002'), 'quarantined'],
   'segments-staged/': [copyTo('groups/1/segments', 'groups/1/segments-staged'), 'harmless'],
+  'segments-copied/': [copyTo('groups/1/segments', 'groups/1/segments-copied'), 'harmless'],
   'segments-rebuilt/': [copyTo('groups/1/segments', 'groups/1/segments-rebuilt'), 'harmless'],
   'segments-rebuilding/': [copyTo('groups/1/segments', 'groups/1/segments-rebuilding'), 'harmless'],
   'unfinished replica': [copyTo('groups/1', 'groups/1.new'), 'harmless'],

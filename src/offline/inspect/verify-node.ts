@@ -77,6 +77,8 @@ export async function verifyNode(
       for (const name of await nodeDisk.list(view.path))
         if (/^segments-rebuil(ding|t)$/.test(name))
           notes.push(`${join(view.path, name)} is left over from a repair; the next start removes or installs it`);
+        else if (name === 'segments-copied')
+          notes.push(`${join(view.path, name)} is left over; the next start removes it`);
     }
     if (identity?.clusterId !== undefined && groups.length === 0)
       damages.push({

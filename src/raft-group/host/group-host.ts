@@ -3,9 +3,10 @@ import type { ClockMessage, LogRecord } from '../../codecs/index.js';
 import type { DiskPressure, Message } from '../../raft/index.js';
 import type { Command, StateMachine } from '../../state-machines/index.js';
 import type { MachineOptions, OwnOptions, SharedOptions } from '../group-parts.js';
+import type { LogCopying } from '../log/log-copier.js';
 import { CacheBudget } from '../log/record-cache.js';
 import type { Members } from '../members.js';
-import type { GroupsEvents, GroupsTransport, LinkState, Logger } from '../ports.js';
+import type { GroupsEvents, GroupsTransport, LinkState, Logger, LogPart, RoundRequest } from '../ports.js';
 import { RaftGroup } from '../raft-group.js';
 import { ClockMonitor } from '../time/clock-monitor.js';
 import { Deadlines } from '../time/deadlines.js';
@@ -14,12 +15,14 @@ import { Campaigns } from './campaigns.js';
 import { NodeHeartbeats } from './node-heartbeats.js';
 
 export interface GroupHostOptions
-  extends Omit<SharedOptions, 'cache' | 'campaigns' | 'clocks' | 'deadlines' | 'transport'> {
+  extends Omit<SharedOptions, 'cache' | 'campaigns' | 'clocks' | 'copying' | 'deadlines' | 'transport'> {
   /** The memory limit for the cached log tails of all Raft groups together. */
   readonly cacheBytes: number;
   readonly transport: GroupsTransport;
   /** Default: {@link CLOCK_CHECKS}. */
   readonly clockChecks?: ClockChecks;
+  /** Default: `LIMITS.logCopyBacklogBytes`. */
+  readonly logCopyBacklogBytes?: number | undefined;
   /** Receives warnings about clock skew. If absent, they are not logged. */
   readonly logger?: Logger;
   /** Called for each message to a Raft group that is not on this node. The message is dropped. */
@@ -31,7 +34,7 @@ export type HostedGroup = Pick<
   RaftGroup<never, StateMachine>,
   | ('id' | 'begin' | 'commitIndex' | 'tail' | 'time' | 'isQuiesced' | 'watchedPeers' | 'role' | 'term' | 'leader')
   | ('membership' | 'start' | 'stop' | 'close' | 'onMessage' | 'onLink' | 'onPresence' | 'onClocks' | 'onDiskPressure')
-  | ('roleChanged' | 'transferLeadership' | 'leave' | 'read' | 'self' | 'divergence')
+  | ('roleChanged' | 'transferLeadership' | 'leave' | 'read' | 'self' | 'divergence' | 'serveCopy')
 > & {
   readonly members: Pick<Members, 'committed' | 'configuredNode' | 'isAdmitted'>;
   readonly state: { readonly appliedIndex: LogIndex };
@@ -53,6 +56,7 @@ export class GroupHost implements GroupsEvents {
   private readonly clockWatch: ClockMonitor;
   private readonly groups = new Map<GroupId, HostedGroup>();
   private readonly links = new Map<ActorId, LinkState>();
+  private readonly copying: LogCopying | undefined;
   private diskPressure: DiskPressure;
   private started = false;
 
@@ -61,6 +65,12 @@ export class GroupHost implements GroupsEvents {
     this.options = options;
     this.diskPressure = options.diskPressure ?? 'ok';
     this.cache = new CacheBudget(options.cacheBytes - Math.min(LIMITS.uncollectedBytes, (options.cacheBytes * 3) / 4));
+    this.copying = transport.copyLog && {
+      backlogBytes: options.logCopyBacklogBytes ?? LIMITS.logCopyBacklogBytes,
+      running: new Set(),
+      peers: () => [...this.links].flatMap(([peer, state]) => (state === 'open' ? [peer] : [])),
+      fetch: transport.copyLog.bind(transport),
+    };
     this.deadlines = new Deadlines(clock, settings.heartbeatIntervalMs / 2);
     this.nodeHeartbeats = new NodeHeartbeats({
       clock,
@@ -103,8 +113,8 @@ export class GroupHost implements GroupsEvents {
    * called.
    */
   add<C extends Command, M extends StateMachine>(own: OwnOptions, machine: MachineOptions<C, M>): RaftGroup<C, M> {
-    const { clocks, deadlines, campaigns, cache, diskPressure } = this;
-    const node = { ...this.options, clocks, deadlines, campaigns, cache, diskPressure };
+    const { clocks, deadlines, campaigns, cache, copying, diskPressure } = this;
+    const node = { ...this.options, clocks, deadlines, campaigns, cache, copying, diskPressure };
     const group = new RaftGroup<C, M>({ ...own, ...machine, node });
     this.groups.set(group.id, group);
     if (this.started) this.begin(group);
@@ -179,6 +189,10 @@ export class GroupHost implements GroupsEvents {
     if (from <= group.begin.index || from > group.commitIndex) return [];
     if (group.state.appliedIndex < erasureIndex) return [];
     return await group.read(from, to, LIMITS.appendMessageBytes);
+  }
+
+  async *onCopy({ group, after, through }: RoundRequest): AsyncIterable<LogPart> {
+    yield* this.groups.get(group)?.serveCopy(after, through) ?? [];
   }
 
   onLink(peer: ActorId, state: LinkState): void {

@@ -99,7 +99,7 @@ export class AppliedState<M extends StateMachine> {
     );
   }
 
-  /** Installs the state of a snapshot that has replaced the log. */
+  /** Installs the state of a snapshot that has replaced the log, or of a copy that has extended it. */
   replaceWith(machine: M): void {
     this.machine = machine;
     this.appliedIndex = machine.appliedIndex;

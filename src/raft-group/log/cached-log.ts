@@ -70,6 +70,12 @@ export class CachedLog {
     this.observer.replaced?.(tail);
   }
 
+  /** Continues after records that storage has appended directly. */
+  skipTo(tail: LogTail): void {
+    this.cache.clear(logIndex(tail.index + 1));
+    this.tail = tail;
+  }
+
   private append(record: LogRecord): void {
     this.cache.append(record);
     this.tail = tailAfter(record);

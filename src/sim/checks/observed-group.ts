@@ -86,10 +86,12 @@ export class ObservedGroup {
     for (const invariant of invariants) invariant.stepped?.(replica, this.replicas);
     stats.truncations += replica.truncations;
     stats.snapshots += replica.snapshots;
+    stats.logCopies += replica.copies;
     if (group.isQuiesced && !replica.isQuiesced) stats.quiesced++;
     if (group.begin.index > replica.beginIndex) stats.cuts++;
     replica.truncations = 0;
     replica.snapshots = 0;
+    replica.copies = 0;
     replica.isQuiesced = group.isQuiesced;
     replica.beginIndex = group.begin.index;
     replica.changedFrom = Number.POSITIVE_INFINITY;

@@ -38,9 +38,10 @@ export class ObservedReplica {
   changedFrom = Number.POSITIVE_INFINITY;
   /** The Raft configuration before the last step. */
   configurationBefore: Configuration = { voters: [], outgoing: [], learners: [] };
-  /** The number of log truncations and installed snapshots in the last step. */
+  /** The number of log truncations and installed snapshots and copies in the last step. */
   truncations = 0;
   snapshots = 0;
+  copies = 0;
   /** The start of the log and the quiescence flag after the previous step. */
   beginIndex = 0;
   isQuiesced = false;
@@ -71,6 +72,7 @@ export class ObservedReplica {
     return {
       appended: (record) => this.appended(record),
       replaced: (before) => this.replaced(before),
+      copied: (_, tail) => this.copied(tail),
       roleChanged: ignored,
       campaigned: ignored,
       persisted: ignored,
@@ -113,18 +115,26 @@ export class ObservedReplica {
     this.snapshots++;
   }
 
+  private copied(tail: LogTail): void {
+    const history = this.historyOf(tail);
+    this.changedFrom = Math.min(this.changedFrom, 1 + sharedBy(this.records, history));
+    this.records = history;
+    this.copies++;
+  }
+
   requested(requests: readonly PersistRequest[]): void {
     this.writing.push(...requests.filter(({ group }) => group === this.id));
   }
 
   persisted(requests: readonly PersistRequest[]): void {
     this.writing = this.writing.filter((request) => !requests.includes(request));
-    for (const { group, snapshot, truncateAfter, records, hardState } of requests) {
+    for (const { group, snapshot, truncateAfter, records, hardState, copy } of requests) {
       if (group !== this.id) continue;
       if (hardState !== undefined) this.storedHardState = hardState;
       if (snapshot !== undefined) this.stored = this.historyOf(snapshot.before);
       if (truncateAfter !== undefined) this.stored.length = Math.min(this.stored.length, truncateAfter);
       for (const record of records) this.stored.push(record);
+      if (copy?.isInstalled === true) this.stored = this.historyOf(copy.tail);
     }
   }
 

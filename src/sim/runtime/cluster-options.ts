@@ -20,6 +20,8 @@ export interface PlantedBug {
   readonly concernsStaleFiles?: true;
   /** Enables erasures in every run. */
   readonly concernsErasure?: true;
+  /** Makes replicas copy logs from their peers in every run. */
+  readonly concernsLogCopies?: true;
   /** Called before a node opens its storage. */
   readonly opening?: (options: StorageOptions) => Promise<StorageOptions>;
   /** Called after a stream is constructed and before it starts. */
@@ -47,6 +49,8 @@ export interface SimulatedClusterOptions {
   readonly passiveAfterMs?: number | undefined;
   /** Whether all small appends go through the journal. Two Raft groups would not use it otherwise. */
   readonly usesJournal?: boolean;
+  /** Default: more than any simulated log holds. */
+  readonly logCopyBacklogBytes?: number | undefined;
   readonly stats: SimulationStats;
   readonly bug: PlantedBug | undefined;
 }

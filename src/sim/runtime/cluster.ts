@@ -12,6 +12,7 @@ import {
 import { CLUSTER_GROUP, ClusterReplicaLost, missingGroups, NO_MEMBERS } from '../../cluster/index.js';
 import type { LogRecord, Membership } from '../../codecs/index.js';
 import type { Settings } from '../../raft/index.js';
+import type { LogPart } from '../../raft-group/index.js';
 import { ClusterMachine, type ClusterState } from '../../state-machines/cluster/index.js';
 import { decodeLogBegin } from '../../state-machines/stream/index.js';
 import type { QuarantinePolicy } from '../../storage/index.js';
@@ -41,6 +42,7 @@ export const SETTINGS: Settings = {
   replicationWindow: { bytes: 4000, messages: 6 },
 };
 const RETENTION_CHECK_MS = 40;
+const CORRUPT_PART_SHARE = 0.03;
 
 /** The simulated hosts, their processes and the network between them, all driven by one event queue. */
 export class SimulatedCluster {
@@ -190,6 +192,8 @@ export class SimulatedCluster {
         send: (envelope) => this.send(envelope, process),
         sendClockMessage: (to, message) => this.clocks.carry(() => this.links.sendClockMessage(actor, to, message)),
         forward: (to, batch) => this.links.forward(process, to, batch),
+        copyLog: (to, request, take, signal) =>
+          this.links.copyLog(process, to, request, (part) => take(this.inTransit(part)), signal),
       },
       onUnknownGroup: (group) => assert(false, `message for unknown Raft group ${group}`),
       // Defer the failure, because the same write may have committed records of the stream, which the checks must see
@@ -239,6 +243,17 @@ export class SimulatedCluster {
     const packet = isOfStream ? (bug?.sending?.(stream, envelope) ?? envelope) : envelope;
     this.observed(packet.group).sent(packet, process.clock.nowMs());
     return this.links.send(packet);
+  }
+
+  /** Flips a bit in some parts of a copy, which no other checksum protects on their way from the peer's disk. */
+  private inTransit(part: LogPart): LogPart {
+    this.stats.copiedParts++;
+    if (this.calm || this.random() >= CORRUPT_PART_SHARE) return part;
+    const data = Uint8Array.from(part.data);
+    const at = Math.floor(this.random() * data.byteLength);
+    data[at] = (data[at] ?? 0) ^ 1;
+    this.stats.corruptParts++;
+    return { ...part, data };
   }
 
   private received(envelope: NodeMessage, { clock, stream }: Process): void {

@@ -1,9 +1,11 @@
 import { type ActorId, FlotillaError } from '../../base/index.js';
 import type { ClockMessage } from '../../codecs/index.js';
-import type { LinkState, RecordSource } from '../../raft-group/index.js';
+import type { GroupsTransport, LinkState, LogPart, RecordSource } from '../../raft-group/index.js';
 import type { Proposed } from '../../state-machines/index.js';
 import type { ForwardedBatch, Host, NodeMessage, Process, ProcessScheduler } from './process.js';
 import type { EventQueue } from './time.js';
+
+type CopyLog = NonNullable<GroupsTransport['copyLog']>;
 
 /** Decides the loss, delay and duplication of messages in transit. */
 export interface Network {
@@ -105,6 +107,21 @@ export class Links {
       return [];
     };
     return { isAlone: false, fetch };
+  }
+
+  /** Fetches one round of a copy. Each part is a round trip, so a fault can end the round between any two. */
+  async copyLog(from: Process, ...[to, request, take, signal]: Parameters<CopyLog>): Promise<void> {
+    let sender: { readonly process: Process; readonly parts: AsyncIterator<LogPart> } | undefined;
+    while (!signal.aborted) {
+      const next = await this.call(from, to, (process) => {
+        const parts = sender?.parts ?? process.groups?.onCopy(request)[Symbol.asyncIterator]();
+        sender ??= parts && { process, parts };
+        return sender?.process === process ? parts?.next() : undefined;
+      });
+      if (next.done === true) return;
+      await take(next.value);
+    }
+    throw new FlotillaError('CANCELLED', 'the copy was cancelled');
   }
 
   /** Simulates an RPC. `ask` runs on the peer, and returns undefined if the peer has not started yet. */

@@ -115,13 +115,16 @@ export interface ProcessLinks {
   send(envelope: NodeMessage): boolean;
   sendClockMessage(to: ActorId, message: ClockMessage): void;
   forward(to: ActorId, batch: ForwardedBatch): Promise<Proposed>;
+  /** Omitted if replicas catch up through appends alone. */
+  readonly copyLog?: NodeTransport['copyLog'];
   /** Omitted if every node has every stream. */
   readonly confirmsRemoval?: ReconcilingLinks['confirmsRemoval'];
 }
 
 type ReconcilingLinks = Parameters<Replication['reconcile']>[0]['links'];
 
-export interface ProcessOptions extends Pick<ReplicationOptions, 'settings' | 'cacheBytes' | 'hosted'> {
+export interface ProcessOptions
+  extends Pick<ReplicationOptions, 'settings' | 'cacheBytes' | 'hosted' | 'logCopyBacklogBytes'> {
   readonly host: Host;
   readonly scheduler: ProcessScheduler;
   readonly clockOn: (schedule: Schedule) => Clock;
@@ -283,6 +286,7 @@ export class Process {
         if (openTo(to) !== undefined) return await links.forward(to, { group, batch });
         throw new FlotillaError('NO_LEADER', 'the link to the leader is down; the batch was not proposed');
       },
+      ...(links.copyLog && { copyLog: links.copyLog }),
       heartbeat: (to) => {
         const peer = openTo(to);
         if (peer !== undefined) links.send({ ...envelope(peer), message: undefined });

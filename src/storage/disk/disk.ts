@@ -76,6 +76,22 @@ export interface DatabaseReader {
   get(index: number): Promise<Uint8Array | undefined>;
   /** @internal Like `DiskDatabase.read`, but also stops before corruption. The values may share a buffer. */
   read?(from: number, to: number, maxBytes: number): Promise<Uint8Array[]>;
+  /** @internal Reads about `maxBytes` of intact blocks without decompressing them, if they hold only current values. */
+  readStored?(from: number, to: number, maxBytes: number): Promise<BlockRange | undefined>;
+}
+
+/** Adjacent blocks of a LevelDB table, as they are stored. */
+export interface StoredBlocks {
+  readonly data: Uint8Array;
+  /** The size of each block, including its trailer. */
+  readonly sizes: readonly number[];
+}
+
+/** The entries from a requested index to `last`. */
+export interface BlockRange {
+  readonly last: number;
+  /** Absent if the requested index is in the middle of a block, which ends at `last`. */
+  readonly blocks?: StoredBlocks;
 }
 
 export interface FileOptions {

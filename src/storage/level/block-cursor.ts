@@ -2,9 +2,9 @@ import { viewOf } from '../../base/index.js';
 import { FormatReader, lastIndexUpTo } from './format.js';
 
 /** A record's key is its index (8 bytes), the operation (1) and a sequence number (7). */
-const RECORD_KEY_BYTES = 16;
+export const RECORD_KEY_BYTES = 16;
 const OPERATION_AT = 8;
-const PUT = 1;
+export const PUT = 1;
 /** The longest key in these tables is the filter's name. V8 allocates arrays of up to this size cheaply. */
 const KEY_BYTES_MAX = 64;
 
@@ -52,6 +52,13 @@ export class BlockCursor {
   /** False for a deletion. Requires a record key. */
   get isPut(): boolean {
     return this.key[OPERATION_AT] === PUT;
+  }
+
+  /** The number of the write that stored the entry. Requires a record key. */
+  get sequence(): number {
+    let sequence = 0;
+    for (let at = RECORD_KEY_BYTES - 1; at > OPERATION_AT; at--) sequence = sequence * 256 + (this.key[at] ?? 0);
+    return sequence;
   }
 
   /** Greater for a newer version of the same record. Requires a record key. */

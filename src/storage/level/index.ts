@@ -5,3 +5,5 @@ export { liveTables } from './manifest.js';
 export { pathExists, withMirror, withOriginalPath } from './mirror.js';
 export { nodeDisk } from './node-disk.js';
 export { type DatabasePiece, piecesOfDatabase } from './raw-scan.js';
+export { blocksOf, openReceivedBlocks, type ReceivedBlock } from './table-blocks.js';
+export { type DatabaseWriter, databaseWriterFor } from './table-writer.js';

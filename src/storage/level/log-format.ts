@@ -25,6 +25,15 @@ const FULL = 1;
 const FIRST = 2;
 const LAST = 4;
 
+/** Encodes a log file with one record, which must fit in a block. */
+export function logFileOf(record: Uint8Array): Buffer {
+  const file = Buffer.concat([Buffer.alloc(HEADER_BYTES), record]);
+  file.writeUInt16LE(record.byteLength, 4);
+  file[6] = FULL;
+  file.writeUInt32LE(maskedChecksum(file.subarray(6)), 0);
+  return file;
+}
+
 /** Splits a log file into its records and verifies their checksums. */
 export function parseLogFile(file: Uint8Array): LogFile {
   const records: Uint8Array[] = [];

@@ -172,8 +172,8 @@ interface DataBlock extends Block {
   readonly to: number;
 }
 
-const FOOTER_BYTES = 48;
-const MAGIC = 0xdb4775248b80fb57n;
+export const FOOTER_BYTES = 48;
+export const MAGIC = 0xdb4775248b80fb57n;
 /** Each block is followed by its compression type (1 byte) and a checksum of both (4 bytes). */
 export const TRAILER_BYTES = 5;
 export const UNCOMPRESSED = 0;

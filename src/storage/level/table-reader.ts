@@ -1,11 +1,11 @@
 import { closeSync, open, read } from 'node:fs';
 import { promisify } from 'node:util';
 import { firstWhere } from '../../base/index.js';
-import { type DatabaseReader, logSizesIn, pooledReads } from '../disk/index.js';
+import { type BlockRange, type DatabaseReader, logSizesIn, pooledReads } from '../disk/index.js';
 import { openBlocks } from './adjacent-blocks.js';
 import { BlockCursor } from './block-cursor.js';
-import { type LiveTable, liveTables } from './manifest.js';
-import { dataBlocks, TableFile, TRAILER_BYTES } from './table-check.js';
+import { countLevelWrites, type LiveTable, liveTables } from './manifest.js';
+import { dataBlocks, hasValidChecksum, TableFile, TRAILER_BYTES } from './table-check.js';
 
 /** The data blocks of a table, which are adjacent and start at offset 0. A table is smaller than 4 GiB. */
 interface TableLayout {
@@ -37,17 +37,20 @@ export async function openTableReader(path: string): Promise<DatabaseReader | un
     const ends = new Uint32Array(blocks.map(({ offset, bytes }) => offset + bytes + TRAILER_BYTES));
     layouts.push({ table, lasts, ends });
   }
-  return new TableReader(layouts);
+  return new TableReader(path, layouts);
 }
 
 class TableReader implements DatabaseReader {
+  private readonly path: string;
   private readonly layouts: readonly TableLayout[];
+  private writes: Promise<number | undefined> | undefined;
   /** Reads that follow links between small records, as those of erasures do, often stay within one block. */
   private latest: { readonly layout: TableLayout; readonly at: number; readonly blocks: Buffer[] } | undefined;
   /** The ratio of stored to decompressed bytes in the last read. */
   private storedShare = 1;
 
-  constructor(layouts: readonly TableLayout[]) {
+  constructor(path: string, layouts: readonly TableLayout[]) {
+    this.path = path;
     this.layouts = layouts;
   }
 
@@ -64,6 +67,29 @@ class TableReader implements DatabaseReader {
     const isKept = latest?.layout === layout && latest.at === first && first === last;
     const blocks = isKept ? latest.blocks : await this.readBlocks(layout, first, last, READ_MARGIN * maxBytes);
     return valuesIn(blocks, from, to);
+  }
+
+  async readStored(from: number, to: number, maxBytes: number): Promise<BlockRange | undefined> {
+    this.writes ??= countLevelWrites(this.path);
+    // After more writes than keys, a block may also hold replaced and deleted values.
+    const keys = this.layouts.reduce((sum, { table }) => sum + table.last - table.first + 1, 0);
+    const layout = this.layouts.find(({ table }) => from <= table.last);
+    if ((await this.writes) !== keys || layout === undefined) return undefined;
+    const { table, lasts, ends } = layout;
+    const lastOf = (block: number): number => table.first + (lasts[block] ?? -1);
+    const first = firstWhere(lasts, (last) => table.first + last >= from);
+    if (lastOf(first - 1) + 1 !== from) return { last: Math.min(to, lastOf(first)) };
+    const start = ends[first - 1] ?? 0;
+    const sizes: number[] = [];
+    let bytes = 0;
+    for (let block = first; block < ends.length && bytes < maxBytes && lastOf(block) <= to; block++) {
+      const end = (ends[block] ?? 0) - start;
+      sizes.push(end - bytes);
+      bytes = end;
+    }
+    const data = await pooledReads.run(() => withTable(table, (file) => file.read(start, bytes)));
+    if (data === undefined || sizes.length === 0 || !areIntact(data, sizes)) return undefined;
+    return { last: lastOf(first + sizes.length - 1), blocks: { data, sizes } };
   }
 
   private async readBlocks(layout: TableLayout, first: number, last: number, maxBytes: number): Promise<Buffer[]> {
@@ -86,6 +112,14 @@ class TableReader implements DatabaseReader {
     if (sizes.length === 1 && plainBytes <= KEPT_BLOCK_BYTES) this.latest = { layout, at: first, blocks };
     return blocks;
   }
+}
+
+function areIntact(data: Buffer, sizes: readonly number[]): boolean {
+  let end = 0;
+  return sizes.every((size) => {
+    end += size;
+    return hasValidChecksum(data, end - size, size - TRAILER_BYTES);
+  });
 }
 
 const [openDescriptor, readDescriptor] = [promisify(open), promisify(read)];

@@ -1,6 +1,6 @@
 import { assert, type Counter, FlotillaError, type LogIndex, logIndex, type TimeBound } from '../../base/index.js';
 import { type Checkpoint, type LogPosition, type LogRecord, type LogTail, logPositionOf } from '../../codecs/index.js';
-import type { RecoveredGroup } from '../../raft-group/index.js';
+import type { LogCopies, LogCopy, RecoveredGroup } from '../../raft-group/index.js';
 import type { StreamLog } from '../../stream/index.js';
 import { type Pace, PooledHandle, TWO_SLOT_FILE_BYTES, type TwoSlotFile } from '../disk/index.js';
 import type { StoredIndexFolder } from '../index-files/index.js';
@@ -34,6 +34,11 @@ export class GroupStore implements StreamLog {
   readonly log: SegmentedLog;
   readonly indexFolder: StoredIndexFolder;
   readonly purge: LogPurge | undefined;
+  readonly copies: LogCopies = {
+    roundEnd: (after, through) => this.log.checkpoints.roundEnd(after, through),
+    readBlocks: (from, to) => this.log.readBlocks(from, to),
+    begin: () => this.log.beginCopy(),
+  };
   private committed: LogIndex;
   /** The index of the record just before the start of the log. */
   private begin: LogIndex;
@@ -141,7 +146,7 @@ export class GroupStore implements StreamLog {
    * 2. Write the hard state. A log with a later term than its hard state indicates corruption, whereas a term or vote
    *    ahead of the log is harmless.
    * 3. Write checkpoints of records that were committed before this write.
-   * 4. Install a snapshot, if any (see segment-swap.ts), and then write the records.
+   * 4. Install a snapshot, if any (see segment-swap.ts), and then write the records or a copy (see staged-copy.ts).
    * 5. Update the marker, before responding to callers.
    * 6. Write the new start of the log to the marker, and then delete the earlier segments.
    */
@@ -211,7 +216,7 @@ export class GroupStore implements StreamLog {
   }
 
   private async writeInOrder(write: GroupWrite): Promise<void> {
-    const { snapshot, truncateAfter, records, hardState, cutThrough, checkpoints } = write;
+    const { snapshot, truncateAfter, records, hardState, cutThrough, checkpoints, copy } = write;
     const truncated =
       truncateAfter !== undefined && truncateAfter < this.log.tail.index
         ? await this.lowerMarker(truncateAfter)
@@ -221,6 +226,7 @@ export class GroupStore implements StreamLog {
     if (snapshot !== undefined) await this.replaceLog(snapshot);
     if (truncated !== undefined || records.length > 0 || this.hasUnflushedRecords)
       await this.writeLog(truncated, records);
+    if (copy !== undefined) await this.installCopy(copy);
     if (cutThrough !== undefined && cutThrough > this.begin) await this.cut(cutThrough);
   }
 
@@ -286,6 +292,14 @@ export class GroupStore implements StreamLog {
     // and readers would otherwise see it as committed.
     this.committed = before.index;
     this.begin = before.index;
+  }
+
+  private async installCopy(copy: LogCopy): Promise<void> {
+    assert(copy.tail.term <= this.hardState.current.term, 'a copy has a later term than the hard state');
+    await this.log.adopt(copy);
+    if (!copy.isInstalled) return;
+    this.committed = copy.tail.index;
+    this.marker.update(this.markerAt(this.log.tail));
   }
 
   private async cut(through: LogIndex): Promise<void> {

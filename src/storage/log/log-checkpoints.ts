@@ -10,7 +10,7 @@ import {
   present,
 } from '../../base/index.js';
 import { type Checkpoint, sha256Hex } from '../../codecs/index.js';
-import type { GroupLog, IndexedState, StateMachine, StoredMachine } from '../../raft-group/index.js';
+import type { GroupLog, IndexedState, RoundEnd, StateMachine, StoredMachine } from '../../raft-group/index.js';
 import { type Pace, unlessCorrupt, unlessDataLoss } from '../disk/index.js';
 import { checkpointPath, originOf, type Segment } from '../segment/index.js';
 import { CheckpointFiles } from './checkpoint-files.js';
@@ -224,6 +224,24 @@ export class LogCheckpoints {
     });
   }
 
+  /** See `LogCopies.roundEnd`. The newest gets a separate round, so that the replica also has the one before. */
+  async roundEnd(after: LogIndex, through: LogIndex): Promise<RoundEnd | undefined> {
+    const { segments, settings } = this.parts;
+    const limit = Math.min(through, this.through);
+    const stored: { segment: Segment; isFar: boolean }[] = [];
+    let bytes = 0;
+    for (const segment of segments.all.filter(({ before }) => before.index > after && before.index <= limit)) {
+      if (stored.at(-2)?.isFar === true) break;
+      bytes += segment.bytes;
+      if ((await this.files.isExpected(segment)) && this.files.bytesOf(segment) > 0)
+        stored.push({ segment, isFar: bytes >= LIMITS.logCopyRoundSegments * settings.segmentBytes });
+    }
+    const { segment } = stored.at(-2) ?? stored[0] ?? {};
+    if (segment === undefined) return undefined;
+    const checkpoint = { ...originOf(segment.header), state: await this.files.read(segment) };
+    return { checkpoint, isLast: stored.length === 1 };
+  }
+
   /** Like {@link segmentStart}, and makes sure that the log can start there. */
   async prepareStart(index: LogIndex): Promise<LogIndex> {
     const { files } = this;
@@ -260,8 +278,9 @@ export class LogCheckpoints {
     // A rewrite may have merged the segment while its checkpoint was being encoded.
     if (segment?.before.index !== index) return;
     await this.files.write(segment, state);
-    this.through = index;
-    await this.files.thinNewest(index);
+    // A copy may have passed this checkpoint while it was being encoded.
+    this.through = logIndex(Math.max(this.through, index));
+    await this.files.thinNewest(this.through);
   }
 
   /** Deletes the checkpoints that the log can do without. */

@@ -13,6 +13,7 @@ import {
   segmentSequenceOf,
   writeCheckpoint,
 } from '../segment/index.js';
+import { COPIED, removeCopied } from './staged-copy.js';
 
 /*
  * A snapshot replaces the whole log in three steps, so that a crash at any point leaves either the old or the new log:
@@ -70,8 +71,8 @@ export async function swapSegments(segmentsPath: string, disk: Disk): Promise<vo
 }
 
 /**
- * Completes or rolls back a swap that a crash interrupted. `beginIndex` is the start of the log according to the
- * marker.
+ * Completes or rolls back a swap that a crash interrupted, and deletes an unfinished copy. `beginIndex` is the start of
+ * the log according to the marker.
  */
 export async function recoverSwap(
   segmentsPath: string,
@@ -82,6 +83,7 @@ export async function recoverSwap(
   const parent = dirname(segmentsPath);
   const names = await disk.list(parent);
   for (const name of names.filter(isRemoved)) await disk.remove(join(parent, name));
+  if (names.includes(COPIED)) await removeCopied(segmentsPath, disk);
   if (!names.includes('segments-staged')) return;
   const staged = stagedPath(segmentsPath);
   if (await isStagedLogCurrent(segmentsPath, group, beginIndex, disk)) {

@@ -4,6 +4,8 @@ import {
   type Counter,
   FlotillaError,
   type GroupId,
+  ignoreFailure,
+  LIMITS,
   type LogIndex,
   logIndex,
   present,
@@ -20,7 +22,9 @@ import {
   tailAfter,
 } from '../../codecs/index.js';
 import { IndexedHistory } from '../../raft/index.js';
+import type { LogBlocks, LogCopy } from '../../raft-group/index.js';
 import { removeDirectories } from '../disk/index.js';
+import { blocksOf } from '../level/index.js';
 import {
   CorruptSegmentError,
   type DatabaseSettings,
@@ -39,6 +43,7 @@ import { LogScrub } from './log-scrub.js';
 import { type LogParts, positionRemovedError, RemovalBarrier, SegmentList } from './segment-list.js';
 import { SegmentRepairs } from './segment-repairs.js';
 import { stageSegments, swapSegments } from './segment-swap.js';
+import { StagedCopy } from './staged-copy.js';
 
 /**
  * A Raft group's log, stored as a sequence of contiguous segments. Writes must be serialized, and reads may run
@@ -59,6 +64,7 @@ export class SegmentedLog {
    * records in memory until it is flushed.
    */
   private flushing: Promise<void> = Promise.resolve();
+  private copy: StagedCopy | undefined;
   private readonly removals = new RemovalBarrier();
   /** The background deletion of segments before the start of the log. */
   private dropping: Promise<void> = Promise.resolve();
@@ -218,21 +224,24 @@ export class SegmentedLog {
     const { bytes, awaitsSeal, before, tail } = this.segments.newest;
     const isEarly = awaitsSeal && tail.index > before.index;
     const segmentBytes = staggeredSegmentBytes(this.settings.segmentBytes, this.identity.group);
-    if ((isEarly || bytes >= segmentBytes / 2) && this.prepared === undefined) this.prepare();
+    if ((isEarly || bytes >= segmentBytes / 2) && this.prepared === undefined) void this.prepare();
     if (bytes < segmentBytes && !isEarly) return;
-    const prepared = await present(this.prepared, 'the next segment was not prepared');
+    await this.roll();
+  }
+
+  /** Seals the open segment, and starts the next one after it, or after the segments of a copy. */
+  private async roll(copy?: StagedCopy): Promise<void> {
+    await this.prepared;
     await this.flushing;
     const full = this.segments.newest;
     await full.seal();
-    const latest = this.memberships.latest;
-    const next = await Segment.begin(prepared, {
-      ...this.identity,
-      before: full.tail,
-      membership: latest.membership,
-      membershipIndex: latest.index,
-    });
+    const copied = copy === undefined ? [] : await this.moveIn(copy);
+    const { membership, index: membershipIndex } = this.memberships.latest;
+    const header = { ...this.identity, before: (copied.at(-1) ?? full).tail, membership, membershipIndex };
+    const next = await Segment.begin(await (this.prepared ?? this.prepare()), header);
     this.prepared = undefined;
-    this.segments.push(next);
+    for (const segment of [...copied, next]) this.segments.push(segment);
+    const isEarly = full.awaitsSeal;
     full.awaitsSeal = false;
     // Do not flush a segment that was sealed early because of corruption. A flush could make LevelDB read corrupt
     // blocks, or drop the only intact copy from its memory.
@@ -240,6 +249,54 @@ export class SegmentedLog {
     this.flushing = full.settle().catch((error: unknown) => {
       // Ignore the failure if the segment was removed or replaced in the meantime.
       if (!full.isRetired) this.settings.onFailure(error);
+    });
+  }
+
+  private async moveIn(copy: StagedCopy): Promise<readonly Segment[]> {
+    await copy.moveIntoLog();
+    const { index } = this.tail;
+    for (const membership of copy.memberships) if (membership.index > index) this.memberships.append(membership);
+    return copy.segments;
+  }
+
+  /** See `LogCopies.begin`. */
+  beginCopy(): StagedCopy {
+    if (this.repairs.isClosed) throw new FlotillaError('SHUTTING_DOWN', 'the storage is closed');
+    const { identity, tail } = this;
+    const nextSequence = (): number => ++this.sequence;
+    this.copy = new StagedCopy(this.parts, { identity, tail, membership: this.memberships.latest, nextSequence });
+    return this.copy;
+  }
+
+  /** Steps 2 to 4 in staged-copy.ts, without the marker. Does nothing if the log has started a later segment since. */
+  async adopt(staged: LogCopy): Promise<void> {
+    const { copy, segments, settings } = this;
+    assert(copy === staged, 'only the latest copy can be installed');
+    const [first] = copy.segments;
+    if (first !== undefined && first.header.sequence < segments.newest.header.sequence) return;
+    // Only the last segment may lack a header.
+    const prepared = await this.prepared;
+    this.prepared = undefined;
+    await prepared?.database.retire();
+    if (prepared !== undefined) await removeDirectories(settings.disk, prepared.directory);
+    await this.append(copy.head);
+    await this.roll(copy);
+    await this.checkpoints.add({ index: copy.tail.index, state: copy.checkpoint.state });
+    copy.isInstalled = true;
+  }
+
+  /** See `LogCopies.readBlocks`. Records that cannot be sent as they are stored are verified and packed. */
+  readBlocks(from: LogIndex, to: LogIndex): Promise<{ blocks: LogBlocks; last: LogIndex }> {
+    return this.withRepair(async () => {
+      this.requireHeld(from);
+      const segment = this.segments.containing(from);
+      const end = logIndex(Math.min(to, segment.tail.index));
+      const maxBytes = Math.min(LIMITS.logCopyPartBytes, this.settings.segmentBytes / 4);
+      const stored = await segment.database.peek((reader) => reader.readStored?.(from, end, maxBytes));
+      const records = stored?.blocks ? [] : await segment.read(from, logIndex(stored?.last ?? end), maxBytes);
+      const last = logIndex(records.at(-1)?.index ?? stored?.last ?? end);
+      const blocks = stored?.blocks ?? blocksOf(records);
+      return { blocks: { kind: 'blocks', ...blocks, endsSegment: last === segment.tail.index }, last };
     });
   }
 
@@ -318,6 +375,8 @@ export class SegmentedLog {
 
   async close(): Promise<void> {
     await this.repairs.close();
+    // Startup deletes what this leaves behind.
+    await this.copy?.discard().catch(ignoreFailure);
     // A failure to prepare the segment has already been reported.
     const prepared = await this.prepared?.catch(() => undefined);
     await this.flushing;
@@ -337,10 +396,11 @@ export class SegmentedLog {
     }
   }
 
-  private prepare(): void {
+  private prepare(): Promise<PreparedSegment> {
     this.sequence++;
     this.prepared = prepareSegment(this.path, this.sequence, this.settings);
     this.prepared.catch(this.settings.onFailure);
+    return this.prepared;
   }
 
   private requireHeld(index: LogIndex): void {

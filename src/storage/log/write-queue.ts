@@ -1,7 +1,7 @@
 import { BoundedQueue, type GroupId, LIMITS, type LogIndex } from '../../base/index.js';
 import type { Checkpoint, LogRecord } from '../../codecs/index.js';
 import type { HardState } from '../../raft/index.js';
-import type { IndexedState, PersistRequest } from '../../raft-group/index.js';
+import type { IndexedState, LogCopy, PersistRequest } from '../../raft-group/index.js';
 
 /** A queued `persist` call. */
 export interface PendingWrite {
@@ -53,6 +53,8 @@ export interface GroupWrite {
   cutThrough: LogIndex | undefined;
   /** Checkpoints of segments that existed before this write. */
   readonly checkpoints: IndexedState[];
+  /** A write with a copy changes the end of the log in no other way. */
+  copy?: LogCopy;
 }
 
 /**
@@ -84,7 +86,7 @@ function emptyWrite(): GroupWrite {
 
 function addTo(
   write: GroupWrite,
-  { snapshot, truncateAfter, records, hardState, cutThrough, checkpoint }: PersistRequest,
+  { snapshot, truncateAfter, records, hardState, cutThrough, checkpoint, copy }: PersistRequest,
 ): void {
   if (snapshot !== undefined) {
     Object.assign(write, { snapshot, truncateAfter: undefined, cutThrough: undefined });
@@ -101,4 +103,5 @@ function addTo(
   if (hardState !== undefined) write.hardState = hardState;
   if (cutThrough !== undefined) write.cutThrough = cutThrough;
   if (checkpoint !== undefined) write.checkpoints.push(checkpoint);
+  if (copy !== undefined) write.copy = copy;
 }

@@ -58,6 +58,8 @@ export interface DatabaseSettings {
   readonly thinsCheckpoints?: () => boolean;
   /** Quarantines the replica if `error` reports corruption. Returns whether it is being quarantined. */
   readonly contain?: (error: unknown) => boolean;
+  /** Adds to the node's count of written bytes, for records that do not pass through its writer. */
+  readonly countWritten?: (bytes: number) => void;
   /** Queues an empty write, after which the writer seals a full or corrupt segment. */
   readonly wakeWriter?: () => void;
   /** Stops the node. Opening a LevelDB writes to disk, so a failure to open one counts as a failed write. */
@@ -184,19 +186,19 @@ export class SegmentDatabase implements Buffering {
     }
   }
 
-  /** Reads values without opening a closed database. Returns none if the caller must {@link use} it instead. */
-  async peek(from: number, to: number, maxBytes: number): Promise<Uint8Array[]> {
+  /** Reads a closed database without opening it. Returns undefined if the caller must {@link use} it instead. */
+  async peek<Result>(read: (reader: DatabaseReader) => Promise<Result> | undefined): Promise<Result | undefined> {
     const { disk, tableReaders } = this.settings;
-    if (this.pinned || this.retired || this.handle.isOpen || disk.openReader === undefined) return [];
+    if (this.pinned || this.retired || this.handle.isOpen || disk.openReader === undefined) return undefined;
     this.reader ??= disk.openReader(this.path);
     const { reader } = this;
     tableReaders.used(this.cachedReader);
     // Opening the database will hit the same failure and report it properly.
-    const peeking = reader.then((opened) => opened?.read?.(from, to, maxBytes)).catch(ignoreFailure);
+    const peeking = reader.then((opened) => opened && read(opened)).catch(ignoreFailure);
     this.peeks.add(peeking);
-    const values = await peeking;
+    const result = await peeking;
     this.peeks.delete(peeking);
-    return values ?? [];
+    return result;
   }
 
   /** Makes the next read of a sealed segment verify its files again, unless a reader is using it right now. */

@@ -358,8 +358,8 @@ export class Segment {
     const firstHeld = this.held[0]?.index ?? Number.POSITIVE_INFINITY;
     if (from >= firstHeld) return this.held.slice(from - firstHeld, to - firstHeld + 1).map(({ bytes }) => bytes);
     // Do not await anything before using an open database, so that a removal waits for this read.
-    const peeked = this.database.isOpen ? [] : await this.database.peek(from, to, maxBytes);
-    if (peeked.length > 0) return peeked;
+    const peeked = this.database.isOpen ? [] : await this.database.peek((reader) => reader.read?.(from, to, maxBytes));
+    if (peeked !== undefined && peeked.length > 0) return peeked;
     const readTo = (last: LogIndex): Promise<Uint8Array[]> =>
       this.guard(() => this.database.use((database) => database.read(from, last, maxBytes)));
     const values = await readTo(logIndex(Math.min(to, firstHeld - 1))).catch((error: unknown) => {

@@ -194,6 +194,7 @@ async function attack(findings: OutsiderKnowledge, peer: Peer, wanted: Member): 
         toIndex: pick(NUMBERS),
         proof: forgedProof(findings, handshake),
         erasureIndex: 0,
+        inBulk: false,
       });
       call.end();
     });

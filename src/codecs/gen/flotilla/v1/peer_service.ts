@@ -262,10 +262,25 @@ export interface FetchRecordsRequest {
   toIndex: number;
   proof: Proof | undefined;
   erasureIndex: number;
+  inBulk: boolean;
 }
 
 export interface FetchRecordsResponse {
   records: Uint8Array[];
+  blocks: LogBlocks | undefined;
+  checkpoint: CheckpointPart | undefined;
+}
+
+export interface LogBlocks {
+  data: Uint8Array;
+  sizes: number[];
+  endsSegment: boolean;
+}
+
+export interface CheckpointPart {
+  data: Uint8Array;
+  digest: string;
+  isLast: boolean;
 }
 
 export interface SnapshotResult {
@@ -2967,7 +2982,7 @@ export const Snapshot: MessageFns<Snapshot> = {
 };
 
 function createBaseFetchRecordsRequest(): FetchRecordsRequest {
-  return { group: 0, fromIndex: 0, toIndex: 0, proof: undefined, erasureIndex: 0 };
+  return { group: 0, fromIndex: 0, toIndex: 0, proof: undefined, erasureIndex: 0, inBulk: false };
 }
 
 export const FetchRecordsRequest: MessageFns<FetchRecordsRequest> = {
@@ -2986,6 +3001,9 @@ export const FetchRecordsRequest: MessageFns<FetchRecordsRequest> = {
     }
     if (message.erasureIndex !== 0) {
       writer.uint32(40).uint64(message.erasureIndex);
+    }
+    if (message.inBulk !== false) {
+      writer.uint32(48).bool(message.inBulk);
     }
     return writer;
   },
@@ -3043,6 +3061,14 @@ export const FetchRecordsRequest: MessageFns<FetchRecordsRequest> = {
             message.erasureIndex = longToNumber(reader.uint64());
             continue;
           }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.inBulk = reader.bool();
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -3057,13 +3083,19 @@ export const FetchRecordsRequest: MessageFns<FetchRecordsRequest> = {
 };
 
 function createBaseFetchRecordsResponse(): FetchRecordsResponse {
-  return { records: [] };
+  return { records: [], blocks: undefined, checkpoint: undefined };
 }
 
 export const FetchRecordsResponse: MessageFns<FetchRecordsResponse> = {
   encode(message: FetchRecordsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     for (const v of message.records) {
       writer.uint32(10).bytes(v!);
+    }
+    if (message.blocks !== undefined) {
+      LogBlocks.encode(message.blocks, writer.uint32(18).fork()).join();
+    }
+    if (message.checkpoint !== undefined) {
+      CheckpointPart.encode(message.checkpoint, writer.uint32(26).fork()).join();
     }
     return writer;
   },
@@ -3087,6 +3119,172 @@ export const FetchRecordsResponse: MessageFns<FetchRecordsResponse> = {
             }
 
             message.records.push(reader.bytes());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.blocks = LogBlocks.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.checkpoint = CheckpointPart.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLogBlocks(): LogBlocks {
+  return { data: new Uint8Array(0), sizes: [], endsSegment: false };
+}
+
+export const LogBlocks: MessageFns<LogBlocks> = {
+  encode(message: LogBlocks, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.data.length !== 0) {
+      writer.uint32(10).bytes(message.data);
+    }
+    if (message.sizes.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.sizes) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.endsSegment !== false) {
+      writer.uint32(24).bool(message.endsSegment);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LogBlocks {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLogBlocks();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.data = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag === 16) {
+              message.sizes.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 18) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.sizes.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.endsSegment = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseCheckpointPart(): CheckpointPart {
+  return { data: new Uint8Array(0), digest: "", isLast: false };
+}
+
+export const CheckpointPart: MessageFns<CheckpointPart> = {
+  encode(message: CheckpointPart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.data.length !== 0) {
+      writer.uint32(10).bytes(message.data);
+    }
+    if (message.digest !== "") {
+      writer.uint32(18).string(message.digest);
+    }
+    if (message.isLast !== false) {
+      writer.uint32(24).bool(message.isLast);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): CheckpointPart {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseCheckpointPart();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.data = reader.bytes();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.digest = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.isLast = reader.bool();
             continue;
           }
         }
