@@ -5,7 +5,7 @@
  * The scenarios are:
  * - standard: gets, loads, commands, claims of new names, cached commands, 16 clients, contention, and a restart
  * - writer: loads while another client appends in bulk
- * - tags: events with two tags, on Flotilla only
+ * - tags: imports, loads and commands with two tags, and then without, on Flotilla only
  * - large: loads of a large log that is not in the page cache, memory, and a restart
  */
 import { SECOND_PORT_OFFSET } from '../harness/cluster.js';
@@ -23,7 +23,7 @@ import {
 import { drawChart } from './chart.js';
 import { startFlotilla } from './flotilla-store.js';
 import { startPostgres } from './postgres-store.js';
-import { BATCH_EVENTS, Run, type Sizes } from './scenarios.js';
+import { BATCH_EVENTS, Run, type Scenario, type Sizes } from './scenarios.js';
 import { cell, figure, namesIn, postgresBin, printRatios, type Round, ratio, SIDES, type Side } from './sides.js';
 import type { Store } from './store.js';
 
@@ -39,16 +39,19 @@ const OPTIONS = {
   chart: path('an SVG file for a chart of the ratios'),
 };
 
+const TAG_SCENARIOS: readonly Scenario[] = ['tags', 'untagged'];
+
 /** Maps a figure to the baseline figure that it is also compared with. */
 const BASELINES: Readonly<Record<string, string>> = {
   'large: uncached loads/s': 'loads/s',
   'commands from 16 clients/s': 'commands/s',
   'contended commands/s': 'commands/s',
   'loads beside a writer/s': 'loads/s',
-  'loads by tag/s': 'loads/s',
-  'loads by tag after merges/s': 'loads/s',
-  'commands on two tags/s': 'commands/s',
-  'fill with two tags/s': 'fill/s',
+  'loads by tag/s': 'loads without tags/s',
+  'loads by tag after merges/s': 'loads without tags after merges/s',
+  'commands on two tags/s': 'commands without tags/s',
+  'commands that write two tags/s': 'commands without tags/s',
+  'fill with two tags/s': 'fill without tags/s',
   'commands after a start: latency ms': 'commands: latency ms',
 };
 
@@ -68,8 +71,8 @@ async function compare(settings: Settings<typeof OPTIONS>): Promise<void> {
 
   const rounds: Round[] = Array.from({ length: settings.rounds }, () => ({ flotilla: {}, postgres: {} }));
   for (const [at, round] of rounds.entries()) {
-    for (const scenario of scenarios) {
-      for (const side of sides.filter((each) => scenario !== 'tags' || each === 'flotilla')) {
+    for (const scenario of scenarios.flatMap((each) => (each === 'tags' ? TAG_SCENARIOS : [each]))) {
+      for (const side of sides.filter((each) => each === 'flotilla' || !TAG_SCENARIOS.includes(scenario))) {
         await using store = await start(side);
         const run = new Run(store, sizes);
         await run[scenario]();

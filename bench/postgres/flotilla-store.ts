@@ -68,10 +68,10 @@ function sessionOf(client: FlotillaClient, filled: Filled[], batchEvents: number
       return amountOf(await client.get(`${firstCounter + (position % batchEvents)}.${actor}`));
     },
     load: (aggregate) => client.aggregate(aggregate, 0, add).read(),
-    async command(aggregate) {
+    async command(aggregate, tags) {
       await client
         .aggregate(aggregate, 0, add)
-        .change(() => [{ namespace: `${aggregate}/deposited`, data: deposit() }]);
+        .change(() => [{ namespace: `${aggregate}/deposited`, tags, data: deposit() }]);
     },
     async claim(name) {
       await client.append([{ namespace: name, data: deposit() }], { expectNone: name });

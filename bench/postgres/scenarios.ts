@@ -16,6 +16,8 @@ export interface Sizes {
   readonly pauseSeconds: number;
 }
 
+export type Scenario = Exclude<keyof Run, 'figures'>;
+
 export const BATCH_EVENTS = 500;
 const AGGREGATE_EVENTS = 20;
 const COURSE_EVENTS = 10;
@@ -75,21 +77,34 @@ export class Run {
     this.figures['loads beside a writer/s'] = loads.perSecond;
   }
 
+  /** The baseline of {@link tags}, with the same steps before each measurement. */
+  async untagged(): Promise<void> {
+    const session = this.store.connect({ inFlight: IN_FLIGHT });
+    this.figures['fill without tags/s'] = await this.fill(this.sizes.events);
+    await this.aroundMerges('loads without tags', this.loading(session));
+    await this.measureRate('commands without tags', () => session.command(account(below(this.aggregates))));
+  }
+
   async tags(): Promise<void> {
     const { events } = this.sizes;
-    const { loadByTag, commandByTags } = this.store.connect({ inFlight: IN_FLIGHT });
+    const { command, loadByTag, commandByTags } = this.store.connect({ inFlight: IN_FLIGHT });
     assert.ok(loadByTag !== undefined && commandByTags !== undefined, 'the store has no tags');
     const courses = events / COURSE_EVENTS;
+    const course = (): string => `course:${nameOf(below(courses))}`;
     const tagsOf = (position: number) => [
       `account:${nameOf(position % this.aggregates)}`,
       `course:${nameOf(position % courses)}`,
     ];
     this.figures['fill with two tags/s'] = await this.fill(events, tagsOf);
     const load = () => loadByTag(`account:${nameOf(below(this.aggregates))}`);
-    await this.measure('loads by tag', async () => assert.equal(await load(), AGGREGATE_EVENTS));
-    await this.store.settle?.();
-    this.figures['loads by tag after merges/s'] = await this.rateOf(load);
-    await this.measure('commands on two tags', () => commandByTags(times(2, () => `course:${nameOf(below(courses))}`)));
+    await this.aroundMerges('loads by tag', async () => assert.equal(await load(), AGGREGATE_EVENTS));
+    // Two courses have as many events as an account, but are two lookups, and their condition has two items.
+    await this.measureRate('commands on two tags', () => commandByTags(times(2, course)));
+    // This differs from the baseline only in the tags that it writes.
+    await this.measureRate('commands that write two tags', () => {
+      const number = below(this.aggregates);
+      return command(account(number), [`account:${nameOf(number)}`, course()]);
+    });
   }
 
   async large(): Promise<void> {
@@ -135,6 +150,17 @@ export class Run {
 
   private async rateOf(operation: Operation, seconds = this.sizes.seconds): Promise<number> {
     return (await repeat(operation, IN_FLIGHT, afterSeconds(seconds))).perSecond;
+  }
+
+  private async measureRate(name: string, operation: Operation): Promise<void> {
+    await this.rateOf(operation, this.sizes.warmUpSeconds);
+    this.figures[`${name}/s`] = await this.rateOf(operation);
+  }
+
+  private async aroundMerges(name: string, load: Operation): Promise<void> {
+    await this.measureRate(name, load);
+    await this.store.settle?.();
+    this.figures[`${name} after merges/s`] = await this.rateOf(load);
   }
 
   private async measure(name: string, operation: Operation): Promise<void> {

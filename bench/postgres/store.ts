@@ -15,7 +15,7 @@ export interface Session {
   get(position: number): Promise<number>;
   load(aggregate: string): Promise<number>;
   /** Loads an aggregate and appends one event, retrying if the aggregate has changed in between. */
-  command(aggregate: string): Promise<void>;
+  command(aggregate: string, tags?: readonly string[]): Promise<void>;
   /** Claims a unique name: appends an event on the condition that the name has no events yet. */
   claim(name: string): Promise<void>;
   /** Only Flotilla has tags. */

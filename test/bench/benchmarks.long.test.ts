@@ -109,7 +109,7 @@ const CHECKS: Record<string, () => Promise<void>> = {
     const sizes = '--rounds 1 --events 20000 --large-events 2000 --seconds 0.05 --warm-up 0.05 --pause 0.05';
     const line = `postgres --scenarios standard,writer,tags,large ${sizes} --chart ${folder}/chart.svg`;
     const rows = await rowsOf(line, { POSTGRES_BIN: programFolder() });
-    assert.equal(column(rows, 'scenario').join(' '), 'standard standard writer writer tags large large');
+    assert.equal(column(rows, 'scenario').join(' '), 'standard standard writer writer tags untagged large large');
     for (const { store, scenario, ...figures } of rows)
       for (const [name, value] of Object.entries(figures))
         assert.ok(Number(value) > 0, `${store}, ${scenario}: ${name}`);
