@@ -110,6 +110,11 @@ export class ByteSink {
     else source.copy(memory, to, start, end);
   }
 
+  appendAll(content: Uint8Array): void {
+    const at = this.extend(content.byteLength);
+    this.memory.set(content, at);
+  }
+
   /** Adds bytes that the caller must fill in, and returns their offset. */
   private extend(length: number): number {
     const start = this.byteLength;
@@ -182,8 +187,7 @@ export class ByteSink {
   /** Writes `content` with a length prefix. */
   prefixed(content: Uint8Array): void {
     this.varint(content.byteLength);
-    const at = this.extend(content.byteLength);
-    this.memory.set(content, at);
+    this.appendAll(content);
   }
 
   private grow(needed: number): void {

@@ -5,9 +5,12 @@ import { excerpt, utf8Length } from './text.js';
 
 export const NO_TAGS: readonly string[] = Object.freeze([]);
 
+const PRINTABLE_ASCII = /^[ -~]*$/;
+
 /** Returns why a tag is invalid, or undefined if it is valid. */
 export function tagProblem(tag: string): string | undefined {
   if (tag === '') return 'a tag must not be empty';
+  if (tag.length <= LIMITS.tagBytes && PRINTABLE_ASCII.test(tag)) return undefined;
   const bytes = tag.length > LIMITS.tagBytes ? tag.length : utf8Length(tag);
   if (bytes === undefined) return `${excerpt(tag)} contains a lone surrogate, which is not Unicode text`;
   if (bytes > LIMITS.tagBytes) return `${excerpt(tag)} is longer than ${LIMITS.tagBytes} bytes`;
@@ -22,8 +25,8 @@ export function checkTags(tags: readonly string[], field: string, names?: TermNa
   const limit = names === undefined ? LIMITS.tags : LIMITS.itemTags;
   const count = tags.length > limit ? new Set(tags).size : tags.length;
   if (count > limit) throw invalidArgument(`${field}: ${count} tags exceed the limit of ${limit}`);
-  for (const [at, tag] of tags.entries()) {
-    const problem = tagProblem(tag);
+  for (let at = 0; at < tags.length; at++) {
+    const problem = tagProblem(tags[at] ?? '');
     if (problem !== undefined) throw invalidArgument(`${names?.entry('tags', at) ?? `${field}[${at}]`}: ${problem}`);
   }
 }

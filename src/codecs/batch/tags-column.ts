@@ -3,7 +3,7 @@
  * a bin with each event's number of tags (u8), followed by the positions of all events' tags in the first column: u8
  * for up to 256 distinct tags, u16 for up to 65,536, otherwise u32. An event's tags are sorted by UTF-16 code units.
  */
-import { invalidArgument, LIMITS, type Work } from '../../base/index.js';
+import { invalidArgument, LIMITS, uint32At, type Work } from '../../base/index.js';
 import { canonicalTags, type NewEvent, NO_TAGS, tagProblem } from '../../event/index.js';
 import { type BodyCursor, malformed } from './body-cursor.js';
 
@@ -40,7 +40,10 @@ export function encodeTags(events: readonly NewEvent[]): [distinct: string[], li
   const column = Buffer.allocUnsafe(events.length + index.length * width);
   column.set(counts);
   if (width === 1) column.set(index, events.length);
-  else for (const [at, position] of index.entries()) column.writeUIntLE(position, events.length + at * width, width);
+  else {
+    let at = events.length;
+    for (const position of index) for (let byte = 0; byte < width; byte++) column[at++] = position >>> (8 * byte);
+  }
   return [distinct, column];
 }
 
@@ -61,7 +64,9 @@ export function* readTags(cursor: BodyCursor, count: number): Work<TagsColumn> {
     throw malformed(`index of tags: ${column.byteLength} bytes for ${count} events with ${total} tags`);
   const index = width === 1 ? column.subarray(count) : new Uint32Array(total);
   for (let at = 0; at < total; at++) {
-    if (width > 1) index[at] = column.readUIntLE(count + at * width, width);
+    const start = count + at * width;
+    if (width > 1)
+      index[at] = width === 4 ? uint32At(column, start) : (column[start] ?? 0) | ((column[start + 1] ?? 0) << 8);
     if ((index[at] ?? 0) >= length) throw malformed(`index of tags points to tag ${index[at]} of ${length}`);
     if (at % 2 ** 16 === 2 ** 16 - 1) yield;
   }

@@ -39,6 +39,8 @@ type KeyKind = (typeof KEY_KINDS)[keyof typeof KEY_KINDS];
 
 /** No namespace sorts before this key. */
 const FIRST_NAMESPACE = ' ';
+export const NAMESPACE_KIND = FIRST_NAMESPACE.charCodeAt(0);
+const SLASH = 0x2f;
 const NOT_ASCII = /[\u0080-\uffff]/;
 
 export function keyOf(text: string): string {
@@ -74,10 +76,11 @@ export function typeKey(typeHash: string): string {
 }
 
 export const TAG_PREFIX = String.fromCharCode(KEY_KINDS.tag);
+export const TAG_END = '\0';
 
 /** Returns the key for a tag and a type hash. Without a hash, returns the common prefix of all the tag's keys. */
 export function tagKey(tag: string, typeHash = ''): string {
-  return `${TAG_PREFIX}${keyOf(tag)}\0${typeHash}`;
+  return `${TAG_PREFIX}${keyOf(tag)}${TAG_END}${typeHash}`;
 }
 
 /**
@@ -125,17 +128,24 @@ export function isNamespaceKey(key: string): boolean {
   return key >= FIRST_NAMESPACE;
 }
 
-/** Whether the postings of a key can hold copies of events or aggregate snapshots. */
-export function holdsCopies(key: string): boolean {
-  const kind = key.charCodeAt(0);
-  return isNamespaceKey(key) || kind === KEY_KINDS.tag || kind === KEY_KINDS.snapshot || kind === KEY_KINDS.link;
+/** Whether the postings of the keys with this first byte can hold copies of events or aggregate snapshots. */
+export function holdsCopies(kind: number): boolean {
+  return kind >= NAMESPACE_KIND || kind === KEY_KINDS.tag || kind === KEY_KINDS.snapshot || kind === KEY_KINDS.link;
 }
 
-/** Whether one query is likely to read both keys: they have the same tag, or `next` is below the parent of `key`. */
-export function areRelated(key: string, next: string): boolean {
-  if (isLinkKey(key)) return isLinkKey(next) && areRelated(linkedKeyIn(key), linkedKeyIn(next));
-  if (key.charCodeAt(0) === KEY_KINDS.tag) return next.startsWith(key.slice(0, -TYPE_HASH_BYTES));
-  return isNamespaceKey(key) && next.startsWith(key.slice(0, key.lastIndexOf('/') + 1));
+/**
+ * The length of the prefix that the keys share which one query is likely to read after the key in a range of bytes:
+ * its tag, or the parent of its namespace. Undefined for other kinds of keys.
+ */
+export function relatedLength(bytes: Uint8Array, start: number, end: number): number | undefined {
+  const isLink = bytes[start] === KEY_KINDS.link;
+  const from = isLink ? start + 1 : start;
+  const kind = bytes[from] ?? 0;
+  let until = isLink ? bytes.lastIndexOf(0, end - 1) : end;
+  if (kind === KEY_KINDS.tag) return Math.max(from + 1, until - TYPE_HASH_BYTES) - start;
+  if (kind < NAMESPACE_KIND) return undefined;
+  while (until > from && bytes[until - 1] !== SLASH) until--;
+  return until - start;
 }
 
 /** The smallest key that is greater than `key`. */

@@ -46,7 +46,7 @@ export interface Posting {
 export interface PostingSink {
   /**
    * Starts the posting of a key, which the caller must write to the result at once. The key may be given in parts,
-   * because joining them would cost more than storing them.
+   * because joining them would cost more than storing them. The result still holds all earlier postings.
    */
   open(key: string, second?: string, third?: string): ByteSink;
 }

@@ -1,19 +1,11 @@
-import { ByteSink, consecutive, firstWhere, LIMITS, present, type Work } from '../../../base/index.js';
-import {
-  type BodyReader,
-  batchesOf,
-  eventIn,
-  type LogRecord,
-  openingStoredBatch,
-  plainSizeOf,
-  writeRow,
-  writeRowNamespace,
-} from '../../../codecs/index.js';
+import { consecutive, firstWhere, LIMITS, present, type Work } from '../../../base/index.js';
+import { type BodyReader, batchesOf, type LogRecord, openingStoredBatch, plainSizeOf } from '../../../codecs/index.js';
 import type { StoredBatch } from '../../../event/index.js';
 import { componentKeysOf, isKindKey, UNLISTED_COMPONENTS } from './component-keys.js';
 import { PAGE_EVENTS, writePage } from './id-pages.js';
-import { counterKey, KEY_KINDS, keyOf, tagKey, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';
-import { type EventSink, FORMS, writeIdsPosting, writeRowsPosting } from './posting.js';
+import { counterKey, KEY_KINDS, keyOf, TAG_END, TAG_PREFIX, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';
+import { type EventSink, FORMS, writeIdsPosting } from './posting.js';
+import { RecordCopies } from './record-copies.js';
 import { idPositionIn, nameTestOf, templateKeyOf } from './template-keys.js';
 
 /**
@@ -53,11 +45,12 @@ const EVENTS_AT_ONCE = 512;
 /** Opening a batch costs about as much as grouping this many events. */
 const BATCH_WEIGHT = 8;
 
-const rows = new ByteSink();
-
 /** The events of one key in the record. */
 class KeyEvents {
+  /** The key is these three parts. See `PostingSink.open`. */
   readonly key: string;
+  readonly second: string;
+  readonly third: string;
   readonly counters: number[] = [];
   /** The approximate size of the copies of these events. */
   bytes = 0;
@@ -67,8 +60,10 @@ class KeyEvents {
   /** The tag names in those keys, or in the key of a type. */
   suffix = '';
 
-  constructor(key: string) {
+  constructor(key: string, second = '', third = '') {
     this.key = key;
+    this.second = second;
+    this.third = third;
   }
 }
 
@@ -83,10 +78,13 @@ interface Template {
 interface OpenBatch {
   readonly stored: StoredBatch;
   readonly body: BodyReader;
-  /** `namespaces` and `typeHashes` are indexed by position in the batch's lists of distinct namespaces and types. */
+  /** These are indexed by position in the batch's lists of distinct namespaces, types and tags. */
   readonly namespaces: KeyEvents[];
   readonly typeHashes: string[];
   readonly types: KeyEvents[];
+  readonly tagKeyEnds: string[];
+  /** The key of each tag with the type of its first event. */
+  readonly tags: KeyEvents[];
 }
 
 /** Derives the keys of one record with events, and copies the events that would be expensive to read from the log. */
@@ -107,17 +105,19 @@ export class RecordKeys {
   private isBulk = false;
   /** Set if all batches have the same actor. */
   private actor: number | undefined;
-  private readonly tags = new Map<string, KeyEvents>();
+  private readonly tags: KeyEvents[] = [];
+  /** In a record with one batch, this omits the keys in `OpenBatch.tags`, which are found without hashing a string. */
+  private readonly tagsByKey = new Map<string, KeyEvents>();
   private readonly parents = new Map<string, KeyEvents>();
   private readonly tagged = new KeyEvents(UNLISTED_TAGS);
   private eventBytes = 0;
   private work = 0;
-  /** Set while `rows` holds only this event, with its namespace. */
-  private encodedCounter: number | undefined;
+  private readonly copies: RecordCopies;
 
   constructor(record: LogRecord, sink: EventSink) {
     this.record = record;
     this.sink = sink;
+    this.copies = new RecordCopies(record, sink, (counter) => this.batchOf(counter));
   }
 
   /** Whether {@link adding} has copied every event under its namespace. */
@@ -171,7 +171,7 @@ export class RecordKeys {
     if (batches.every(({ header }) => header.actor === batches[0]?.header.actor)) this.actor = batches[0]?.header.actor;
     for (const stored of batches) {
       const body = yield* openingStoredBatch(stored);
-      const batch = { stored, body, namespaces: [], typeHashes: [], types: [] };
+      const batch = { stored, body, namespaces: [], typeHashes: [], types: [], tagKeyEnds: [], tags: [] };
       this.batches.push(batch);
       this.isBulk = body.count >= BULK_EVENTS_PER_NAME * body.namespaces.length;
       const weight = body.columns.tags === undefined ? 1 : COPIED_TAGS;
@@ -193,13 +193,14 @@ export class RecordKeys {
       const distinct = body.namespaceIndexOf(position);
       namespaces[distinct] ??= this.namespaceEvents(keyOf(body.namespaceOf(position)));
       const events = namespaces[distinct];
-      const bytes = events.key.length + body.dataLengthOf(position) + (commonBytes ?? attributeBytes(body, position));
+      const tags = body.tagsOf(position);
+      let bytes = events.key.length + body.dataLengthOf(position) + (commonBytes ?? attributeBytes(body, position));
+      if (tags !== undefined) for (const tag of tags) bytes += tag.length;
       events.counters.push(counter);
       events.bytes += bytes;
       this.eventBytes += bytes;
       const parent = columns.parents && body.parentOf(position);
       if (parent) eventsOf(this.parents, counterKey(KEY_KINDS.parent, parent.counter)).counters.push(counter);
-      const tags = body.tagsOf(position);
       const suffix = this.sink.tagNames.suffixOf(tags);
       this.groupByComponents(events, body.namespaces[distinct] ?? '', suffix, counter);
       if (columns.types === undefined && tags === undefined) continue;
@@ -209,7 +210,8 @@ export class RecordKeys {
       if (type !== undefined) types[typeAt] = this.groupByType(types[typeAt], typeHashes[typeAt], suffix, counter);
       if (tags === undefined) continue;
       this.sink.noteTagged(typeHashes[typeAt], body.namespaceOf(position));
-      this.groupByTags(tags, typeHashes[typeAt], counter, bytes);
+      batch.tagKeyEnds[typeAt] ??= TAG_END + typeHashes[typeAt];
+      this.groupByTags(batch, position, batch.tagKeyEnds[typeAt], bytes);
     }
   }
 
@@ -255,14 +257,32 @@ export class RecordKeys {
     return events;
   }
 
-  private groupByTags(tags: readonly string[], typeHash: string, counter: number, bytes: number): void {
+  private groupByTags(batch: OpenBatch, position: number, keyEnd: string, bytes: number): void {
+    const { distinct, offsets, index } = present(batch.body.columns.tags, 'the batch has no tags');
+    const counter = batch.stored.header.baseCounter + position;
     this.tagged.counters.push(counter);
-    if (this.tags.size > TAG_KEYS_MAX) return;
-    for (const tag of tags) {
-      const events = eventsOf(this.tags, tagKey(tag, typeHash));
+    if (this.tags.length > TAG_KEYS_MAX) return;
+    const start = offsets[position] ?? 0;
+    const end = offsets[position + 1] ?? 0;
+    for (let at = start; at < end; at++) {
+      const entry = index[at] ?? 0;
+      const first = batch.tags[entry];
+      const isNew = first === undefined && this.namespacesByKey === undefined;
+      const events = first?.third === keyEnd ? first : this.tagEvents(keyOf(distinct[entry] ?? ''), keyEnd, isNew);
+      batch.tags[entry] = first ?? events;
       events.counters.push(counter);
-      events.bytes += tags.length > COPIED_TAGS ? Number.POSITIVE_INFINITY : bytes;
+      events.bytes += end - start > COPIED_TAGS ? Number.POSITIVE_INFINITY : bytes;
     }
+  }
+
+  private tagEvents(tag: string, keyEnd: string, isNew: boolean): KeyEvents {
+    const key = isNew ? undefined : tag + keyEnd;
+    const known = key === undefined ? undefined : this.tagsByKey.get(key);
+    if (known !== undefined) return known;
+    const events = new KeyEvents(TAG_PREFIX, tag, keyEnd);
+    if (key !== undefined) this.tagsByKey.set(key, events);
+    this.tags.push(events);
+    return events;
   }
 
   private namespaceEvents(key: string): KeyEvents {
@@ -275,12 +295,12 @@ export class RecordKeys {
   }
 
   private *addingTags(copiedBelow: number, idsMax: number): Work<void> {
-    if (this.tags.size > TAG_KEYS_MAX) {
+    if (this.tags.length > TAG_KEYS_MAX) {
       this.list(this.tagged, 0);
       return;
     }
     let copiedBytes = 0;
-    for (const events of this.tags.values()) {
+    for (const events of this.tags) {
       if (events.bytes < copiedBelow && copiedBytes < TAG_COPY_BYTES) {
         this.copy(events, true);
         copiedBytes += events.bytes;
@@ -314,34 +334,18 @@ export class RecordKeys {
   }
 
   private copy(events: KeyEvents, withNamespaces: boolean): void {
-    const { key, counters } = events;
-    const only = withNamespaces && counters.length === 1 ? counters[0] : undefined;
-    // The keys of one event's tags are consecutive, and their postings are often equal.
-    if (only === undefined || only !== this.encodedCounter) this.encode(counters, withNamespaces);
-    this.encodedCounter = only;
-    writeRowsPosting(this.sink.open(key), { index: this.record.index, count: counters.length }, rows);
+    this.copies.write(events, withNamespaces);
     events.isCopied = true;
-  }
-
-  private encode(counters: readonly number[], withNamespaces: boolean): void {
-    let namespace: string | undefined;
-    rows.clear();
-    for (const counter of counters) {
-      const { stored, body } = this.batchOf(counter);
-      const event = eventIn(stored, body, counter - stored.header.baseCounter);
-      if (withNamespaces && event.namespace !== namespace) writeRowNamespace(rows, event.namespace);
-      ({ namespace } = event);
-      writeRow(rows, event);
-    }
   }
 
   /**
    * Writes a posting with the ids of a key's events. If there are at most `idsMax` and all have copies, queries read
    * the copies. Otherwise they read the log record. Returns the number of events.
    */
-  private list({ key, counters }: KeyEvents, idsMax: number): number {
+  private list({ key, second, third, counters }: KeyEvents, idsMax: number): number {
     const form = counters.length <= idsMax && counters.every(this.hasCopy) ? FORMS.ids : FORMS.log;
-    writeIdsPosting(this.sink.open(key), { index: this.record.index, form }, counters, this.actor ?? this.actorOf);
+    const output = this.sink.open(key, second, third);
+    writeIdsPosting(output, { index: this.record.index, form }, counters, this.actor ?? this.actorOf);
     return counters.length;
   }
 
@@ -368,8 +372,6 @@ export class RecordKeys {
     this.work += events;
     if (this.work < EVENTS_AT_ONCE) return false;
     this.work = 0;
-    // Another stream may use `rows` in the meantime.
-    this.encodedCounter = undefined;
     return true;
   }
 }
@@ -384,16 +386,15 @@ function namespaceAt({ body, namespaces }: OpenBatch, position: number): KeyEven
   return present(namespaces[body.namespaceIndexOf(position)], 'the batch was not grouped');
 }
 
-/** The approximate size of a copy without its namespace and data. */
+/** The approximate size of a copy without its namespace, tags and data. */
 function attributeBytes(body: BodyReader, position: number): number {
   let bytes = ROW_OVERHEAD_BYTES + (body.typeOf(position)?.length ?? 0) + (body.contentTypeOf(position)?.length ?? 0);
   for (const text of body.columns.metadata?.[position] ?? []) bytes += text.length;
-  for (const tag of body.tagsOf(position) ?? []) bytes += tag.length;
   return bytes;
 }
 
 /** {@link attributeBytes}, if that is the same for all events of the batch. */
 function commonAttributeBytes(body: BodyReader): number | undefined {
-  const { types, contentTypes, metadata, tags } = body.columns;
-  return (types?.index ?? contentTypes?.index ?? metadata ?? tags) === undefined ? attributeBytes(body, 0) : undefined;
+  const { types, contentTypes, metadata } = body.columns;
+  return (types?.index ?? contentTypes?.index ?? metadata) === undefined ? attributeBytes(body, 0) : undefined;
 }

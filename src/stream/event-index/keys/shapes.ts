@@ -20,6 +20,7 @@ export type Shape = number[];
 
 const ANY = 0;
 const ANY_DEPTH = -1;
+const SLASH = 0x2f;
 const HASHES = 1021;
 /** Beyond this many components in all, a part keeps no shapes. */
 const COMPONENTS_MAX = 4096;
@@ -63,7 +64,8 @@ export class Shapes implements PartShapes {
   }
 
   add(typeHash: string, namespace: string): void {
-    if (this.byType === undefined || this.byType.get(typeHash)?.some((shape) => hasShape(namespace, shape))) return;
+    if (this.byType === undefined) return;
+    for (const shape of this.byType.get(typeHash) ?? []) if (hasShape(namespace, shape)) return;
     this.include(typeHash, shapeOf(namespace));
   }
 
@@ -89,13 +91,13 @@ function shapeOf(namespace: string): Shape {
   return namespace.split('/').map((component) => hashOf(component, 0, component.length));
 }
 
-/** Skips the ids, which make up most of a name. */
+/** Does not hash the ids, which make up most of a name. */
 function hasShape(namespace: string, shape: Shape): boolean {
   let start = 0;
   for (const hash of shape) {
-    const slash = namespace.indexOf('/', start);
-    const end = slash === -1 ? namespace.length : slash;
-    if (start > end || (hash !== ANY && hash !== hashOf(namespace, start, end))) return false;
+    let end = start;
+    while (end < namespace.length && namespace.charCodeAt(end) !== SLASH) end++;
+    if (start > namespace.length || (hash !== ANY && hash !== hashOf(namespace, start, end))) return false;
     start = end + 1;
   }
   return start > namespace.length;

@@ -3,7 +3,7 @@ import { batchesOf, type LogRecord, transcodeRow, writeRowNamespace } from '../.
 import { NO_TAGS } from '../../../event/index.js';
 import { componentKeysOf } from './component-keys.js';
 import { writePage } from './id-pages.js';
-import { counterKey, KEY_KINDS, keyOf, TAG_PREFIX, typeHashOf, typeKey } from './keys.js';
+import { counterKey, KEY_KINDS, keyOf, TAG_END, TAG_PREFIX, typeHashOf, typeKey } from './keys.js';
 import { type EventSink, FORMS, writePosting, writeRowsPosting } from './posting.js';
 import { COPIED_TAGS, LOG_BYTES } from './record-keys.js';
 
@@ -30,7 +30,7 @@ export function addSingleEvent(record: LogRecord, sink: EventSink): boolean {
     sink.noteTagged(typeHash, namespace);
     name.clear();
     writeRowNamespace(name, namespace);
-    const keyEnd = `\0${typeHash}`;
+    const keyEnd = TAG_END + typeHash;
     for (const tag of tags)
       if (tag === tags[0]) writeRowsPosting(sink.open(TAG_PREFIX, keyOf(tag), keyEnd), bounds, row, name);
       else sink.repeat(TAG_PREFIX, keyOf(tag), keyEnd);

@@ -185,12 +185,18 @@ export class PostingWindow {
     return await this.addSet(isByName ? byName : setOf(found), cursor, Number.POSITIVE_INFINITY);
   }
 
-  private async addCheapest(part: IndexPart, cursor: KeyCursor, choice: Choice, lead: string): Promise<boolean> {
-    const { sets, components } = choice;
+  /** A load by tag usually has nothing to choose from, and then needs no promise. */
+  private addCheapest(part: IndexPart, cursor: KeyCursor, choice: Choice, lead: string): boolean | Promise<boolean> {
+    const first = choice.sets[0];
+    const isOnly = first !== undefined && choice.sets.length === 1 && !choice.components.isUsable;
+    return andThen(first?.patterns && part.shapes(), (shapes) =>
+      isOnly ? this.addSet(first, cursor, this.limits.keys, shapes) : this.addCounted(cursor, choice, lead, shapes),
+    );
+  }
+
+  private async addCounted(cursor: KeyCursor, choice: Choice, lead: string, shapes?: PartShapes): Promise<boolean> {
     const { keys } = this.limits;
-    const shapes = sets[0]?.patterns && (await part.shapes());
-    const isOnly = sets.length === 1 && !components.isUsable;
-    const { set, cost } = isOnly ? { set: sets[0], cost: 0 } : await cheapestOf(sets, cursor, this.span, keys, shapes);
+    const { set, cost } = await cheapestOf(choice.sets, cursor, this.span, keys, shapes);
     if (set === undefined) return true;
     const ids = set.isById ? cost : cost / COPIES_PER_ID;
     const found = ids > UNCOUNTED ? await this.rarest(cursor, choice, lead, ids) : undefined;

@@ -1,6 +1,7 @@
 import { crc32 } from 'node:zlib';
 import { compressSync, uncompressSync } from 'snappy';
 import { ByteSink, ByteSource, messageOf, uint32At, viewOf } from '../../../base/index.js';
+import { relatedLength } from '../keys/keys.js';
 import { compareKeyAt, copyOfKey, haveSameKey, keyAt, keyEnd, type SortedEntries } from './entries.js';
 import { IndexFault } from './folder.js';
 
@@ -117,15 +118,22 @@ export class Block implements SortedEntries {
   }
 }
 
+/** The entry at offset `entry` in `keys`. */
+export interface KeyedEntry {
+  readonly keys: Uint8Array;
+  readonly entry: number;
+}
+
 const rowNumbers = new ByteSink();
 
 /** Every row must start within the first 64 KiB of its block. */
 export class BlockBuilder {
   /** Write a row's postings here after {@link addRow}. */
   readonly sink = new ByteSink(8192);
+  /** The offset in `sink.memory` of the last row, which stays readable after {@link finish}, and its log index. */
+  lastStart = 0;
   lastIndex = 0;
   private readonly starts: number[] = [];
-  private lastStart = 0;
   private postingsStart = 0;
 
   get rows(): number {
@@ -145,6 +153,16 @@ export class BlockBuilder {
   /** The block must have a row. */
   endsWithKey(keys: Uint8Array, entry: number): boolean {
     return haveSameKey(this.sink.memory, this.lastStart, keys, entry);
+  }
+
+  /** Whether a query that reads the last row's key is likely to read this one too. */
+  isRelatedTo(keys: Uint8Array, entry: number): boolean {
+    const { memory } = this.sink;
+    const start = this.lastStart + 2;
+    const length = relatedLength(memory, start, keyEnd(memory, this.lastStart));
+    if (length === undefined || entry + 2 + length > keyEnd(keys, entry)) return false;
+    for (let at = length - 1; at >= 0; at--) if (memory[start + at] !== keys[entry + 2 + at]) return false;
+    return true;
   }
 
   /** Starts a row with the key of an entry. */
@@ -173,18 +191,22 @@ export class BlockBuilder {
     this.lastIndex = index;
   }
 
-  /** Appends the block to `target` and starts the next one. Returns its size before compression. */
-  finish(target: ByteSink, seed: number, nextKey: string, mayCompress: boolean): number {
+  /**
+   * Appends the block to `target` and starts the next one. `next` is the first row of the next leaf. Returns the
+   * block's size before compression.
+   */
+  finish(target: ByteSink, seed: number, next: KeyedEntry | undefined, mayCompress: boolean): number {
     const { sink, starts } = this;
     for (const start of starts) sink.uint16(start);
-    sink.latin1(nextKey);
-    sink.uint16(nextKey.length);
+    const nextKeyStart = sink.byteLength;
+    if (next !== undefined) sink.append(next.keys, next.entry + 2, keyEnd(next.keys, next.entry));
+    sink.uint16(sink.byteLength - nextKeyStart);
     sink.uint16(starts.length);
     const plain = sink.bytes;
     const compressed = mayCompress ? compressSync(plain, SNAPPY_OPTIONS) : plain;
     const content = compressed.byteLength <= COMPRESSED_SHARE * plain.byteLength ? compressed : plain;
     const start = target.byteLength;
-    target.append(content, 0, content.byteLength);
+    target.appendAll(content);
     target.varint(content === plain ? ENCODINGS.plain : ENCODINGS.snappy);
     appendChecksum(target, start, seed);
     sink.clear();

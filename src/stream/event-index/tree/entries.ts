@@ -13,9 +13,7 @@ export function keyAt(bytes: Buffer, entry: number): string {
 
 /** Returns an entry without a value, at offset 0. */
 export function copyOfKey(bytes: Uint8Array, entry: number): Buffer {
-  const copy = Buffer.allocUnsafe(keyEnd(bytes, entry) - entry);
-  for (let at = 0; at < copy.length; at++) copy[at] = bytes[entry + at] ?? 0;
-  return copy;
+  return Buffer.from(bytes.subarray(entry, keyEnd(bytes, entry)));
 }
 
 /** Compares from the end, at which sorted neighbors differ. */

@@ -1,8 +1,8 @@
-import { ByteSink } from '../../../base/index.js';
-import { areRelated, holdsCopies, KEY_KINDS, mayRepeatRecord } from '../keys/keys.js';
-import { appendChecksum, type Block, BlockBuilder, blockSeed } from './block.js';
+import type { ByteSink } from '../../../base/index.js';
+import { holdsCopies, KEY_KINDS, mayRepeatRecord } from '../keys/keys.js';
+import { appendChecksum, type Block, BlockBuilder, blockSeed, type KeyedEntry } from './block.js';
 import { copyOfKey, haveSameKey, keyAt, keyEnd } from './entries.js';
-import type { FileRange, IndexOutput, TreeLayout } from './folder.js';
+import type { FileRange, TreeLayout } from './folder.js';
 import { KeyedPostings } from './keyed-postings.js';
 
 /** A key with more postings than fit here continues in another row. */
@@ -18,7 +18,6 @@ const COMPRESSED_LEAF_BYTES = { unrelated: 4096, key: 8192, row: 12_288 };
 const INNER_BYTES = 4096;
 /** The minimum number of rows in an inner block, which keeps the tree shallow if keys are long. */
 const INNER_ROWS_MIN = 8;
-const WRITE_BYTES = 128 * 1024;
 /**
  * Lists of ids count this many times toward the size of a file. They are dense, and one event is in several of them, so
  * they would otherwise dominate the cost of a purge.
@@ -45,13 +44,13 @@ export class FileWriter {
   /** The size that decides where a file ends. */
   weightedBytes = 0;
   private plainBytes = 0;
-  private readonly output: IndexOutput;
+  /** Receives the blocks. Its owner may take them out between any two calls. */
+  private readonly output: ByteSink;
   private readonly options: FileOptions;
   private readonly leaf = new BlockBuilder();
   /** One builder per tree level, starting with the leaf. */
   private readonly levels = [this.leaf];
-  private readonly unwritten = new ByteSink();
-  private writtenBytes = 0;
+  private size = 0;
   private hasUnlistedTags = false;
   private hasLinks = false;
   /** The kind of the last key. */
@@ -62,7 +61,7 @@ export class FileWriter {
   private previousKey = NO_KEY;
   private readonly range = { firstKey: '', firstIndex: 0, minIndex: 0, maxIndex: 0 };
 
-  constructor(output: IndexOutput, options: FileOptions) {
+  constructor(output: ByteSink, options: FileOptions) {
     this.output = output;
     this.options = options;
     this.kind = kindOf(0, options);
@@ -86,7 +85,7 @@ export class FileWriter {
       row.isOutdated = true;
     } else {
       this.finishRow();
-      if (this.endsBefore(postings, isSameKey)) this.finishChild(0, keyAt(keys, entry), previous.compresses);
+      if (this.endsBefore(postings, isSameKey)) this.finishChild(0, postings, previous.compresses);
       row.eventsBefore = isSameKey ? row.eventsBefore + row.count : 0;
       row.count = count;
       leaf.addRow(keys, entry, index, row.eventsBefore, count);
@@ -105,16 +104,17 @@ export class FileWriter {
    * Returns false, and adds nothing, if the leaf counts events of its first key that this file lacks.
    */
   addLeaf(leaf: Block): boolean {
-    const { row, unwritten } = this;
+    const { row, output } = this;
     const { stored, bytes } = leaf;
     const postings = new KeyedPostings().atRow(leaf, 0);
     const isSameKey = this.endsWithKey(postings);
     if (stored === undefined || leaf.row(0).offset !== (isSameKey ? row.eventsBefore + row.count : 0)) return false;
     this.finishRow();
-    if (this.leaf.rows > 0) this.finishChild(0, leaf.key(0), this.kind.compresses);
-    const [offset, start] = [this.size, unwritten.byteLength];
-    unwritten.append(stored, 0, stored.byteLength);
-    appendChecksum(unwritten, start, blockSeed(this.options.seed, offset));
+    if (this.leaf.rows > 0) this.finishChild(0, postings, this.kind.compresses);
+    const [offset, start] = [this.size, output.byteLength];
+    output.appendAll(stored);
+    appendChecksum(output, start, blockSeed(this.options.seed, offset));
+    this.size += output.byteLength - start;
     this.plainBytes += bytes.byteLength;
     this.note(postings, isSameKey);
     for (let at = 1; at < leaf.rows; at++)
@@ -124,7 +124,7 @@ export class FileWriter {
     row.eventsBefore = last.offset;
     row.count = last.count;
     this.previousKey = copyOfKey(bytes, postings.entry);
-    this.addChild(1, this.previousKey, last.index, offset);
+    this.addChild(1, this.previousKey, 0, last.index, offset);
     return true;
   }
 
@@ -134,17 +134,12 @@ export class FileWriter {
     this.finishRow();
     let height = 0;
     for (; height < this.levels.length - 1; height++)
-      if (this.builder(height).rows > 0) this.finishChild(height, '', height === 0 && kind.compresses);
-    const rootOffset = this.finishBlock(height, '', height === 0 && kind.compresses);
-    this.write();
+      if (this.builder(height).rows > 0) this.finishChild(height, undefined, height === 0 && kind.compresses);
+    const rootOffset = this.finishBlock(height, undefined, height === 0 && kind.compresses);
     return {
-      layout: { height, rootOffset, bytes: this.writtenBytes, plainBytes: this.plainBytes, hasUnlistedTags, hasLinks },
+      layout: { height, rootOffset, bytes: this.size, plainBytes: this.plainBytes, hasUnlistedTags, hasLinks },
       range: { ...this.range, lastKey, lastIndex: row.index, lastKeyEvents: row.eventsBefore + row.count },
     };
-  }
-
-  private get size(): number {
-    return this.writtenBytes + this.unwritten.byteLength;
   }
 
   private endsWithKey({ keys, entry }: KeyedPostings): boolean {
@@ -183,7 +178,7 @@ export class FileWriter {
     const sizes = this.kind.leafBytes;
     if (byteLength >= sizes.row || (byteLength > 0 && end - start >= LEAF_BYTES.row)) return true;
     if (byteLength < sizes.unrelated || isSameKey) return false;
-    return byteLength >= sizes.key || !areRelated(keyAt(this.leaf.lastEntry, 0), keyAt(keys, entry));
+    return byteLength >= sizes.key || !this.leaf.isRelatedTo(keys, entry);
   }
 
   private builder(level: number): BlockBuilder {
@@ -191,32 +186,27 @@ export class FileWriter {
     return this.levels[level];
   }
 
-  private finishChild(level: number, nextKey = '', mayCompress = false): void {
-    const { lastEntry, lastIndex } = this.builder(level);
-    this.addChild(level + 1, lastEntry, lastIndex, this.finishBlock(level, nextKey, mayCompress));
+  private finishChild(level: number, next?: KeyedEntry, mayCompress = false): void {
+    const child = this.builder(level);
+    const offset = this.finishBlock(level, next, mayCompress);
+    this.addChild(level + 1, child.sink.memory, child.lastStart, child.lastIndex, offset);
   }
 
-  /** Adds the block that was written last to its parent. */
-  private addChild(level: number, lastEntry: Buffer, lastIndex: number, offset: number): void {
+  /** Adds the block that was written last to its parent, under the key and log index of its last row. */
+  private addChild(level: number, keys: Uint8Array, entry: number, index: number, offset: number): void {
     const length = this.size - offset;
     const parent = this.builder(level);
     if (parent.sink.byteLength >= INNER_BYTES && parent.rows >= INNER_ROWS_MIN) this.finishChild(level);
-    parent.addRow(lastEntry, 0, lastIndex, offset, length);
-    if (this.unwritten.byteLength >= WRITE_BYTES) this.write();
+    parent.addRow(keys, entry, index, offset, length);
   }
 
   /** Returns the block's offset. */
-  private finishBlock(level: number, nextKey: string, mayCompress: boolean): number {
-    const offset = this.size;
-    const seed = blockSeed(this.options.seed, offset);
-    this.plainBytes += this.builder(level).finish(this.unwritten, seed, nextKey, mayCompress);
+  private finishBlock(level: number, next: KeyedEntry | undefined, mayCompress: boolean): number {
+    const { output, size: offset } = this;
+    const start = output.byteLength;
+    this.plainBytes += this.builder(level).finish(output, blockSeed(this.options.seed, offset), next, mayCompress);
+    this.size += output.byteLength - start;
     return offset;
-  }
-
-  private write(): void {
-    this.output.write(this.unwritten.bytes, this.writtenBytes);
-    this.writtenBytes = this.size;
-    this.unwritten.clear();
   }
 }
 
@@ -228,7 +218,7 @@ function kindOf(byte: number, options: FileOptions): Kind {
   const compresses = byte === KEY_KINDS.backReference || (options.compresses && isWorthCompressing);
   return {
     byte,
-    weight: holdsCopies(key) || byte === KEY_KINDS.idempotency ? 1 : ID_LIST_WEIGHT,
+    weight: holdsCopies(byte) || byte === KEY_KINDS.idempotency ? 1 : ID_LIST_WEIGHT,
     mayRepeatRecord: mayRepeatRecord(key),
     compresses,
     leafBytes: compresses ? COMPRESSED_LEAF_BYTES : LEAF_BYTES,

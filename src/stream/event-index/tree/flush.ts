@@ -1,6 +1,7 @@
 import type { TimeSlices } from '../../../async/index.js';
 import { uint32At, type Work } from '../../../base/index.js';
 import { UNSLICED } from '../../base/ports.js';
+import { holdsCopies } from '../keys/keys.js';
 import { keyEnd, sortEntries } from './entries.js';
 import type { FileEntry, FlushJob, IndexFolder, RunTarget, TableContent } from './folder.js';
 import { KeyedPostings } from './keyed-postings.js';
@@ -11,6 +12,12 @@ const VALUE_BYTES = 4;
 /** The work for one entry is about that for this many bytes. */
 const ENTRY_WORK_BYTES = 48;
 const WRITTEN_BYTES_AT_ONCE = 32 * 1024;
+const PREFETCHED = 32;
+/** The typical size of a posting with the copy of an event. */
+const COPY_BYTES = 256;
+const CACHE_LINE_BYTES = 64;
+/** Storing what was read keeps V8 from removing the reads. */
+const prefetched = new Uint8Array(1);
 
 /** Sorts and writes a memory table that another thread has filled. */
 export function flushTable(folder: Pick<IndexFolder, 'write'>, job: FlushJob): Promise<FileEntry[]> {
@@ -47,11 +54,27 @@ function writeSome(postings: KeyedPostings, sorted: Uint32Array, from: number, w
   const { keys, bytes } = postings;
   let at = from;
   for (let work = 0; at < sorted.length && work < WRITTEN_BYTES_AT_ONCE; at++) {
+    if (at % PREFETCHED === 0) prefetch(keys, bytes, sorted, at);
     postings.entry = sorted[at] ?? 0;
     writer.add(postings.atPosting(bytes, uint32At(keys, keyEnd(keys, postings.entry))));
     work += ENTRY_WORK_BYTES + postings.end - postings.start;
   }
   return at;
+}
+
+/**
+ * Loads the next postings into the CPU's cache. In key order they are scattered over the table, and the CPU overlaps
+ * its waits for memory only in a loop as short as this one.
+ */
+function prefetch(keys: Buffer, bytes: Buffer, sorted: Uint32Array, from: number): void {
+  let touched = 0;
+  for (let at = from, end = Math.min(sorted.length, from + PREFETCHED); at < end; at++) {
+    const entry = sorted[at] ?? 0;
+    const start = uint32At(keys, keyEnd(keys, entry));
+    const until = Math.min(bytes.length, start + (holdsCopies(keys[entry + 2] ?? 0) ? COPY_BYTES : 1));
+    for (let position = start; position < until; position += CACHE_LINE_BYTES) touched |= bytes[position] ?? 0;
+  }
+  prefetched[0] = touched;
 }
 
 function bufferOf({ buffer, byteOffset, byteLength }: Uint8Array): Buffer {

@@ -134,8 +134,8 @@ export class IndexTree {
   freeze(isBuilding = false): void {
     this.frozen = this.active;
     this.frozen.shapes().write(this.frozen, this.frozen);
-    // The tables of a build are all alike, and growing one would copy it several times.
-    const like = isBuilding ? this.frozen : undefined;
+    // The tables of a build or an import are all alike, and growing one would copy it several times.
+    const like = isBuilding || this.frozen.memoryBytes >= LIMITS.indexTableBytes ? this.frozen : undefined;
     this.active = new MemoryTable(this.frozen.tail, this.options.logPurgedThrough(), like);
   }
 

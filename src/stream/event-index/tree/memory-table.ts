@@ -2,7 +2,7 @@ import { assert, ByteSink, ByteSource, uint32At, type Work } from '../../../base
 import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../../codecs/index.js';
 import { addFailureKeys } from '../keys/failure-keys.js';
 import { addIdempotencyKeys } from '../keys/idempotency-keys.js';
-import { UNLISTED_TAGS } from '../keys/keys.js';
+import { NAMESPACE_KIND, UNLISTED_TAGS } from '../keys/keys.js';
 import { addingLinkKeys, type LinkedEvents } from '../keys/link-keys.js';
 import {
   type EventSink,
@@ -31,7 +31,6 @@ import type { RunWriter } from './run-writer.js';
 const ENTRY_OVERHEAD_BYTES = 48;
 const RESERVED_SHARE = 1.125;
 const POSTINGS_AT_ONCE = 1024;
-const NAMESPACE_KIND = 0x20;
 
 /** Keys are of the same kind if they have the same first byte, or are both namespaces. Kinds sort like their keys. */
 function kindOf(firstByte: number): number {

@@ -1,14 +1,18 @@
 import { crc32 } from 'node:zlib';
-import { ByteSink } from '../../../base/index.js';
+import { ByteSink, ignoreFailure } from '../../../base/index.js';
 import type { Block } from './block.js';
 import { FileWriter } from './file-writer.js';
 import type { FileEntry, IndexFolder, RunTarget } from './folder.js';
 import type { KeyedPostings } from './keyed-postings.js';
 import { seedOf } from './run.js';
+import { StreamedFile } from './streamed-file.js';
+
+/** Blocks are written while they are still in the CPU's cache. */
+const WRITE_BYTES = 256 * 1024;
 
 /** Receives the postings of a run, in order. */
 export interface RunWriter extends Pick<FileWriter, 'add' | 'addLeaf'> {
-  /** Whether finished files are waiting in memory. If so, await {@link drain} soon. */
+  /** Whether enough blocks for a write are waiting in memory. If so, await {@link drain} soon. */
   readonly mustDrain: boolean;
   drain(): Promise<void>;
 }
@@ -20,8 +24,13 @@ export async function writeRun(
   fill: (writer: RunWriter) => Promise<void>,
 ): Promise<FileEntry[]> {
   const writer = new SplitWriter(folder, target);
-  await fill(writer);
-  return await writer.finish();
+  try {
+    await fill(writer);
+    return await writer.finish();
+  } catch (error) {
+    await writer.abandon(error);
+    throw error;
+  }
 }
 
 interface OpenFile {
@@ -36,8 +45,10 @@ class SplitWriter implements RunWriter {
   private readonly target: RunTarget;
   private readonly files: FileEntry[] = [];
   private storedFiles = 0;
-  /** The content of the finished files that are not stored yet, followed by that of the open file. */
+  /** The unwritten blocks of the finished files, followed by those of the open file. */
   private readonly content = new ByteSink();
+  /** The first file that is not stored completely, once a part of it is. */
+  private started: StreamedFile | undefined;
   private file: OpenFile | undefined;
 
   constructor(folder: Pick<IndexFolder, 'write'>, target: RunTarget) {
@@ -59,19 +70,29 @@ class SplitWriter implements RunWriter {
   }
 
   get mustDrain(): boolean {
-    return this.storedFiles < this.files.length;
+    return this.storedFiles < this.files.length || this.content.byteLength >= WRITE_BYTES;
   }
 
   async drain(): Promise<void> {
     let rest = this.content.bytes;
     for (const { name, bytes } of this.files.slice(this.storedFiles)) {
-      await this.folder.write(name, async (output) => output.write(rest.subarray(0, bytes), 0));
-      rest = rest.subarray(bytes);
+      this.started ??= new StreamedFile(this.folder, name);
+      const missing = bytes - this.started.bytes;
+      await this.started.append(rest.subarray(0, missing));
+      await this.started.finish();
+      this.started = undefined;
+      rest = rest.subarray(missing);
     }
     this.storedFiles = this.files.length;
-    const started = Buffer.from(rest);
+    if (this.file !== undefined && rest.byteLength > 0) {
+      this.started ??= new StreamedFile(this.folder, this.file.name);
+      await this.started.append(rest);
+    }
     this.content.clear();
-    this.content.append(started, 0, started.byteLength);
+  }
+
+  async abandon(cause: unknown): Promise<void> {
+    await this.started?.abandon(cause).catch(ignoreFailure);
   }
 
   async finish(): Promise<FileEntry[]> {
@@ -84,8 +105,7 @@ class SplitWriter implements RunWriter {
     const { output, coverage, compresses } = this.target;
     const name = `${output}${this.files.length}.part`;
     const seed = crc32(name, seedOf(coverage));
-    const write = (bytes: Uint8Array): void => this.content.append(bytes, 0, bytes.byteLength);
-    return { name, seed, writer: new FileWriter({ write }, { seed, compresses }) };
+    return { name, seed, writer: new FileWriter(this.content, { seed, compresses }) };
   }
 
   private finishFile(): void {
