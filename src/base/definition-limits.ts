@@ -26,11 +26,11 @@ export const DEFINITION_LIMITS = {
   tagCheckEvents: 1000,
   /** Each end of a sample stops early after this much data. */
   sampleBytes: 4 * 1024 * 1024,
-  /** A call that selects by a tag waits for a new check if the last one is this old. */
-  tagCheckMs: 5000,
-  /** A check follows this long after a call that did not wait for one. */
-  tagCheckDelayMs: 500,
-  /** A call waits this long for a check that is unlikely to find anything. */
+  /** The pairs of a kind and a tag that the leader checks with one append. */
+  derivedTags: 64,
+  /** For this long after events rightly lacked a tag, a client checks before each append, instead of the leader. */
+  ownTagChecksMs: 5000,
+  /** A call that accepts stale data waits this long for a first check. */
   tagCheckWaitMs: 1000,
   /** How long a dry run of an import waits for the definitions. */
   definitionsWaitMs: 3000,

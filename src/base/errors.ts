@@ -278,6 +278,10 @@ export const ERROR_REASONS = {
       'The append is based on a read or a delivery whose events may have been erased. Read again from the start, ' +
       'or acknowledge the delivery.',
   },
+  UNTAGGED_EVENTS: {
+    code: 'CONDITION_FAILED',
+    meaning: 'A new event may lack a derived tag. The typed client checks it and retries.',
+  },
   TURN_RESERVED: {
     code: 'CONDITION_FAILED',
     meaning: 'The leader briefly delays the rivals of this command, as it asked. `change()` retries at once.',

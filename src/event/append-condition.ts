@@ -2,6 +2,7 @@ import { type HistoryMode, invalidArgument, LIMITS } from '../base/index.js';
 import type { EventId } from './event.js';
 import { compileNamespaces, narrowed } from './namespace-filter.js';
 import { checkSize, compileQuery, isEmptyItem, type Query, type QueryTerms } from './query.js';
+import { templateComponentsOf } from './templates.js';
 import { TermNames } from './term-names.js';
 
 /** Selects events whose presence makes an append fail. */
@@ -18,8 +19,16 @@ export interface ConditionTerms extends Omit<QueryTerms, 'templates' | 'ignoreCa
   readonly retainedFrom?: number | undefined;
   /** Like a `retainedFrom` of 1, unless the stream accepts a partial history. */
   readonly usesStreamHistory?: boolean | undefined;
+  readonly derivedTags?: readonly DerivedTag[] | undefined;
   /** See CommandTurn in proto/flotilla/v1/event.proto. */
   readonly turn?: { readonly commandId: number; readonly durationMs: number; readonly patienceMs: number } | undefined;
+}
+
+/** See proto/flotilla/v1/event.proto. */
+export interface DerivedTag {
+  readonly name: string;
+  readonly template: string;
+  readonly checkedCounter: number;
 }
 
 /** Returns the terms with which a condition requires or waives the events that retention has removed. */
@@ -39,8 +48,8 @@ export interface AppendCondition extends Query {
 }
 
 /**
- * An event of a batch that append conditions are checked against: one that has tags, or the last one with its namespace
- * and type.
+ * An event of a batch that append conditions are checked against: one that has tags, or the last one without tags of
+ * its namespace and type.
  */
 export interface LastEvent {
   readonly namespace: string;
@@ -66,7 +75,19 @@ export function compileConditions(conditions: readonly ConditionTerms[], names =
       `${names.field}: ${conditions.length} conditions exceed the limit of ${LIMITS.appendConditions} per append`,
     );
   if (conditions.length > LIMITS.appendQueries) checkTotalSize(conditions);
+  if (conditions.some(({ derivedTags }) => derivedTags !== undefined)) checkDerivedTags(conditions);
   return conditions.map((terms, at) => compileCondition(terms, names.item(at)));
+}
+
+/** The leader compiles their templates only once, where it must not fail. */
+function checkDerivedTags(conditions: readonly ConditionTerms[]): void {
+  const tags = conditions.flatMap(({ derivedTags = [] }) => derivedTags);
+  if (tags.length > LIMITS.derivedTags)
+    throw invalidArgument(`derived_tags: ${tags.length} tags exceed the limit of ${LIMITS.derivedTags} per append`);
+  for (const { name, template } of tags) {
+    if (name.length > LIMITS.tagBytes) throw invalidArgument(`derived_tags.name: exceeds ${LIMITS.tagBytes} bytes`);
+    templateComponentsOf(template, 'derived_tags.template');
+  }
 }
 
 /** Limits the cost of compiling and matching many conditions. */

@@ -23,7 +23,10 @@ export function compileTemplates(templates: readonly string[], names: TermNames)
   // As with globs, a wildcard matches a system namespace only if the template starts with the system prefix.
   const system = newNode();
   for (const [at, template] of templates.entries())
-    insert(isSystemNamespace(template) ? system : ordinary, componentsOf(template, names.entry('templates', at)));
+    insert(
+      isSystemNamespace(template) ? system : ordinary,
+      templateComponentsOf(template, names.entry('templates', at)),
+    );
   const prefixes = [...new Set(templates.map((template) => template.split(WILDCARD, 1)[0] ?? ''))];
   return {
     prefixes: prefixes.length > PREFIXES_MAX ? [''] : prefixes,
@@ -36,7 +39,7 @@ function newNode(): TrieNode {
   return { children: new Map(), isEnd: false };
 }
 
-function componentsOf(template: string, field: string): string[] {
+export function templateComponentsOf(template: string, field: string): string[] {
   checkGlobText(template, field);
   const components = template.split('/');
   if (components.every((component) => component === WILDCARD || isLiteralGlob(component))) return components;

@@ -73,6 +73,7 @@ export const FEATURES = {
   guardedDots: { version: VERSION_9, name: 'refusing events that a stored glob would overlook' },
 
   // Rules and history
+  derivedTags: { version: VERSION_9, name: 'checking for untagged events with a condition' },
   streamHistory: {
     version: VERSION_9,
     name: 'the stream setting "history"',

@@ -127,7 +127,7 @@ async function measure({ viewOf, counter }: Form, leaderAt: number): Promise<Rec
     append: await warm(() => view.produce(added('plain'))),
     load: await warm(() => counter(view, 'warm').read()),
     command: await warm((at) => command(view, `a${at}`)),
-    commandAfterPause: await sleep(LIMITS.tagCheckMs + 1000).then(() => tripsOf(() => command(view, 'warm'))),
+    commandAfterPause: await sleep(LIMITS.ownTagChecksMs + 1000).then(() => tripsOf(() => command(view, 'warm'))),
     keyedCommand: await warm((at) => command(view, `b${at}`, { idempotencyKey: `b${at}` })),
     keyedRetry: await warm((at) => counter(view, `b${at}`).change(assert.fail, { idempotencyKey: `b${at}` })),
     decliningCommand: await warm((at) => counter(view, `a${at}`).change(() => [])),

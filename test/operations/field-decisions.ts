@@ -40,10 +40,11 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   ProducerStamp: { shared: 'producer_id epoch sequence', position: 'incarnation first_sent_ms_ago born_after' },
   AppendCondition: {
     checked: 'globs any_of subtrees',
-    narrows: 'exclude types tags within',
+    narrows: 'exclude types tags within derived_tags',
     position: 'after erasure_generation retained_from uses_stream_history',
     shared: 'turn',
   },
+  DerivedTag: { narrows: 'name template', position: 'checked_counter' },
   CommandTurn: { shared: 'command_id duration_ms patience_ms' },
   OpenProducerRequest: { target: 'stream', shared: 'name' },
   FindReceiptRequest: { target: 'stream', checked: 'idempotency_key', position: 'min_counter' },

@@ -61,12 +61,12 @@ export class Aggregate<State, Out, In> {
       // The cache and the snapshots hold the current history, so an earlier state neither uses nor changes them.
       const { state } = await this.checked(
         this.reader.readAll({ signal, consistency, ...limitOf(options.asOf) }, 0),
-        signal,
+        options,
       );
       return state as State;
     }
     const load = this.newLoad(signal);
-    await this.checked(load.read(consistency), signal);
+    await this.checked(load.read(consistency), options);
     return load.takeState();
   }
 
@@ -80,7 +80,7 @@ export class Aggregate<State, Out, In> {
   async load(options?: LoadOptions): Promise<Loaded<State>> {
     const signal = options === undefined ? undefined : signalOf(options, checkLoadOptions);
     const load = this.newLoad(signal);
-    await this.checked(load.read(consistencyOf(options?.consistency)), signal);
+    await this.checked(load.read(consistencyOf(options?.consistency)), options);
     return { state: load.takeState(), position: positionOf(load.history) };
   }
 
@@ -116,9 +116,8 @@ export class Aggregate<State, Out, In> {
     );
   }
 
-  private checked<Result>(reading: Promise<Result>, signal: AbortSignal | undefined): Promise<Result> {
-    const checking = this.reader.fold.model.tagCheck?.(signal);
-    return checking === undefined ? reading : Promise.all([reading, checking]).then(([result]) => result);
+  private checked<Result>(reading: Promise<Result>, { signal, consistency }: LoadOptions = {}): Promise<Result> {
+    return this.reader.fold.model.tagCheck?.during(reading, signal, consistency === 'local') ?? reading;
   }
 
   private newLoad(signal: AbortSignal | undefined): AggregateLoad<State> {

@@ -1,5 +1,5 @@
 import { type ErrorCode, FlotillaError, invalidArgument } from '../../base/index.js';
-import { type NewEvent, parseEventId } from '../../event/index.js';
+import { type DerivedTag, type NewEvent, parseEventId } from '../../event/index.js';
 import type { CallOptions } from '../connection/signals.js';
 import type { Delivery } from '../consumers/delivery.js';
 import type { Metadata } from '../options/metadata.js';
@@ -10,6 +10,7 @@ import { findReceipt } from '../produce/find-receipt.js';
 import type { Producer } from '../produce/producer.js';
 import type { Receipt } from '../produce/receipt.js';
 import { tracedEventsOf } from '../produce/send-span.js';
+import { TagGuard, withDerivedTags } from '../produce/tag-guard.js';
 import { Contender } from './contention.js';
 import { positionOf } from './history.js';
 import type { HistoryReader } from './history-reader.js';
@@ -74,6 +75,7 @@ const REJECTIONS: ReadonlySet<ErrorCode> = new Set([
   'SEQUENCE_REUSED',
   'PERMISSION_DENIED',
   'LIMIT_REACHED',
+  'MIGRATION_NEEDED',
 ]);
 
 /** One in this many reloads is confirmed, in case the node that serves them is no longer the leader. */
@@ -97,6 +99,8 @@ export class Command<In> {
   private readonly delivery: Delivery | undefined;
   private readonly defaults: Metadata | undefined;
   private readonly contender: Contender;
+  /** Undefined unless an aggregate selects by a derived tag. */
+  private readonly tags: TagGuard | undefined;
   /** A decision that was rejected because of an erasure. It still holds if the aggregates turn out to be unchanged. */
   private interrupted: { readonly positions: string; readonly decided: readonly In[] } | undefined;
   private reloads = 0;
@@ -121,6 +125,8 @@ export class Command<In> {
     this.defaults = target.defaults ?? delivery?.origin.defaults;
     this.acknowledgedId = context.incarnation.lastAcknowledgedId;
     this.contender = new Contender(context, readers, options.signal);
+    const checks = readers.map(({ fold }) => fold.model.tagCheck).filter((check) => check !== undefined);
+    this.tags = checks.length === 0 ? undefined : new TagGuard(checks, options.signal);
   }
 
   /** Resolves with undefined if `decide` returned no events. */
@@ -129,11 +135,14 @@ export class Command<In> {
     try {
       const waiting = this.contender.begin();
       if (waiting !== undefined) await waiting;
-      const checking = this.checkTags();
       // The check runs during the load. Its result does not matter if the load fails or finds a receipt.
-      checking?.catch(() => undefined);
+      const checking = this.tags?.begin();
       let earlier = await this.begin();
-      if (checking !== undefined) earlier ??= await checking.catch((error: unknown) => this.receiptOrThrow(error));
+      if (checking !== undefined)
+        earlier ??= await checking.then(
+          () => undefined,
+          (error) => this.receiptOrThrow(error),
+        );
       if (earlier !== undefined) return await this.repeated(earlier);
       // Pin the incarnation that the aggregates were read from, because the append conditions refer to its event ids.
       // Another client may have done the read.
@@ -141,10 +150,14 @@ export class Command<In> {
       for (;;) {
         const attempt = await this.attempt();
         if (attempt.kind === 'appended') return attempt.outcome;
-        if (attempt.kind === 'outdated' || (await this.isStale())) continue;
+        if (attempt.kind === 'outdated') continue;
+        // Without an append, the leader has not checked the tags.
+        const checked = this.tags?.checked();
+        if (await this.isStale()) continue;
         // A concurrent call with the same idempotency key may have appended the events that caused this rejection.
         const receipt = await this.findReceipt();
         if (receipt !== undefined) return await this.repeated(receipt);
+        await checked;
         if (attempt.kind === 'failed') throw attempt.error;
         await this.delivery?.acknowledge({ signal: this.options.signal });
         return undefined;
@@ -218,7 +231,8 @@ export class Command<In> {
     }
     let receipt: Receipt;
     try {
-      receipt = await this.append(inputs, own, events);
+      const send = (tags: readonly DerivedTag[]): Promise<Receipt> => this.append(inputs, own, events, tags);
+      receipt = await (this.tags?.send(send) ?? send([]));
     } catch (error) {
       if (!(error instanceof FlotillaError) || REJECTIONS.has(error.code)) return { kind: 'failed', error };
       if (error.reason === 'EVENTS_ERASED') this.interrupted = { positions: this.positions, decided };
@@ -244,15 +258,6 @@ export class Command<In> {
     return (changed.length > 0 ? changed : this.loads).map(({ reader }) => reader);
   }
 
-  private checkTags(): Promise<undefined> | undefined {
-    let checks: Promise<void>[] | undefined;
-    for (const { reader } of this.loads) {
-      const check = reader.fold.model.tagCheck?.(this.options.signal);
-      if (check !== undefined) checks = [...(checks ?? []), check];
-    }
-    return checks && Promise.all(checks).then(() => undefined);
-  }
-
   private checkPosition(): void {
     const { expectPosition } = this.options;
     if (expectPosition === undefined || this.loads.every(({ history }) => positionOf(history) === expectPosition))
@@ -271,11 +276,13 @@ export class Command<In> {
     inputs: readonly EventInput[],
     own: readonly NewEvent[],
     events: readonly NewEvent[],
+    derivedTags: readonly DerivedTag[],
   ): Promise<Receipt> {
     const { idempotencyKey, signal } = this.options;
     this.contender.decided();
     const turn = this.contender.turnTerms(this.dueMs);
-    const conditions = this.loads.map((load, at) => load.condition(at === 0 ? turn : undefined));
+    const unchanged = this.loads.map((load, at) => load.condition(at === 0 ? turn : undefined));
+    const conditions = withDerivedTags(unchanged, derivedTags);
     if (this.delivery === undefined) {
       const terms = ignoringDefaults({ conditions, idempotencyKey: idempotencyKey ?? '' }, own, this.defaults);
       return this.target.producer.appendChecked(events, terms, signal);

@@ -17,6 +17,7 @@ import { optionsCheck } from '../options/option-check.js';
 import type { QueryItem } from '../read/filter-options.js';
 import { ConditionNames } from './condition-names.js';
 import { EVENT_KEYS } from './event-input.js';
+import { withDerivedTags } from './tag-guard.js';
 
 /** The expected last event of a namespace. */
 export interface ExpectedLast {
@@ -77,6 +78,9 @@ export const NO_TERMS: AppendTerms = { conditions: [], idempotencyKey: '' };
  */
 export const CONDITION_TERMS = Symbol.for('flotilla.conditionTerms');
 
+/** The options key under which the typed client passes the tags that the leader must check. */
+export const DERIVED_TAGS = Symbol.for('flotilla.derivedTags');
+
 export const APPEND_OPTION_KINDS = {
   expectNone: 'any',
   after: 'string',
@@ -119,7 +123,7 @@ export function conditionsOf(options: AppendConditions, stream?: string): Condit
   if (conditions.length > 0)
     compileConditions(conditions, CONDITION_TERMS in options ? undefined : new ConditionNames(expectNone, queries));
   checkPatterns(expectNone, 'expectNone');
-  return conditions;
+  return withDerivedTags(conditions, Reflect.get(options, DERIVED_TAGS) ?? []);
 }
 
 /** Converts `expectNone` to as many conditions as its length needs. */

@@ -11,6 +11,8 @@ export interface FormAppend<In> {
   readonly options: object | undefined;
   /** The event to which the append responds. */
   readonly parent?: { readonly id: string };
+  /** Whether later appends must not overtake it, so that it cannot be sent twice. */
+  readonly isOrdered?: boolean;
   readonly send: (events: readonly EventInput[], options: AppendOptions | undefined) => Promise<Receipt>;
 }
 
@@ -43,12 +45,6 @@ export interface EventForm<Out, In> {
 }
 
 export type TermForm = Pick<EventForm<unknown, never>, 'plainTerms'>;
-
-/**
- * Rejects with MIGRATION_NEEDED if a selection misses a stored event that lacks a derived tag, or with the error of the
- * check. Most uses make no request, and return undefined. A call that accepts stale data waits only briefly.
- */
-export type TagCheck = (signal: AbortSignal | undefined, mayBeStale?: boolean) => Promise<void> | undefined;
 
 export const UNTYPED_FORM: EventForm<Event, EventInput> = {
   decode: (event) => event,

@@ -13,12 +13,13 @@ import {
 import type { ClientContext } from '../connection/client-context.js';
 import type { Metadata } from '../options/metadata.js';
 import { nameOf } from '../options/tag-terms.js';
-import type { AppendOptions } from '../produce/append-options.js';
+import { type AppendOptions, DERIVED_TAGS } from '../produce/append-options.js';
 import type { FormAppend } from '../produce/event-form.js';
 import { type EventInput, toNewEvents } from '../produce/event-input.js';
 import { findReceipt } from '../produce/find-receipt.js';
 import type { Receipt } from '../produce/receipt.js';
 import { eventsOfReceipt } from '../produce/receipt-events.js';
+import { TagGuard } from '../produce/tag-guard.js';
 import type { Event } from '../read/event.js';
 import { checkConditions } from './condition-checks.js';
 import type { EventCatalog } from './event-catalog.js';
@@ -33,7 +34,7 @@ export async function appendTyped(
   context: ClientContext,
   catalog: EventCatalog,
   coverage: TagCoverage,
-  { events, options: given, parent, send }: FormAppend<unknown>,
+  { events, options: given, parent, isOrdered, send }: FormAppend<unknown>,
   defaults: Metadata | undefined,
 ): Promise<Receipt> {
   const inputs = catalog.encode(events as readonly EventInput[], defaults);
@@ -41,7 +42,12 @@ export async function appendTyped(
   if (options) checkConditions(catalog, options, inputs);
   try {
     const check = options?.expectNone ? coverage.checkOf(catalog, options.expectNone, options) : undefined;
-    return await coverage.sendAfter(check?.(options?.signal), () => send(inputs, options));
+    if (check === undefined || isOrdered)
+      return await coverage.sendAfter(check?.run(options?.signal), () => send(inputs, options));
+    const guard = new TagGuard([check], options?.signal);
+    const sendWith = (tags: unknown): Promise<Receipt> =>
+      send(inputs, Object.assign({ [DERIVED_TAGS]: tags }, options));
+    return await coverage.sendAfter(guard.begin(), () => guard.send(sendWith));
   } catch (error) {
     const mayBeRetry =
       error instanceof FlotillaError &&

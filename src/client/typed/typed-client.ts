@@ -21,6 +21,7 @@ import type { TagNameOf } from '../options/tag-types.js';
 import type { EventForm, FormAppend } from '../produce/event-form.js';
 import type { EventInput } from '../produce/event-input.js';
 import type { Receipt } from '../produce/receipt.js';
+import type { TagCheck } from '../produce/tag-guard.js';
 import type { TypedAppendOptions, TypedQuery } from '../produce/typed-query.js';
 import { Projection } from '../projections/projection.js';
 import { checkProjectionOptions, type ProjectionOptions } from '../projections/projection-options.js';
@@ -224,7 +225,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   ): AsyncGenerator<EventAt<Schemas, Glob>[], void, undefined> {
     const form = this.formOf<Glob>();
     const { options: filter } = this.select(options, checkReadOptions);
-    await this.checkRead(filter);
+    await this.tagCheckOf(filter)?.run(filter.signal, filter.consistency === 'local');
     for await (const events of this.client.readBatches(filter)) yield events.map((event) => form.decode(event));
   }
 
@@ -322,7 +323,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     const projection = new Projection(this.context, name, filter, this.formOf<Glob>(kinds), followed);
     const check = this.coverage.checkOf(this.catalog, filter);
     if (check !== undefined)
-      followed.checkNew = async (signal) => ((await isNew(projection, signal)) ? check(signal) : undefined);
+      followed.checkNew = async (signal) => ((await isNew(projection, signal)) ? check.run(signal) : undefined);
     return projection;
   }
 
@@ -396,12 +397,16 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   }
 
   private eventsOf<Glob extends string>(options: ReadOptions): TypedEvents<EventAt<Schemas, Glob>> {
-    return new TypedEvents(this.client.read(options), this.formOf<Glob>(), () => this.checkRead(options));
+    const { signal, tail } = options;
+    const mayBeStale = options.consistency === 'local';
+    return new TypedEvents(this.client.read(options), this.formOf<Glob>(), (reading) => {
+      const check = this.tagCheckOf(options);
+      return tail ? check?.run(signal, mayBeStale) : check?.during(reading, signal, mayBeStale);
+    });
   }
 
-  private checkRead(options: ReadOptions): Promise<void> | undefined {
-    const check = options.fromNow ? undefined : this.coverage.checkOf(this.catalog, options);
-    return check?.(options.signal, options.consistency === 'local');
+  private tagCheckOf(options: ReadOptions): TagCheck | undefined {
+    return options.fromNow ? undefined : this.coverage.checkOf(this.catalog, options);
   }
 
   private appendWith(call: FormAppend<unknown>): Promise<Receipt> {
@@ -427,11 +432,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
   ): EventForm<EventAt<Schemas, Glob>, InputAt<Schemas>> {
     const { catalog, target } = this;
     return {
-      decode: (event) => {
-        const typed = catalog.decode(event, this.context.stream);
-        this.coverage.observe(catalog, typed.template, event);
-        return typed as EventAt<Schemas, Glob>;
-      },
+      decode: (event) => catalog.decode(event, this.context.stream) as EventAt<Schemas, Glob>,
       encode: (inputs) => target.form.encode(inputs, target.defaults),
       defaults: target.defaults,
       append: (call) => this.appendWith(call),

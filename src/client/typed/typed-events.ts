@@ -5,13 +5,13 @@ import type { EventIterator } from '../read/event.js';
 export class TypedEvents<Out> implements AsyncIterable<Out>, AsyncIterator<Out, undefined, undefined> {
   private readonly events: EventIterator;
   private readonly form: EventForm<Out, never>;
-  /** Runs with the first call of `next`. */
-  private checkTags: (() => Promise<void> | undefined) | undefined;
-  private checking: Promise<void> | undefined;
+  /** Wraps the first call of `next`. */
+  private checked: ((reading: Promise<unknown>) => Promise<unknown> | undefined) | undefined;
+  private first: Promise<unknown> | undefined;
 
   /** @internal */
-  constructor(events: EventIterator, form: EventForm<Out, never>, checkTags: TypedEvents<Out>['checkTags']) {
-    this.checkTags = checkTags;
+  constructor(events: EventIterator, form: EventForm<Out, never>, checked: TypedEvents<Out>['checked']) {
+    this.checked = checked;
     this.events = events;
     this.form = form;
   }
@@ -21,12 +21,12 @@ export class TypedEvents<Out> implements AsyncIterable<Out>, AsyncIterator<Out, 
   }
 
   async next(): Promise<IteratorResult<Out, undefined>> {
-    this.checking ??= this.checkTags?.();
-    this.checkTags = undefined;
     try {
       const reading = this.events.next();
-      const next = this.checking === undefined ? await reading : (await Promise.all([reading, this.checking]))[0];
-      this.checking = undefined;
+      this.first ??= this.checked?.(reading);
+      this.checked = undefined;
+      const next = this.first === undefined ? await reading : (await Promise.all([reading, this.first]))[0];
+      this.first = undefined;
       return next.done === true ? next : { done: false, value: this.form.decode(next.value) };
     } catch (error) {
       // `for await` does not call `return` after `next` throws, so close the read here.

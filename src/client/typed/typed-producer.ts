@@ -17,7 +17,7 @@ export class TypedProducer<In> implements AsyncDisposable {
     this.coverage = coverage;
     this.name = producer.name;
     this.producer = producer;
-    this.appendWith = appendWith;
+    this.appendWith = (call) => appendWith({ ...call, isOrdered: true });
   }
 
   /** See {@link Producer.lastSequence}. */

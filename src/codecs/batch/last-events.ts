@@ -33,7 +33,7 @@ function lastEventsBetween(reader: BodyReader, from: number, end: number): LastE
     const pair = type * LIMITS.eventsPerBatch + reader.namespaceIndexOf(position);
     const tags = reader.tagsOf(position);
     if (met?.has(pair) && tags === undefined) continue;
-    met?.add(pair);
+    if (tags === undefined) met?.add(pair);
     found.push(
       withTags({ namespace: reader.namespaceOf(position), type: reader.typeOf(position) ?? '', position }, tags),
     );

@@ -46,6 +46,7 @@ export function conditionsFromProto(messages: readonly proto.AppendCondition[]):
         retainedFrom,
         turn,
         usesStreamHistory,
+        derivedTags,
       },
       at,
     ) => ({
@@ -61,6 +62,7 @@ export function conditionsFromProto(messages: readonly proto.AppendCondition[]):
       retainedFrom: retainedFrom || undefined,
       turn,
       ...(usesStreamHistory && { usesStreamHistory }),
+      ...(derivedTags.length > 0 && { derivedTags }),
     }),
   );
 }
@@ -84,5 +86,6 @@ function conditionToProto(terms: ConditionTerms): proto.AppendCondition {
     retainedFrom: terms.retainedFrom ?? 0,
     turn: terms.turn,
     usesStreamHistory: terms.usesStreamHistory ?? false,
+    derivedTags: (terms.derivedTags ?? []) as proto.DerivedTag[],
   };
 }

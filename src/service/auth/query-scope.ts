@@ -46,7 +46,8 @@ export function narrowedToScope(terms: FilterTerms, scope: Scope): FilterTerms {
  */
 export function conditionsWithin(conditions: readonly ConditionTerms[], scope: Scope): ConditionTerms[] {
   return conditions.map((terms, at) => {
-    if (selectsWithin(terms, scope)) return terms;
+    // Derived tags have other templates than their condition.
+    if (selectsWithin(terms, scope)) return terms.derivedTags ? { ...terms, within: scope.globs } : terms;
     if (asksWithin(terms, scope)) return { ...terms, within: scope.globs };
     const needed = terms.globs.length === 0 ? ', and each item needs a glob' : '';
     throw new FlotillaError(

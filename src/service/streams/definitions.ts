@@ -44,8 +44,8 @@ async function sampleTags(
 ): Promise<TagSamples> {
   const stream = await findStream(streams, request.stream);
   requireIncarnation(stream, request.incarnation);
-  // A replaced leader could miss the events that lack a tag. If they would only cause a warning, the next check is soon
-  // enough: it continues from the returned end.
+  // A replaced leader could miss the events that lack a tag. A later check accepts that, because it precedes no append
+  // that the new leader does not check, unless events rightly lack the tag.
   await (mayRefuseCommand(stream, request.queries) ? stream.group.confirmReadIndex() : catchUpWithLeader(stream));
   const reader = new Reader(readResources, signal);
   reader.maxWaitMs = LIMITS.indexRetriedWaitMs;

@@ -40,6 +40,7 @@ import { RemovalAdmission } from './removal-admission.js';
 import { type EncodedScheduleUpdate, ScheduleAdmission } from './schedule/schedule.js';
 import { SnapshotAdmission } from './snapshot-ledger.js';
 import { StreamMachine } from './stream-machine.js';
+import { UntaggedAdmission } from './untagged-admission.js';
 import { ValidationAdmission } from './validation.js';
 
 /** A batch in the leader's log that is not applied yet. */
@@ -53,7 +54,10 @@ interface TailBatch {
 type AdmissionState = KeyState &
   Pick<StreamMachine, 'appliedIndex' | 'groups' | 'validation'> &
   Partial<
-    Pick<StreamMachine, 'schedule' | 'recurring' | 'settings' | 'snapshotLedger' | 'erasureIndex' | 'links' | 'imports'>
+    Pick<
+      StreamMachine,
+      'schedule' | 'recurring' | 'settings' | 'snapshotLedger' | 'erasureIndex' | 'links' | 'imports' | 'lastCounter'
+    >
   >;
 
 /**
@@ -76,6 +80,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   private readonly changedGroups = new Map<string, LogIndex>();
   private readonly keys = new KeyAdmission();
   private readonly guards = new GuardAdmission();
+  private readonly untagged = new UntaggedAdmission();
   private readonly validation = new ValidationAdmission();
   private readonly schedule = new ScheduleAdmission();
   private readonly recurring = new ScheduleAdmission();
@@ -145,8 +150,10 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     return index === undefined ? this.jobs.decide(job, groups, appliedIndex) : { kind: 'wait', index };
   }
 
-  private decideGuard(guard: Guard, { links, appliedIndex }: AdmissionState): Decision {
-    return this.links.decideGuard(guard, links?.index ?? 0, appliedIndex) ?? this.guards.decide(guard, appliedIndex);
+  private decideGuard(guard: Guard, { links, appliedIndex, lastCounter }: AdmissionState): Decision {
+    const held =
+      this.links.decideGuard(guard, links?.index ?? 0, appliedIndex) ?? this.guards.decide(guard, appliedIndex);
+    return held.kind === 'append' ? (this.untagged.decide(guard, lastCounter ?? 0, appliedIndex) ?? held) : held;
   }
 
   private lastErasure({ erasureIndex }: AdmissionState): LogIndex {
@@ -200,6 +207,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
   appended(command: StreamCommand, { index, firstCounter }: CommandPosition): void {
     if (command.kind === 'events')
       this.guards.appended(command, { index, baseCounter: firstCounter, actor: command.actor });
+    if (command.kind === 'events') this.untagged.appended(command, index, firstCounter);
     if (command.kind === 'events') this.keys.appended(command.claim, command.stamp, index);
     if (command.kind === 'events') this.jobs.appended(command, { index, firstCounter });
     if (command.kind === 'events' && command.schedule !== undefined)

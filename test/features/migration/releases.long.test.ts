@@ -14,14 +14,13 @@ import { addresses, importUsers, NEEDED, REGISTERED, release, summaryOf, tagsIn,
 const withStream = await securedNode();
 
 test(
-  'a correct program that never migrates gets no warning, and most of its commands wait for no check',
+  'a correct program that never migrates gets no warning, and only its first command makes a check',
   withStream(async ({ client, context }) => {
     const warnings = captureWarnings(context);
-    const uses = context.mock.method(TagWatch.prototype, 'use');
+    const checks = context.mock.method(TagWatch.prototype, 'begin');
     const { store, register } = release(client, ({ email, coupon }) => ({ email, coupon }));
     for (const each of addresses(30)) assert.ok(await register(each));
-    const waits = uses.mock.calls.filter(({ result }) => result).length;
-    assert.ok(waits > 0 && waits < 10, `${waits} commands waited`);
+    assert.equal(checks.mock.callCount(), 1);
     await toArray(store.read({ tags: { coupon: 'x' } }));
     assert.equal((await store.erase({ tags: { email: 'user3' } })).events, 1);
     assert.deepEqual([warnings, await client.definitions()], [[], []]);
@@ -29,12 +28,12 @@ test(
 );
 
 test(
-  'a later gap is refused once the client reads it, and the next migration fills it',
+  'a later gap is refused, and the next migration fills it',
   withStream(async ({ client }) => {
     const { store, register } = release(client);
     await store.migrate();
     for (const each of addresses(5)) await register(each);
-    await store.get(await importUsers(client, 'ann'));
+    await importUsers(client, 'ann');
     await assert.rejects(register('ann'), NEEDED);
     assert.ok(await register('bob'));
     assert.deepEqual(summaryOf(await store.migrate()), ['TAG_MISSING email 1']);

@@ -67,7 +67,7 @@ test('the first command finds an untagged event in the middle of a long history'
   assert.equal(await register('ann'), false);
 });
 
-test('a call fails with its first check, but not with a later one', async (context) => {
+test('a call fails with its check, and a later command needs none', async (context) => {
   await using cluster = await startTestCluster();
   await cluster.client.typed(UNTAGGED).migrate();
   await importUsers(cluster.client, 'ann');
@@ -86,7 +86,8 @@ test('a call fails with its first check, but not with a later one', async (conte
   assert.ok(await migrated.register('bob'));
   const later = context.mock.method(Stream.prototype, 'untagged', busy);
   assert.ok(await migrated.register('cy'));
-  await until('the check has failed', () => later.mock.callCount() > 0);
+  assert.equal(later.mock.callCount(), 0);
+  await assert.rejects(migrated.isTaken('cy').read(), { code: 'TOO_MANY_REQUESTS' });
 });
 
 test('without the permission, a client checks nothing', async (context) => {

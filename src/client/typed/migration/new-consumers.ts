@@ -5,7 +5,7 @@ import { definitionsByGlob } from '../../admin/recorded-definitions.js';
 import type { ClientContext } from '../../connection/client-context.js';
 import type { CallOptions } from '../../connection/signals.js';
 import type { GroupOptions } from '../../consumers/group-options.js';
-import type { TagCheck } from '../../produce/event-form.js';
+import type { TagCheck } from '../../produce/tag-guard.js';
 import type { EventCatalog } from '../event-catalog.js';
 import { eventsAfter, nameOfTag } from './stored-events.js';
 import { gainsOf, tagSelections } from './tag-selection.js';
@@ -32,7 +32,7 @@ export async function requireOriginalTags(
   signal: AbortSignal | undefined,
 ): Promise<void> {
   try {
-    await check(signal);
+    await check.run(signal);
     await requireNoneAdded(context, catalog, options, signal);
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;

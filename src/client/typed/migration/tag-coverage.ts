@@ -1,14 +1,12 @@
-import { LIMITS, present } from '../../../base/index.js';
+import { LIMITS } from '../../../base/index.js';
 import type { ClientContext } from '../../connection/client-context.js';
-import { abortable, pause } from '../../connection/signals.js';
-import type { TagCheck } from '../../produce/event-form.js';
-import type { Event } from '../../read/event.js';
+import type { TagCheck } from '../../produce/tag-guard.js';
 import type { EventCatalog } from '../event-catalog.js';
 import type { EventKind } from '../event-kind.js';
 import type { VerifiedRanges } from './erasure-check.js';
-import { forEachKind, nameOfTag } from './stored-events.js';
-import { fetchTagSamples } from './tag-samples.js';
-import { type Gains, gainsOf, nodeTermsOf, tagSelections } from './tag-selection.js';
+import { SelectionCheck } from './selection-check.js';
+import { nameOfTag } from './stored-events.js';
+import { tagSelections } from './tag-selection.js';
 import { TagWatch } from './tag-watch.js';
 
 /**
@@ -21,12 +19,8 @@ export class TagCoverage {
   /** The watch is undefined if the kind does not derive that name. */
   private readonly watches = new WeakMap<EventKind, Map<string, TagWatch | undefined>>();
   private readonly aggregates = new WeakMap<EventCatalog, readonly TagWatch[]>();
-  /** The watches that were used without a check. One follows shortly, even if there is no further use. */
-  private readonly deferred = new Set<TagWatch>();
-  private timer: NodeJS.Timeout | undefined;
   /** Settles when the last append that waits for a check, or behind one that does, has been sent or refused. */
   private held: Promise<void> | undefined;
-  private isWatching = false;
 
   constructor(context: ClientContext) {
     this.context = context;
@@ -50,7 +44,7 @@ export class TagCoverage {
   }
 
   /** Sends an append after its check, without letting later appends overtake it. */
-  sendAfter<Result>(checking: Promise<void> | undefined, send: () => Promise<Result>): Promise<Result> {
+  sendAfter<Result>(checking: Promise<unknown> | undefined, send: () => Promise<Result>): Promise<Result> {
     if ((checking ?? this.held) === undefined) return send();
     const turn = Promise.allSettled([this.held, checking]).then(async () => {
       await checking;
@@ -62,11 +56,6 @@ export class TagCoverage {
     const held: Promise<void> = turn.then(release, release);
     this.held = held;
     return turn.then(({ sending }) => sending);
-  }
-
-  observe(catalog: EventCatalog, template: string, event: Event): void {
-    if (!this.isWatching) return;
-    for (const watch of this.watches.get(catalog.kindOf(template, 'template'))?.values() ?? []) watch?.observe(event);
   }
 
   reset({ kinds }: EventCatalog): void {
@@ -86,81 +75,10 @@ export class TagCoverage {
     if (byName.size === LIMITS.definitionTags) byName.clear();
     const watch = kind.neverDerives(name) ? undefined : new TagWatch(this.context, kind, name);
     this.watches.set(kind, byName.set(name, watch));
-    this.isWatching = true;
     return watch;
   }
 
   private checkWith(watches: readonly TagWatch[], terms: unknown, range?: object): TagCheck | undefined {
-    if (watches.length === 0) return undefined;
-    let compiled: Gains | undefined;
-    const gains: Gains = (event, added) => {
-      compiled ??= gainsOf(terms as object, range);
-      return compiled(event, added);
-    };
-    return (signal, mayBeStale = false) => {
-      for (const watch of watches) watch.doubt(gains);
-      if (!this.start(watches) && watches.every(({ isSettled }) => isSettled)) return undefined;
-      const settling = this.settle(watches);
-      const isBrief = mayBeStale || !watches.some(({ needsAnswer }) => needsAnswer);
-      return abortable(isBrief ? briefly(settling) : settling, signal, 'CANCELLED').then(async () => {
-        for (const { failure } of mayBeStale ? [] : watches) if (failure !== undefined) throw failure;
-        const nodeTerms = nodeTermsOf(terms as object, range);
-        for (const watch of watches) await watch.throwIfMissed(gains, nodeTerms, signal);
-      });
-    };
+    return watches.length === 0 ? undefined : new SelectionCheck(this.context, watches, terms as object, range);
   }
-
-  private async settle(watches: readonly TagWatch[]): Promise<void> {
-    await Promise.all(watches.map(({ checking }) => checking));
-    // A check that was already in flight may not have covered the newest doubt.
-    const open = watches.filter(({ isSettled, failure }) => !isSettled && failure === undefined);
-    this.check(open.filter(({ checking }) => checking === undefined));
-    await Promise.all(open.map(({ checking }) => checking));
-  }
-
-  /** Returns whether it has started a check. */
-  private start(watches: readonly TagWatch[]): boolean {
-    const due = watches.filter((watch) => watch.use());
-    for (const watch of watches) if (!due.includes(watch)) this.deferred.add(watch);
-    if (this.deferred.size > 0) this.timer ??= setTimeout(() => this.checkDeferred(), LIMITS.tagCheckDelayMs).unref();
-    this.check(due);
-    return due.length > 0;
-  }
-
-  private checkDeferred(): void {
-    const watches = [...this.deferred];
-    this.timer = undefined;
-    this.deferred.clear();
-    if (!this.context.closing.aborted) this.check(watches.filter(({ isIdle }) => isIdle));
-  }
-
-  private check(due: readonly TagWatch[]): void {
-    if (due.length === 0) return;
-    for (const watch of due) this.deferred.delete(watch);
-    const checking = checkAll(this.context, due).then(() => {
-      for (const watch of due) watch.checking = undefined;
-    });
-    for (const watch of due) watch.checking = checking;
-  }
-}
-
-/** Makes one call, unless the samples need several responses. Never rejects. */
-async function checkAll(context: ClientContext, watches: readonly TagWatch[]): Promise<void> {
-  const waiting = [...watches];
-  try {
-    while (waiting.length > 0) {
-      const queries = waiting.map((watch) => watch.begin());
-      const samples = await fetchTagSamples(context, queries);
-      const answered = waiting.splice(0, samples.length);
-      await forEachKind([...answered.entries()], ([at, watch]) => watch.end(present(samples[at], 'a sample')));
-    }
-  } catch (error) {
-    for (const watch of waiting) watch.fail(error);
-  }
-}
-
-async function briefly(checking: Promise<unknown>): Promise<void> {
-  const done = new AbortController();
-  await Promise.race([checking, pause(LIMITS.tagCheckWaitMs, [done.signal])]);
-  done.abort();
 }

@@ -1,11 +1,12 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../../base/index.js';
 import type { proto } from '../../../codecs/index.js';
+import { type DerivedTag, parseEventId } from '../../../event/index.js';
 import type { ClientContext } from '../../connection/client-context.js';
 import type { Event } from '../../read/event.js';
 import type { ReadOptions } from '../../read/read-options.js';
 import type { EventKind } from '../event-kind.js';
 import { recordedThrough } from './migrated-through.js';
-import { derive, eventsAfter, lacksTag, nameOfTag, rawTagsOf, sampleAfter } from './stored-events.js';
+import { derive, eventsAfter, nameOfTag, rawTagsOf, sampleAfter } from './stored-events.js';
 import { fetchTagSamples, type TagSample } from './tag-samples.js';
 import type { Gains } from './tag-selection.js';
 
@@ -18,8 +19,16 @@ interface Gap extends Pick<Event, 'id' | 'counter' | 'namespace' | 'type' | 'tag
 export class TagWatch {
   /** The check in flight, which never rejects. */
   checking: Promise<void> | undefined;
-  /** The error of the last check, if calls depended on it. */
+  /** The error of the last check. */
   failure: FlotillaError | undefined;
+  /** Has the counter of `through`. */
+  checked: DerivedTag;
+  /** Whether the stream had grown at the last check. */
+  isGrowing = true;
+  /** When events last lacked the tag without being a gap. */
+  optionalMs = Number.NEGATIVE_INFINITY;
+  /** Whether the caller may not read, so that nothing is checked. */
+  isDenied = false;
   private readonly context: ClientContext;
   private readonly kind: EventKind;
   private readonly name: string;
@@ -27,11 +36,8 @@ export class TagWatch {
   private through: string | undefined;
   /** By id. One more than a page means that there are too many to list. */
   private readonly gaps = new Map<string, Gap>();
-  private isDenied = false;
   private incarnation = '';
   private recorded: proto.Definition | undefined;
-  private uses = 0;
-  private checkedMs = 0;
   /** An event that lacked the tag when it was last seen. A check must read it again. */
   private suspectId: string | undefined;
 
@@ -39,18 +45,7 @@ export class TagWatch {
     this.context = context;
     this.kind = kind;
     this.name = name;
-  }
-
-  /** Whether a call can go ahead on what is known, while another call checks the newest events. */
-  get isSettled(): boolean {
-    return this.isDenied || (this.through !== undefined && this.suspectId === undefined && this.failure === undefined);
-  }
-
-  /** Whether a call must wait for its check however long that takes, and fail with it. */
-  get needsAnswer(): boolean {
-    // Until a migration has added the tag to a recorded definition, old instances are likely to append without it.
-    const isPending = this.recorded !== undefined && (this.recordedTag?.pending ?? true);
-    return !this.isDenied && (this.through === undefined || this.suspectId !== undefined || isPending);
+    this.checked = { name, template: kind.template.glob, checkedCounter: 0 };
   }
 
   /** Whether a check can start. */
@@ -66,19 +61,10 @@ export class TagWatch {
     return this.gaps.size > LIMITS.untaggedEvents;
   }
 
-  /** Counts a use, and returns whether it should start a check. The gaps between checks double, up to a time limit. */
-  use(): boolean {
-    if (!this.isIdle) return false;
-    const uses = ++this.uses;
-    if ((uses & (uses - 1)) === 0 || !this.isSettled) return true;
-    return Math.abs(this.context.clock.nowMs() - this.checkedMs) > LIMITS.tagCheckMs;
-  }
-
-  /** Takes note of an event that the application has read. Only a check can confirm that it still lacks the tag. */
-  observe(event: Event): void {
-    if (this.through === undefined || this.suspectId !== undefined || event.id <= this.through) return;
-    if (event.tags.some((tag) => nameOfTag(tag) === this.name)) return;
-    if (lacksTag(this.kind, event, this.name)) this.suspectId = event.id;
+  /** Whether a selection misses none of the events up to `through`. */
+  isClearFor(gains: Gains): boolean {
+    if (this.through === undefined || this.incarnation !== this.context.incarnation.first) return this.isDenied;
+    return this.gaps.size === 0 || this.missedBy(gains).length === 0;
   }
 
   /** If a selection would be refused, the next check finds out whether a migration has closed the gap. */
@@ -90,7 +76,7 @@ export class TagWatch {
   reset(): void {
     this.through = undefined;
     this.gaps.clear();
-    this.uses = 0;
+    this.checked = { ...this.checked, checkedCounter: 0 };
     this.suspectId = undefined;
   }
 
@@ -130,10 +116,13 @@ export class TagWatch {
         this.reset();
         sample = await this.sampleAfter(undefined);
       }
-      this.through = await this.checkSample(sample);
+      const through = await this.checkSample(sample);
+      this.isGrowing = through !== this.through;
+      this.through = through;
+      this.checked = { ...this.checked, checkedCounter: through === '' ? 0 : parseEventId(through, 'end_id').counter };
       this.incarnation = this.context.incarnation.first;
       if (this.suspectId === suspectId) this.suspectId = undefined;
-      this.settle(undefined);
+      this.failure = undefined;
     } catch (error) {
       this.fail(error);
     }
@@ -145,12 +134,7 @@ export class TagWatch {
     this.isDenied = failure.code === 'PERMISSION_DENIED';
     // Start over if a restore has lost the event at which the check continued.
     if (failure.code === 'POSITION_MISMATCH' || this.isDenied) this.reset();
-    this.settle(this.needsAnswer ? failure : undefined);
-  }
-
-  private settle(failure: FlotillaError | undefined): void {
-    this.failure = failure;
-    this.checkedMs = this.context.clock.nowMs();
+    this.failure = this.isDenied ? undefined : failure;
   }
 
   private missedBy(gains: Gains): Gap[] {
@@ -181,11 +165,10 @@ export class TagWatch {
     const { context, kind, name, through } = this;
     this.recorded = first.definition;
     const after = through ?? recordedThrough(kind, name, this.recorded);
-    const found = this.collect(first.events);
+    this.collect(first.events);
     // The node skipped the migrated events, but the migration may have run another `tags` function.
     const isOutdated = through === undefined && after < (this.recordedTag?.completeThrough ?? '');
-    // Events that rightly lack an optional tag can fill a page. Reading on for every later check would cost too much.
-    let hasMore = isOutdated || (first.hasMore && (this.needsAnswer || found > 0));
+    let hasMore = isOutdated || first.hasMore;
     for (let pages = 0, from = after; hasMore && !this.isFull && pages < LIMITS.untaggedPages; pages++) {
       const page = await this.sampleAfter(from);
       this.collect(page.events);
@@ -209,7 +192,11 @@ export class TagWatch {
     let count = 0;
     for (const event of events) {
       const missing = this.missingTagsOf(event);
-      if (!missing.some((tag) => nameOfTag(tag) === this.name)) continue;
+      if (!missing.some((tag) => nameOfTag(tag) === this.name)) {
+        const isNew = this.through !== undefined && !event.tags.some((tag) => nameOfTag(tag) === this.name);
+        if (isNew) this.optionalMs = this.context.clock.nowMs();
+        continue;
+      }
       const { id, counter, namespace, type, tags } = event;
       if (!this.isFull) this.gaps.set(id, { id, counter, namespace, type, tags, missing });
       count++;

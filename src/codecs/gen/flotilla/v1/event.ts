@@ -90,6 +90,13 @@ export interface AppendCondition {
   retainedFrom: number;
   turn: CommandTurn | undefined;
   usesStreamHistory: boolean;
+  derivedTags: DerivedTag[];
+}
+
+export interface DerivedTag {
+  name: string;
+  template: string;
+  checkedCounter: number;
 }
 
 export interface CommandTurn {
@@ -942,6 +949,7 @@ function createBaseAppendCondition(): AppendCondition {
     retainedFrom: 0,
     turn: undefined,
     usesStreamHistory: false,
+    derivedTags: [],
   };
 }
 
@@ -982,6 +990,9 @@ export const AppendCondition: MessageFns<AppendCondition> = {
     }
     if (message.usesStreamHistory !== false) {
       writer.uint32(96).bool(message.usesStreamHistory);
+    }
+    for (const v of message.derivedTags) {
+      DerivedTag.encode(v!, writer.uint32(106).fork()).join();
     }
     return writer;
   },
@@ -1093,6 +1104,82 @@ export const AppendCondition: MessageFns<AppendCondition> = {
             }
 
             message.usesStreamHistory = reader.bool();
+            continue;
+          }
+          case 13: {
+            if (tag !== 106) {
+              break;
+            }
+
+            message.derivedTags.push(DerivedTag.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseDerivedTag(): DerivedTag {
+  return { name: "", template: "", checkedCounter: 0 };
+}
+
+export const DerivedTag: MessageFns<DerivedTag> = {
+  encode(message: DerivedTag, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.template !== "") {
+      writer.uint32(18).string(message.template);
+    }
+    if (message.checkedCounter !== 0) {
+      writer.uint32(24).int64(message.checkedCounter);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): DerivedTag {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseDerivedTag();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.template = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.checkedCounter = longToNumber(reader.int64());
             continue;
           }
         }

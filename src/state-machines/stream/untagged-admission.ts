@@ -1,0 +1,97 @@
+import { FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
+import { compileNamespaces, type DerivedTag, type LastEvent } from '../../event/index.js';
+import type { Decision } from '../state-machine.js';
+import type { AppendCommand, Guard } from './commands.js';
+import { UnplacedEvents } from './recent-events.js';
+
+/** Every appended event is tested for each watch. Forgetting one only causes a client to check again. */
+const WATCHES = { count: 256, unusedEvents: 65_536 };
+
+/** Follows the events of one template that have no tag of one name. */
+interface Watch {
+  readonly lacksTag: (event: LastEvent) => boolean;
+  /** No later event lacks the tag. */
+  counter: number;
+  /** The record of that event, or 0 if the watch began there. */
+  index: number;
+  /** The value of `counter` before that record. */
+  earlierCounter: number;
+  /** The events that were appended since a condition asked for it. */
+  unusedEvents: number;
+}
+
+/** Shared, because a client only checks and retries. */
+const UNCHECKED: Decision = {
+  kind: 'refuse',
+  error: new FlotillaError('CONDITION_FAILED', 'newer events may lack a tag of a condition; nothing was appended', {
+    reason: 'UNTAGGED_EVENTS',
+  }),
+  isCertain: true,
+};
+
+/**
+ * Enforces `derivedTags` on the leader, without a lookup. It knows only the events since a tag was first asked for, and
+ * refuses if it cannot tell.
+ */
+export class UntaggedAdmission {
+  private readonly watches = new Map<string, Watch>();
+  /** The last event that was appended in this term. */
+  private lastCounter = 0;
+
+  /** Returns undefined if the client has checked every event that lacks one of its tags. */
+  decide({ conditions }: Guard, appliedCounter: number, appliedIndex: LogIndex): Decision | undefined {
+    this.lastCounter = Math.max(this.lastCounter, appliedCounter);
+    let decision: Decision | undefined;
+    for (const { terms } of conditions)
+      for (const tag of terms.derivedTags ?? []) {
+        const { counter, index, earlierCounter } = this.watchOf(tag, terms.within);
+        if (counter <= tag.checkedCounter || decision === UNCHECKED) continue;
+        // The client sees only applied events. Waiting for more than one would let a steady writer defer it forever.
+        const waits = index > appliedIndex && earlierCounter <= tag.checkedCounter;
+        decision = waits ? { kind: 'wait', index: logIndex(index) } : UNCHECKED;
+      }
+    return decision;
+  }
+
+  appended({ lastEvents, body }: AppendCommand, index: LogIndex, baseCounter: number): void {
+    if (body.count === 0) return;
+    this.lastCounter = baseCounter + body.count - 1;
+    if (this.watches.size === 0) return;
+    // The events of a large batch are not listed.
+    const events = lastEvents instanceof UnplacedEvents ? undefined : lastEvents;
+    for (const [key, watch] of this.watches) {
+      watch.unusedEvents += body.count;
+      if (watch.unusedEvents > WATCHES.unusedEvents) this.watches.delete(key);
+      else if (events?.some(watch.lacksTag) ?? true)
+        Object.assign(watch, { counter: this.lastCounter, index, earlierCounter: watch.counter });
+    }
+  }
+
+  private watchOf(tag: DerivedTag, within: readonly string[] = []): Watch {
+    const { watches, lastCounter: counter } = this;
+    const key = `${tag.template}\0${within.length}\0${within.join('\0')}\0${tag.name}`;
+    let watch = watches.get(key);
+    if (watch === undefined) {
+      if (watches.size === WATCHES.count) watches.delete(watches.keys().next().value ?? '');
+      watch = { lacksTag: testOf(tag, within), counter, index: 0, earlierCounter: counter, unusedEvents: 0 };
+      watches.set(key, watch);
+    }
+    watch.unusedEvents = 0;
+    return watch;
+  }
+}
+
+function testOf({ name, template }: DerivedTag, within: readonly string[]): Watch['lacksTag'] {
+  const prefix = `${name}:`;
+  const literals = template.split('*');
+  const [start = '', end = ''] = [literals[0], literals.at(-1)];
+  const kind = compileNamespaces({ templates: [template] });
+  const visible = within.length === 0 ? undefined : compileNamespaces({ globs: within });
+  // The cheap tests come first.
+  return ({ namespace, tags }) =>
+    namespace.endsWith(end) &&
+    namespace.startsWith(start) &&
+    !tags?.some((tag) => tag.startsWith(prefix)) &&
+    kind.matches(namespace) &&
+    visible?.matches(namespace) !== false;
+}
