@@ -13,6 +13,7 @@ const BENCHMARKS = new Map<string, () => Promise<{ benchmark: Benchmark }>>([
   ['groups', () => import('./groups.js')],
   ['job-retention', () => import('./job-retention.js')],
   ['job-results', () => import('./job-results.js')],
+  ['fairness', () => import('./fairness/compare.js')],
   ['erasure', () => import('./erasure.js')],
   ['routine-erasures', () => import('./routine-erasures.js')],
   ['backup', () => import('./backup.js')],

@@ -204,6 +204,15 @@ const CHECKS: Record<string, () => Promise<void>> = {
     assertFigures(rows, { hiddenMs: 2, purgedMs: 2, peakMiB: 2 });
   },
 
+  async fairness() {
+    const rows = await rowsOf('fairness --backlog 10000 --probes 2 --seconds 0.1 --rounds 1', {
+      REDIS_BIN: redisFolder(),
+    });
+    assert.deepEqual(column(rows, 'store'), ['Flotilla', 'Flotilla', 'BullMQ', 'BullMQ']);
+    assert.deepEqual([column(rows, 'startedBefore').length, column(rows, 'gaveUp')], [8, []]);
+    assertFigures(rows, { rateRatio: 4, jobsPerSecond: 2, workingMiB: 2, emptyJobsPerSecond: 2 });
+  },
+
   async 'job-results'() {
     const rows = await rowsOf('job-results --jobs 5 --warmup 1 --nodes 1');
     assert.deepEqual(column(rows, 'ending'), ['respond', 'return']);
