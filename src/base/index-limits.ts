@@ -52,6 +52,11 @@ export const INDEX_LIMITS = {
   indexTickMs: 1000,
   /** The pause after a failure to update an index. */
   indexRetryMs: 2000,
+  /** A node fetches this many files of its peers' indexes at once, and holds each in memory to verify it. */
+  indexCopiedFiles: 4,
+  /** A file is fetched in pieces of this size. A peer that needs longer for one is slower than indexing the log. */
+  indexPieceBytes: 1 * MiB,
+  indexPieceMs: 3000,
   /** A listing skips this many names before it also searches for the events of its filter. */
   skippedNamespaces: 256,
   /** A `latest` read with a limit lists this many names before it also walks the events of its filter. */

@@ -20,6 +20,7 @@ import { STREAM_KIND } from '../state-machines/stream/index.js';
 import {
   DEFAULT_GROUP,
   type HostedStream,
+  type IndexTransport,
   type NodeTransport,
   type Stream,
   type StreamGroup,
@@ -60,6 +61,8 @@ export interface ReplicationOptions
   /** Stores group 0 and the Raft groups of streams. */
   readonly storage: StreamStorage & GroupDirectory;
   readonly transport: NodeTransport;
+  /** If absent, every replica indexes its own log. */
+  readonly indexTransport?: IndexTransport | undefined;
   /** Returns the options specific to one Raft group. */
   readonly hosted: (group: GroupId) => HostedStream;
 }

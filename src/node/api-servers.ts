@@ -280,6 +280,7 @@ function addPeerService(server: RpcServer, node: NodeBackend, { relayedCalls }: 
     deliver: (stream, call) => peers().deliver(stream, call),
     forward: (stream, call) => peers().forward(stream, call),
     relay: (stream, call) => peers().relay(stream, call, (relay) => relayedCalls.answer(relay)),
+    fetchIndex: (stream, call) => peers().fetchIndex(stream, call),
     fetchRecords: (stream, call) => peers().fetchRecords(stream, call),
   };
   server.add(proto.PeerServiceDefinition, handlers, { forNodes: true });

@@ -484,6 +484,7 @@ function createReplication(
     hosted,
     self: { ...self, versions: versions.range },
     transport: countedTransport(metrics, links),
+    indexTransport: links,
     clock: options.environment.clock,
     // Called for every append on a follower. `randomInt` is fast because it caches random bytes.
     random: () => randomInt(2 ** 48 - 1) / 2 ** 48,

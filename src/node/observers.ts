@@ -98,6 +98,10 @@ export function observeStream(
         logger.warn({ group, reason }, 'a file of the index is corrupt; rebuilding it from the log');
       },
       paused: (reason) => logger.warn({ group, reason }, 'failed to update the index; will retry'),
+      fileCopied: (bytes) => metrics.indexCopiedBytes.inc(bytes),
+      copied: (peer, bytes) => logger.info({ group, peer, bytes }, 'copied the index from a peer'),
+      copyFailed: (peer, reason) =>
+        logger.warn({ group, peer, reason }, 'failed to copy the index from a peer; using another one or the log'),
     },
     schedule: {
       holdsRetention: (hold) =>
@@ -148,6 +152,7 @@ export function countedEvents(metrics: Metrics, here: () => Replication): PeerEv
     onLink: (peer, state) => here().groups.onLink(peer, state),
     onFetch: (...request) => here().groups.onFetch(...request),
     onCopy: (request) => here().groups.onCopy(request),
+    onFetchIndex: (request) => here().streams.onFetchIndex(request),
   };
 }
 

@@ -38,6 +38,9 @@ export const FEATURES = {
     },
   },
 
+  // Indexes
+  indexCopies: { version: VERSION_9, name: 'copying an index from a peer' },
+
   // Leases
   lateRecords: { version: VERSION_9, name: 'recording a worker at its first renewal' },
   absenceCountdown: { version: VERSION_9, name: 'committing the wait for an absent worker' },

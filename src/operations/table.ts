@@ -1247,6 +1247,13 @@ export const OPERATIONS = {
   deliver: { rpc: 'PeerService/Deliver', permission: 'peer', runsOn: 'local', effect: 'write' },
   forward: { rpc: 'PeerService/Forward', permission: 'peer', runsOn: 'local', effect: 'write' },
   relay: { rpc: 'PeerService/Relay', permission: 'peer', runsOn: 'local', effect: 'write' },
+  fetchIndex: {
+    rpc: 'PeerService/FetchIndex',
+    permission: 'peer',
+    runsOn: 'local',
+    effect: 'read',
+    growsWithHistory: false,
+  },
   fetchRecords: {
     rpc: 'PeerService/FetchRecords',
     permission: 'peer',

@@ -23,11 +23,12 @@ import { type OnMessage, RpcClient } from '../grpc-transport/index.js';
 import type { Message } from '../raft/index.js';
 import type { GroupsTransport, LinkState, LogPart, RecordSource, RoundRequest } from '../raft-group/index.js';
 import type { Proposed } from '../state-machines/index.js';
-import type { SubmittedBatch } from '../stream/index.js';
+import type { IndexRequest, IndexResponse, IndexTransport, SubmittedBatch } from '../stream/index.js';
 import { CopyDetector } from './copies.js';
 import { CallerHandshake, receiveAfterHandshake } from './handshake.js';
 import type { Boot, Hello, LinkKind } from './hello.js';
 import { InboundStreams, type InboundStreamsOptions } from './inbound-streams.js';
+import { IndexChannel } from './index-channel.js';
 import { isFatalRejection } from './outbound-streams.js';
 import { maySend, Peer, PeerConnection } from './peer.js';
 import { type LogRejection, PeerServer, type PeerServerOptions, rejectionLogger } from './peer-server.js';
@@ -51,11 +52,12 @@ const OUTAGE_WARNING_MS = 10_000;
  * Manages the links to all other members. A node sends on the connections that it opened and receives on those that its
  * peers opened, so each direction fails and reconnects independently. See docs/internals/peer-protocol.md.
  */
-export class PeerLinks implements GroupsTransport, RecordSource {
+export class PeerLinks implements GroupsTransport, RecordSource, IndexTransport {
   private readonly options: PeerLinksOptions;
   readonly server: PeerServer;
   private readonly streams: InboundStreams;
   private readonly peers = new Map<ActorId, Peer>();
+  private readonly indexChannels = new Map<ActorId, IndexChannel>();
   private readonly logRefusal: LogRejection;
   private readonly closing = new AbortController();
   private state: 'new' | 'started' | 'closed' = 'new';
@@ -202,6 +204,7 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     this.closing.abort();
     for (const peer of this.peers.values()) peer.close();
     this.peers.clear();
+    for (const channel of this.indexChannels.values()) channel.close();
     this.server.close();
   }
 
@@ -279,6 +282,22 @@ export class PeerLinks implements GroupsTransport, RecordSource {
     } finally {
       client.close();
     }
+  }
+
+  async fetchIndex(from: ActorId, request: IndexRequest, signal: AbortSignal): Promise<IndexResponse> {
+    const peer = this.peers.get(from);
+    if (peer?.control.linkState !== 'open') throw new FlotillaError('UNREACHABLE', `the link to actor ${from} is down`);
+    let channel = this.indexChannels.get(from);
+    if (channel === undefined || channel.failure !== undefined) {
+      const { security, key, membership } = this.options;
+      channel = new IndexChannel({
+        client: new RpcClient(proto.PeerServiceDefinition, this.located(peer.member).address, { security }),
+        handshake: new CallerHandshake(this.helloTo(peer.member, 'bulk'), key, 'FetchIndex', membership.migratedKeys),
+        vouchers: () => this.ownVouchers(),
+      });
+      this.indexChannels.set(from, channel);
+    }
+    return await channel.fetch(request, signal);
   }
 
   private admitted(caller: Hello): void {

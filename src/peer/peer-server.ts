@@ -24,6 +24,7 @@ import type { Founded } from './founding.js';
 import { type CalleeHandshake, firstRequestOf } from './handshake.js';
 import { foreign, type Hello } from './hello.js';
 import type { InboundPeerStream, InboundStreams } from './inbound-streams.js';
+import { answerFetch } from './index-channel.js';
 import { mayReceive } from './peer.js';
 import { type RelayHandler, serveRelayed } from './relay.js';
 
@@ -219,6 +220,20 @@ export class PeerServer {
           ? { ...nothing, blocks: { ...part, sizes: [...part.sizes] } }
           : { ...nothing, checkpoint: part },
       );
+  }
+
+  /** Serves the files of indexes until the caller ends the stream, or is no longer a member. */
+  async fetchIndex(
+    stream: DuplexStream<proto.FetchIndexRequest, proto.FetchIndexResponse>,
+    call: CallContext,
+  ): Promise<void> {
+    const inbound = await this.greet(call, 'FetchIndex');
+    const received = stream.receive((request) =>
+      inbound.current
+        ? answerFetch(stream, request, this.options.events)
+        : this.authenticatePeer(inbound, request.proof, () => undefined),
+    );
+    await inbound.untilEnded(received).finally(() => this.options.streams.forget(inbound));
   }
 
   /**

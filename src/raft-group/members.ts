@@ -25,16 +25,32 @@ import { nothingProposed } from './requests/proposals.js';
  * creates its replicas one by one, which may take several timeouts.
  */
 const STALLED_TIMEOUTS = 10;
+/** A follower is often this many records behind its leader. */
+const ROUTINE_BACKLOG = 16;
 
 /** Reports the membership of one Raft group, and changes it while this node is the leader. */
 export class Members {
   private readonly parts: Pick<
     GroupParts,
-    'self' | 'instance' | 'core' | 'clock' | 'inbox' | 'committed' | 'roles' | 'stored' | 'settings' | 'ids' | 'state'
+    | 'self'
+    | 'instance'
+    | 'core'
+    | 'clock'
+    | 'inbox'
+    | 'committed'
+    | 'roles'
+    | 'stored'
+    | 'settings'
+    | 'ids'
+    | 'state'
+    | 'log'
   >;
   private seen: Membership;
   /** The leader's commit index in the first append that this replica received. */
   private backlogIndex: LogIndex | undefined;
+  /** The leader's commit index when this replica last lacked most of the log, as a new one does. Otherwise 0. */
+  initialBacklogEnd = 0;
+  private lastLeaderCommit = 0;
   /** The index that a replica which started far behind, or had a full disk, must apply before it serves requests. */
   private catchUpIndex = 0;
   /** The last write whose result this node has relayed instead of using this replica. */
@@ -180,6 +196,17 @@ export class Members {
     // Under load, a follower is always a few records behind, so the target stops moving once it is near.
     if (startsBehind || this.catchUpIndex - appliedIndex > LIMITS.spreadLagRecords) this.catchUpIndex = index;
     this.backlogIndex ??= index;
+    this.lastLeaderCommit = index;
+    const { core, log } = this.parts;
+    if (index - core.commitIndex > Math.max(ROUTINE_BACKLOG, core.commitIndex - log.begin.index))
+      this.initialBacklogEnd = index;
+  }
+
+  /** The commit index in the last append. 0 if this replica lacks the leader or the disk space to reach it. */
+  get leaderCommitIndex(): number {
+    const { commitIndex, isBlockedByDisk } = this.parts.core;
+    if (this.lastLeaderCommit <= commitIndex) return this.lastLeaderCommit;
+    return isBlockedByDisk || !this.isParticipating ? 0 : this.lastLeaderCommit;
   }
 
   /**

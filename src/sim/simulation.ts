@@ -3,6 +3,7 @@ import type { LogRecord } from '../codecs/index.js';
 import { membersOf } from '../raft/index.js';
 import { DEFAULT_GROUP, type Stream } from '../stream/index.js';
 import { Violation } from './checks/violation.js';
+import { IndexCopies } from './faults/index-copies.js';
 import { Outsiders } from './faults/outsiders.js';
 import { RandomFaults } from './faults/random-faults.js';
 import { ReplicaLosses } from './faults/replica-losses.js';
@@ -39,6 +40,7 @@ const SAVES = 0x736e6170;
 const STALE_FILES = 0x7374616c;
 const ERASURES = 0x65726173;
 const HOLDS = 0x401d;
+const INDEX_COPIES = 0x636f7079;
 /** The share of runs that have erasures. */
 const ERASURE_SHARE = 0.25;
 
@@ -93,6 +95,7 @@ export class Simulation {
       sparseHeartbeats: seed % 4 === 3,
       passiveAfterMs: seed % 3 === 0 ? undefined : 2,
       usesJournal: withStaleFiles(hasStaleFiles ? 0.8 : 0.3),
+      copiesIndexes: bug === undefined || bug.concernsIndexCopies === true,
       stats: this.stats,
       bug,
     });
@@ -124,10 +127,7 @@ export class Simulation {
     if (bug === undefined || bug.concernsTags === true)
       new TaggedCommands(cluster, seededRandom(seed ^ TAGS)).begin(bug !== undefined);
     this.groupMembers = new SimulatedConsumers(cluster, seededRandom(seed ^ GROUPS), seededRandom(seed ^ ORDERS));
-    const erasureRandom = seededRandom(seed ^ ERASURES);
-    if (bug === undefined ? erasureRandom() < ERASURE_SHARE : bug.concernsErasure === true)
-      this.erasures = new Erasures(cluster, erasureRandom);
-    this.erasures?.begin();
+    this.erasures = beginErasuresAndCopies(cluster, { seed, bug });
     if (bug === undefined || bug.concernsClients === true) {
       new ConditionalClients(cluster, seededRandom(seed ^ CONDITIONS)).begin();
       this.groupMembers.begin();
@@ -337,6 +337,17 @@ export class Simulation {
       plan();
     });
   }
+}
+
+/** Copies of indexes are disturbed by erasures, if the run has any. */
+function beginErasuresAndCopies(cluster: SimulatedCluster, { seed, bug }: SimulationOptions): Erasures | undefined {
+  const random = seededRandom(seed ^ ERASURES);
+  const erases = bug === undefined ? random() < ERASURE_SHARE : bug.concernsErasure === true;
+  const erasures = erases ? new Erasures(cluster, random) : undefined;
+  erasures?.begin();
+  if (bug === undefined ? seed % 2 === 0 : bug.concernsIndexCopies === true)
+    new IndexCopies(cluster, seededRandom(seed ^ INDEX_COPIES), erasures).begin();
+  return erasures;
 }
 
 /** Retention may delete records between the request and the disk read. */

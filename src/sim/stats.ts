@@ -57,6 +57,19 @@ export function emptyStats() {
     erasures: 0,
     purges: 0,
     ...noTimeChanges(),
+    ...noIndexCopies(),
+  };
+}
+
+function noIndexCopies() {
+  return {
+    /** Copies that added runs of a peer to an index. */
+    indexCopies: 0,
+    /** Crashes, corrupt files and erasures during a copy, and requests for a file that the peer had deleted. */
+    crashedCopies: 0,
+    corruptCopies: 0,
+    erasuresInCopies: 0,
+    outdatedCopies: 0,
   };
 }
 

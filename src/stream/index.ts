@@ -5,6 +5,7 @@ export { sampleTag } from './added-tags/tag-sample.js';
 export { isUnguarded } from './append/dot-guard.js';
 export { refuseMisspelledKeywords } from './append/misspelled-keywords.js';
 export type { Erasure } from './base/erasure.js';
+export type { IndexRequest, IndexResponse, IndexTransport } from './base/index-transport.js';
 export * from './base/ports.js';
 export {
   DEFAULT_GROUP,

@@ -4,19 +4,22 @@ import { type ActiveVersion, BASELINE } from '../operations/index.js';
 import type { Clock, CommandTransport, Deadlines, GroupHost, OwnOptions } from '../raft-group/index.js';
 import type { Proposed } from '../state-machines/index.js';
 import { STREAM_KIND, type StreamCommand } from '../state-machines/stream/index.js';
+import { type IndexRequest, type IndexResponse, type IndexTransport, NOTHING_TO_COPY } from './base/index-transport.js';
 import type { SubmittedBatch } from './base/ports.js';
 import { GroupMemory } from './context/group-memory.js';
 import { ListenerBuffer } from './context/listener-buffer.js';
 import { MatchMemory } from './context/match-memory.js';
 import type { BackupHold, KnownAccounts, StreamOptions, StreamsBudget } from './context/stream-options.js';
 import type { StreamStorage } from './context/stream-storage.js';
-import { IndexBudget } from './event-index/index.js';
+import { IndexBudget, PeerIndexes } from './event-index/index.js';
 import { Stream } from './stream.js';
 
 export interface StreamHostOptions {
   readonly groups: GroupHost;
   readonly storage: StreamStorage;
   readonly transport: CommandTransport<StreamCommand>;
+  /** If absent, every replica indexes its own log. */
+  readonly indexTransport?: IndexTransport | undefined;
   readonly clock: Clock;
   /** Required if `clock` differs from that of `groups`. */
   readonly deadlines?: Deadlines;
@@ -45,6 +48,7 @@ export class StreamHost {
     this.budget = {
       slices: new TimeSlicer(options.clock),
       index: new IndexBudget(options.clock),
+      peerIndexes: options.indexTransport && new PeerIndexes(options.indexTransport, options.clock),
       groupMemory: new GroupMemory(),
       webhookMemory: new GroupMemory(),
       countingReads: new Semaphore(LIMITS.backlogReads),
@@ -85,6 +89,11 @@ export class StreamHost {
 
   get all(): Iterable<Stream> {
     return this.streams.values();
+  }
+
+  /** Answers a peer that copies the index of a stream. */
+  async onFetchIndex(request: IndexRequest): Promise<IndexResponse> {
+    return (await this.streams.get(request.group)?.index.offer(request)) ?? NOTHING_TO_COPY;
   }
 
   /** Proposes a batch that node `from` received and forwarded. */

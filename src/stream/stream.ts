@@ -130,7 +130,8 @@ export class Stream {
     this.positions = new LogPositions(arrivalMs(clock), this.state.appliedIndex);
     const observer = streamObserver?.index;
     const purgedThrough = (): number => stored.purge?.through ?? 0;
-    const indexed = { log: group, stored, purgedThrough };
+    const peerIndexes = () => (options.activeVersion.has(FEATURES.indexCopies) ? budget.peerIndexes : undefined);
+    const indexed = { log: group, stored, purgedThrough, peerIndexes };
     const index = new EventIndex({ budget: budget.index, clock, observer, onFatal, ...indexed });
     this.index = index;
     this.events = new EventLookup(group, index);

@@ -178,6 +178,7 @@ function indexMetrics({ counter, gauge }: Instruments) {
       'flotilla_index_memory_bytes',
       'Memory used by the memory tables and cached blocks of all indexes.',
     ),
+    indexCopiedBytes: counter('flotilla_index_copied_bytes_total', 'Bytes of index files fetched from peers.'),
     indexRebuilds: counter(
       'flotilla_index_rebuilds_total',
       'Indexes that were found corrupt and rebuilt from the log.',

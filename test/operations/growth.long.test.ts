@@ -23,7 +23,7 @@ const COMMANDS = { small: 600, large: 6000 };
 const NEGLIGIBLE: Work = { records: 128, blocks: 16, bytes: 16 * 8192 };
 
 /** These need the handshake of a second node. One reads no stream, and the other returns the records that it reads. */
-const PEER_CALLS = ['introduce', 'fetchRecords'];
+const PEER_CALLS = ['introduce', 'fetchIndex', 'fetchRecords'];
 
 const MONITORED = ['/metrics', '/readyz', '/v1/cluster', '/v1/streams', '/v1/diagnostics', '/v1/backup'];
 

@@ -15,7 +15,7 @@ const namesWhere = (matches: (operation: Operation) => unknown): string[] =>
  */
 const PERMISSIONS = {
   any: 'changePassword createToken listMembers session',
-  peer: 'deliver deliverToListeners fetchRecords findLeader forward introduce join relay',
+  peer: 'deliver deliverToListeners fetchIndex fetchRecords findLeader forward introduce join relay',
   monitor: 'getActivity getBackupStatus getDiagnostics getDiskUsage getNodeReport getStatus surveyBackup',
   'append, scoped': `append appendToImport cancelScheduled findReceipt listImports openProducer produce publish
     changeRecurring deleteRecurring pauseRecurring resumeRecurring setRecurring triggerRecurring`,

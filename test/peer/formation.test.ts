@@ -66,6 +66,7 @@ async function start(context: TestContext, options: FounderOptions, logger = sil
     deliver: missing,
     forward: missing,
     relay: missing,
+    fetchIndex: missing,
     fetchRecords: missing,
   });
   await server.listen('127.0.0.1', options.port);

@@ -196,6 +196,7 @@ test("ignores rejections from an unauthenticated server at a member's address", 
     },
     forward: rolledBack,
     relay: rolledBack,
+    fetchIndex: rolledBack,
     fetchRecords: rolledBack,
   });
   await stranger.listen('127.0.0.1', portOf(two));

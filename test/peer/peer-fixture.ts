@@ -83,6 +83,7 @@ export interface TestNodeOptions {
   /** Default: resolves, as if a majority had confirmed the node's membership state. */
   readonly confirmed?: () => Promise<unknown>;
   readonly checkBody?: (body: PackedBody) => Promise<void> | void;
+  readonly onFetchIndex?: PeerEvents['onFetchIndex'];
   readonly onFetch?: PeerEvents['onFetch'];
   readonly versions?: VersionRange;
   readonly logger?: Logger;
@@ -163,6 +164,7 @@ export async function startNode(context: TestContext, options: TestNodeOptions):
       onForward:
         options.onForward ??
         (async () => ({ firstCounter: counter(1), actor: actorId(1), index: logIndex(1), term: term(1) })),
+      onFetchIndex: options.onFetchIndex ?? (async () => ({ runs: [], content: new Uint8Array(0) })),
       onFetch: options.onFetch ?? (async () => []),
       onCopy: () => Readable.from([]),
       onClock: options.onClock ?? (() => undefined),
@@ -193,6 +195,7 @@ export async function startNode(context: TestContext, options: TestNodeOptions):
     forward: (stream, call) => links.server.forward(stream, call),
     relay: (stream, call) =>
       links.server.relay(stream, call, options.onRelay ?? (() => Promise.reject(new Error('nothing is relayed here')))),
+    fetchIndex: (stream, call) => links.server.fetchIndex(stream, call),
     fetchRecords: (stream, call) => links.server.fetchRecords(stream, call),
   });
   await server.listen('127.0.0.1', options.port ?? portOf(options.self));

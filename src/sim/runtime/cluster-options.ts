@@ -22,6 +22,8 @@ export interface PlantedBug {
   readonly concernsErasure?: true;
   /** Makes replicas copy logs from their peers in every run. */
   readonly concernsLogCopies?: true;
+  /** Enables copies of indexes in every run. */
+  readonly concernsIndexCopies?: true;
   /** Called before a node opens its storage. */
   readonly opening?: (options: StorageOptions) => Promise<StorageOptions>;
   /** Called after a stream is constructed and before it starts. */
@@ -51,6 +53,8 @@ export interface SimulatedClusterOptions {
   readonly usesJournal?: boolean;
   /** Default: more than any simulated log holds. */
   readonly logCopyBacklogBytes?: number | undefined;
+  /** Whether replicas copy their indexes from peers. */
+  readonly copiesIndexes?: boolean;
   readonly stats: SimulationStats;
   readonly bug: PlantedBug | undefined;
 }

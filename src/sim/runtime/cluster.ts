@@ -16,7 +16,7 @@ import type { LogPart } from '../../raft-group/index.js';
 import { ClusterMachine, type ClusterState } from '../../state-machines/cluster/index.js';
 import { decodeLogBegin } from '../../state-machines/stream/index.js';
 import type { QuarantinePolicy } from '../../storage/index.js';
-import { DEFAULT_GROUP, type Stream } from '../../stream/index.js';
+import { DEFAULT_GROUP, type IndexResponse, type Stream, type StreamObserver } from '../../stream/index.js';
 import { AcknowledgementChecker } from '../checks/acknowledgement-checker.js';
 import { ErasureHistory, observingLosses } from '../checks/erasure-history.js';
 import { GroupHistory } from '../checks/group-history.js';
@@ -26,10 +26,11 @@ import { Violation } from '../checks/violation.js';
 import { between, pick } from '../draws.js';
 import { ClockFaults, SIMULATED_CLOCK_CHECKS } from '../faults/clock-faults.js';
 import { FaultyLinks } from '../faults/faulty-links.js';
+import type { IndexFetch } from '../faults/index-copies.js';
 import { CommittedHistory, type Invariant, invariantsOfGroup, invariantsOfStream } from '../invariants/index.js';
 import { emptyStats, type SimulationStats } from '../stats.js';
 import type { SimulatedClusterOptions } from './cluster-options.js';
-import { type Host, type NodeMessage, Process, ProcessScheduler } from './process.js';
+import { type Host, type NodeMessage, Process, type ProcessLinks, ProcessScheduler } from './process.js';
 import { CLUSTER_ID, GROUPS, memberOf, SimulatedHost } from './simulated-host.js';
 import { EventQueue, HostClock } from './time.js';
 
@@ -68,6 +69,8 @@ export class SimulatedCluster {
   traceHash = 0;
   /** Called when a node has become leader of the stream. */
   onElected: (host: SimulatedHost) => void = () => undefined;
+  /** Sends a request of a replica that copies an index. */
+  onIndexFetch = (fetch: IndexFetch): Promise<IndexResponse> => fetch.send();
   private readonly options: SimulatedClusterOptions;
   private readonly founders: Membership;
   /** The state after applying the committed records of group 0. */
@@ -183,9 +186,7 @@ export class SimulatedCluster {
       hosted: (group) => ({
         group,
         observer: this.observed(group).replicaOf(actor).observer(),
-        streamObserver: observingLosses(actor, (violation) => {
-          this.violation ??= violation;
-        }),
+        streamObserver: this.streamObserverOf(actor),
         retentionCheckMs: RETENTION_CHECK_MS,
       }),
       links: {
@@ -194,6 +195,7 @@ export class SimulatedCluster {
         forward: (to, batch) => this.links.forward(process, to, batch),
         copyLog: (to, request, take, signal) =>
           this.links.copyLog(process, to, request, (part) => take(this.inTransit(part)), signal),
+        fetchIndex: this.options.copiesIndexes === true ? this.indexFetchesOf(host, () => process) : undefined,
       },
       onUnknownGroup: (group) => assert(false, `message for unknown Raft group ${group}`),
       // Defer the failure, because the same write may have committed records of the stream, which the checks must see
@@ -204,6 +206,23 @@ export class SimulatedCluster {
     host.process = process;
     host.disk.attach(process.schedule);
     void this.begin(host, process);
+  }
+
+  private streamObserverOf(actor: ActorId): StreamObserver {
+    const ignore = (): void => undefined;
+    const copied = (): void => void this.stats.indexCopies++;
+    const index = { progress: ignore, discarded: ignore, fileCorrupt: ignore, paused: ignore, copied };
+    const onViolation = (violation: Violation): void => {
+      this.violation ??= violation;
+    };
+    return { ...observingLosses(actor, onViolation), index };
+  }
+
+  private indexFetchesOf(host: SimulatedHost, process: () => Process): ProcessLinks['fetchIndex'] {
+    return (from, request) => {
+      const send = (): Promise<IndexResponse> => this.links.fetchIndex(process(), from, request);
+      return this.onIndexFetch({ host, peer: this.hosts.get(from), request, send });
+    };
   }
 
   /** Kills a host's process. If `power` is set, unsynced writes can also be lost. */

@@ -2,6 +2,7 @@ import { type ActorId, FlotillaError } from '../../base/index.js';
 import type { ClockMessage } from '../../codecs/index.js';
 import type { GroupsTransport, LinkState, LogPart, RecordSource } from '../../raft-group/index.js';
 import type { Proposed } from '../../state-machines/index.js';
+import type { IndexRequest, IndexResponse } from '../../stream/index.js';
 import type { ForwardedBatch, Host, NodeMessage, Process, ProcessScheduler } from './process.js';
 import type { EventQueue } from './time.js';
 
@@ -92,6 +93,16 @@ export class Links {
     return this.call(from, to, ({ streams }) => streams?.onForward(from.host.actor, group, batch));
   }
 
+  /** A copy has a dedicated connection, which loses no single message. */
+  fetchIndex(from: Process, to: ActorId, request: IndexRequest): Promise<IndexResponse> {
+    return this.call(
+      from,
+      to,
+      ({ streams }) => streams?.onFetchIndex(request),
+      () => false,
+    );
+  }
+
   /** The source from which a process refetches records that its disk has lost. It tries each peer in order. */
   recordSourceOf(from: Process): RecordSource {
     const fetch: RecordSource['fetch'] = async (...request) => {
@@ -129,6 +140,7 @@ export class Links {
     from: Process,
     to: ActorId,
     ask: (peer: Process) => Promise<Answer> | undefined,
+    loses = (): boolean => this.options.network.loses(),
   ): Promise<Answer> {
     const { network, queue, scheduler, hosts, answerMs } = this.options;
     const { actor } = from.host;
@@ -137,9 +149,9 @@ export class Links {
         reject(new FlotillaError('OUTCOME_UNKNOWN', 'the link was lost after the request was sent')),
       );
       const answer = (settle: () => void): void => {
-        if (!this.isCut(to, actor) && !network.loses()) from.schedule(network.delayMs(), settle);
+        if (!this.isCut(to, actor) && !loses()) from.schedule(network.delayMs(), settle);
       };
-      if (this.isCut(actor, to) || network.loses()) return;
+      if (this.isCut(actor, to) || loses()) return;
       queue.after(network.delayMs(), () => {
         const peer = hosts.get(to);
         if (peer === undefined) return;

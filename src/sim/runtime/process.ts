@@ -14,7 +14,13 @@ import type { Message } from '../../raft/index.js';
 import type { Clock, ClockChecks, LinkState, Logger } from '../../raft-group/index.js';
 import type { Proposed } from '../../state-machines/index.js';
 import { forwardedBatchOf } from '../../state-machines/stream/index.js';
-import { DEFAULT_GROUP, type NodeTransport, type Stream, type SubmittedBatch } from '../../stream/index.js';
+import {
+  DEFAULT_GROUP,
+  type IndexTransport,
+  type NodeTransport,
+  type Stream,
+  type SubmittedBatch,
+} from '../../stream/index.js';
 import type { EventQueue, Schedule } from './time.js';
 
 /** A machine that runs one node's successive processes. */
@@ -117,6 +123,8 @@ export interface ProcessLinks {
   forward(to: ActorId, batch: ForwardedBatch): Promise<Proposed>;
   /** Omitted if replicas catch up through appends alone. */
   readonly copyLog?: NodeTransport['copyLog'];
+  /** Omitted if every replica indexes its own log. */
+  readonly fetchIndex?: IndexTransport['fetchIndex'] | undefined;
   /** Omitted if every node has every stream. */
   readonly confirmsRemoval?: ReconcilingLinks['confirmsRemoval'];
 }
@@ -198,6 +206,7 @@ export class Process {
       self: this.host.identity,
       storage,
       transport: this.transport(),
+      indexTransport: this.indexTransport(),
       clock: this.clock,
       activeVersion: new ActiveVersion(this.host.identity.versions.highest),
       onFatal: (error) => this.fail(error),
@@ -260,6 +269,17 @@ export class Process {
   /** Stops as if by SIGKILL. No pending callback runs. */
   kill(): void {
     this.isAlive = false;
+  }
+
+  private indexTransport(): IndexTransport | undefined {
+    const { fetchIndex } = this.options.links;
+    if (fetchIndex === undefined) return undefined;
+    return {
+      fetchIndex: async (from, request, signal) => {
+        if (this.peers.get(from)?.state === 'open') return await fetchIndex(from, request, signal);
+        throw new FlotillaError('UNREACHABLE', `the link to actor ${from} is down`);
+      },
+    };
   }
 
   private transport(): NodeTransport {

@@ -44,6 +44,11 @@ export class Erasures {
     this.search();
   }
 
+  eraseSomebody(): void {
+    const { cluster } = this;
+    cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => stream && this.erase(stream));
+  }
+
   private next(): void {
     const { cluster } = this;
     cluster.after(10 + this.below(80), () => {

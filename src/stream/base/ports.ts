@@ -5,6 +5,7 @@ import type { AppendCondition, Event, EventId, HashedKey, ProducerStamp } from '
 import type { CommandTransport, GroupsEvents, GroupsTransport } from '../../raft-group/index.js';
 import type { Proposed } from '../../state-machines/index.js';
 import type { Erased, JobTerms, StreamCommand, Webhook, WebhookAttempt } from '../../state-machines/stream/index.js';
+import type { IndexRequest, IndexResponse } from './index-transport.js';
 
 /** The committed records of this node's copy of a log. */
 export interface CommittedLog {
@@ -116,6 +117,8 @@ export interface NodeTransport extends GroupsTransport, CommandTransport<StreamC
 
 /** Handles messages that arrive over peer links. */
 export interface PeerEvents extends GroupsEvents {
+  /** Answers a peer that copies the index of a stream. */
+  onFetchIndex(request: IndexRequest): Promise<IndexResponse>;
   /** Handles a batch that node `from` received and forwarded. Rejects like {@link CommandTransport.forward}. */
   onForward(from: ActorId, group: GroupId, batch: SubmittedBatch): Promise<Proposed>;
 }

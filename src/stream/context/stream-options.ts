@@ -5,7 +5,7 @@ import type { Clock, Deadlines } from '../../raft-group/index.js';
 import type { InitialSettings } from '../../state-machines/stream/index.js';
 import type { WebhookTransport } from '../base/ports.js';
 import type { StreamGroup } from '../base/stream-group.js';
-import type { IndexBudget } from '../event-index/index.js';
+import type { IndexBudget, PeerIndexes } from '../event-index/index.js';
 import type { GroupMemory } from './group-memory.js';
 import type { ListenerBuffer } from './listener-buffer.js';
 import type { MatchMemory } from './match-memory.js';
@@ -23,6 +23,8 @@ export interface StreamsBudget {
   /** Event loop time for consumer groups, conditions and schemas, whose cost depends on the data. */
   readonly slices: TimeSlicer;
   readonly index: IndexBudget;
+  /** Undefined if the transport cannot fetch indexes. */
+  readonly peerIndexes: PeerIndexes | undefined;
   readonly groupMemory: GroupMemory;
   readonly webhookMemory: GroupMemory;
   /** Limits concurrent log reads for backlog counts. */

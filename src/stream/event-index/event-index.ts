@@ -1,5 +1,6 @@
 import type { Waiter } from '../../async/index.js';
 import { FlotillaError, LIMITS } from '../../base/index.js';
+import type { IndexRequest, IndexResponse } from '../base/index-transport.js';
 import type { Span } from './keys/posting.js';
 import type { LinkReader } from './links/link-reader.js';
 import { IndexView } from './query/index-view.js';
@@ -168,6 +169,11 @@ export class EventIndex {
    */
   purge(purge: Purge): Promise<void> {
     return this.indexer.purge(purge);
+  }
+
+  /** Answers a peer that copies this index. */
+  offer(request: IndexRequest): Promise<IndexResponse> {
+    return this.indexer.offer(request);
   }
 
   stop(): void {

@@ -1,5 +1,6 @@
 /** Indexes a stream's events by namespace, tag, type, id, parent and delivery time in a log-structured merge tree. */
 
+export { PeerIndexes } from './copy/peer-indexes.js';
 export { EventIndex } from './event-index.js';
 export { FORMS, type Span } from './keys/posting.js';
 export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './keys/schedule-keys.js';

@@ -26,7 +26,7 @@ import { Host, type NodeMessage, Process, ProcessScheduler } from '../../../src/
 import { EventQueue } from '../../../src/sim/runtime/time.js';
 import { CLUSTER_KIND } from '../../../src/state-machines/cluster/index.js';
 import { STREAM_KIND } from '../../../src/state-machines/stream/index.js';
-import type { Stream, StreamHost, WebhookTransport } from '../../../src/stream/index.js';
+import type { IndexRequest, IndexResponse, Stream, StreamHost, WebhookTransport } from '../../../src/stream/index.js';
 import { memberOf, RecordingObserver } from './group-parts.js';
 import { MemoryStreamStorage } from './memory-index-files.js';
 import { emptyGroupDisk, type GroupDisk } from './memory-storage.js';
@@ -58,6 +58,8 @@ export interface TestClusterOptions {
   readonly segmentRecords?: number;
   /** How long a member may be unreachable before its replicas are replaced. Default: never. */
   readonly replaceAfterMs?: number;
+  /** Whether replicas copy their indexes from peers. Default: false. */
+  readonly copiesIndexes?: boolean;
   /** The webhook transport of every node. Default: none. */
   readonly webhooks?: WebhookTransport;
   /** Randomizes election timeouts. By default, the node with the lowest actor id campaigns first. */
@@ -79,6 +81,8 @@ export class TestCluster {
   holds: (letter: NodeMessage) => boolean = () => false;
   /** Whether clock check messages can reach a node. */
   receivesClockChecks: (actor: ActorId) => boolean = () => true;
+  /** Sends a request of a replica that copies an index. */
+  fetchesIndex = (_from: ActorId, _request: IndexRequest, send: () => Promise<IndexResponse>) => send();
   private readonly options: TestClusterOptions;
   private readonly founders: Membership;
   private readonly disks = new Map<ActorId, Map<GroupId, GroupDisk>>();
@@ -152,6 +156,9 @@ export class TestCluster {
         sendClockMessage: (to, message) =>
           this.receivesClockChecks(to) && this.links.sendClockMessage(node.actor, to, message),
         forward: (to, batch) => this.links.forward(process, to, batch),
+        fetchIndex: this.options.copiesIndexes
+          ? (from, request) => this.fetchesIndex(from, request, () => this.links.fetchIndex(process, from, request))
+          : undefined,
         confirmsRemoval: async (to, node, group) =>
           (await this.nodes.get(to)?.running.part?.confirmsRemoval(node, group)) === true,
       },

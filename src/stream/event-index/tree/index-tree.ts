@@ -10,7 +10,7 @@ import { mergeRuns } from './merge.js';
 import { type MergeTerms, plainBytesOf, runsToMerge } from './merge-policy.js';
 import { purgeOf } from './purge.js';
 import { PurgePlan } from './purge-plan.js';
-import { coverageOf, type Run } from './run.js';
+import { coverageOf, type Run, type RunHeader } from './run.js';
 import type { RunFile } from './run-file.js';
 import { RunStore } from './run-store.js';
 
@@ -104,6 +104,10 @@ export class IndexTree {
     return [...this.store.used];
   }
 
+  uses(name: string): boolean {
+    return this.store.used.has(name);
+  }
+
   /** Set if opening the tree found a corrupt manifest, and so dropped that run and those after it. */
   get corruption(): string | undefined {
     return this.store.corruption;
@@ -156,6 +160,40 @@ export class IndexTree {
   async unstage(runs: readonly Run[]): Promise<void> {
     this.staged = this.staged.filter((run) => !runs.includes(run));
     await this.store.remove(runs);
+  }
+
+  /** Returns a prefix for the names of files that {@link createOf} may list. Until then, a purge deletes them. */
+  newOutput(): string {
+    return this.store.newOutput();
+  }
+
+  /** Returns a table for the records after `tail` that is not part of the tree. */
+  newTable(tail: LogTail): MemoryTable {
+    return new MemoryTable(tail, this.options.logPurgedThrough());
+  }
+
+  /** Stores a run of durable files. Pass it to {@link adopt} or {@link removeRuns}. */
+  createOf(header: RunHeader, files: readonly FileEntry[]): Promise<Run> {
+    return this.store.create(header, 0, async () => files);
+  }
+
+  removeRuns(runs: readonly Run[]): Promise<void> {
+    return this.store.remove(runs);
+  }
+
+  /**
+   * Replaces everything from the start of these consecutive runs on. They must start where a run ends or before the
+   * log, and reach at least {@link tail}.
+   */
+  async adopt(runs: readonly Run[]): Promise<void> {
+    const first = present(runs[0], 'no runs to adopt');
+    const kept = this.runs.slice(0, this.runs.findIndex(({ tail }) => tail.index === first.after) + 1);
+    const replaced = this.runs.slice(kept.length);
+    this.runs = [...kept, ...runs];
+    this.frozen = undefined;
+    this.active = this.newTable((runs.at(-1) ?? first).tail);
+    this.version++;
+    await this.store.remove(replaced);
   }
 
   /** Deletes the files of no run. Queries need not wait for that, and no new file gets one of their names. */
@@ -312,7 +350,8 @@ export class IndexTree {
     return await (inThread?.(job, signal) ?? mergeRuns(folder, job, budget.slices));
   }
 
-  private createFrom(
+  /** Stores a table as a run that is not part of the tree yet. */
+  createFrom(
     table: MemoryTable,
     { compresses, isStaged, inThread }: { compresses: boolean; isStaged: boolean; inThread?: boolean },
     slices: TimeSlices = this.options.budget.slices,

@@ -57,12 +57,17 @@ export class RunStore {
     return runs;
   }
 
+  /** Returns a prefix for the names of new files. */
+  newOutput(): string {
+    return `${++this.generation}-`;
+  }
+
   /** `bytes` is the disk space that the new files may need. */
   async create(header: RunHeader, bytes: number, content: RunContent): Promise<Run> {
     const { folder } = this;
     if (!folder.hasSpaceFor(bytes)) throw new IndexFault('unavailable', 'the disk is nearly full');
     const name = runName(header);
-    const output = `${++this.generation}-`;
+    const output = this.newOutput();
     this.unfinished.add(name).add(output);
     try {
       const run = await this.write(header, output, content);

@@ -1,7 +1,8 @@
-import type { ActorId, LogIndex } from '../../../base/index.js';
+import type { ActorId, GroupId, LogIndex } from '../../../base/index.js';
 import type { LogRecord } from '../../../codecs/index.js';
 import type { Clock, CurrentRedaction, GroupLog } from '../../../raft-group/index.js';
 import type { Ancestry, LinkDirectory } from '../../../state-machines/stream/index.js';
+import type { PeerIndexes } from '../copy/peer-indexes.js';
 import type { CountedLog } from '../links/events-at.js';
 import type { IndexBudget } from '../tree/budget.js';
 import type { IndexFolder } from '../tree/folder.js';
@@ -9,10 +10,12 @@ import type { BuildKind } from './build-progress.js';
 
 /** The parts of a stream's Raft group that its index uses. */
 export interface IndexedLog extends CountedLog {
+  readonly id: GroupId;
   readonly self: ActorId;
   readonly leader: ActorId | undefined;
   readonly hasLeaderContact: boolean;
   readonly membership: { readonly voters: readonly ActorId[] };
+  readonly members: { readonly leaderCommitIndex: number; readonly initialBacklogEnd: number };
   /** See `RaftGroup.avoidLeading`. */
   avoidLeading(avoids: boolean): void;
   /** See `RaftGroup.cachedRecordAt`. */
@@ -41,6 +44,12 @@ export interface IndexObserver {
   fileCorrupt(reason: string): void;
   /** Called when the index temporarily cannot be updated. */
   paused(reason: string): void;
+  /** Called for each file that was fetched from a peer. */
+  fileCopied?(bytes: number): void;
+  /** Called when runs of a peer have become part of the index. */
+  copied?(peer: ActorId, bytes: number): void;
+  /** Called when a copy has ended early. Another peer or the log provides the rest. */
+  copyFailed?(peer: ActorId, reason: string): void;
 }
 
 export interface EventIndexOptions {
@@ -55,4 +64,6 @@ export interface EventIndexOptions {
    * purge are deleted. Default: 0.
    */
   readonly purgedThrough?: () => number;
+  /** Returns undefined while peers cannot send their indexes. */
+  readonly peerIndexes?: () => PeerIndexes | undefined;
 }

@@ -6,11 +6,11 @@ export type IndexState =
   | 'current'
   /** Far behind the writes, which the leader therefore delays. */
   | 'outrun'
-  /** Briefly suspended, while an erasure is loaded or a corrupt index is deleted. */
+  /** Briefly suspended, while an erasure is loaded, a corrupt index is deleted or a small one is copied. */
   | 'paused'
   /** It cannot be written, or the replica has stopped, but it covers most of the log. */
   | 'stalled'
-  /** It is being built from the log. */
+  /** It is being copied from a peer, or built from the log. */
   | 'building'
   /** A corrupt file is being replaced. This concerns only the queries that need the file. */
   | 'repairing'

@@ -1,4 +1,4 @@
-import { LIMITS } from '../../../base/index.js';
+import { type ActorId, LIMITS } from '../../../base/index.js';
 import type { Span } from '../keys/posting.js';
 import { LinkReader } from '../links/link-reader.js';
 import type { IndexTree } from '../tree/index-tree.js';
@@ -17,6 +17,8 @@ export class IndexStatus {
   tree: IndexTree | undefined;
   rebuilder: Rebuilder | undefined;
   isStopped = false;
+  /** Set while files are fetched from a peer. */
+  copying: { readonly peer: ActorId; readonly bytes: number; readonly totalBytes: number } | undefined;
   readonly links: LinkReader;
   /** A failed rebuild does not delay the indexing of new records, so each has its own backoff. */
   readonly indexing: Backoff;
@@ -44,7 +46,7 @@ export class IndexStatus {
     if (this.builds.has('build')) return isStalled ? 'failed' : 'building';
     if (this.lagsBy(1)) return isStalled ? 'failed' : 'outrun';
     if (isStalled) return 'stalled';
-    if (indexing.isActive || this.tasks.has('discard')) return 'paused';
+    if (indexing.isActive || this.tasks.has('discard') || this.tasks.has('copy')) return 'paused';
     return this.tree === undefined ? 'closed' : 'current';
   }
 
@@ -66,6 +68,12 @@ export class IndexStatus {
     if (this.tree === undefined && !this.builds.has('build') && this.indexing.failure === undefined) return 0;
     const { index, nextCounter } = this.tree?.tail ?? this.log.begin;
     return this.eventsFrom(Math.max(this.log.begin.nextCounter, nextCounter)) + this.links.countAfter(index);
+  }
+
+  /** The approximate size of those events in the log. */
+  get lagBytes(): number {
+    const { lagEvents, log } = this;
+    return lagEvents === 0 ? 0 : (lagEvents * log.storedBytes) / this.eventsFrom(log.begin.nextCounter);
   }
 
   /** Describes the build or repair for errors and health checks. */
@@ -99,6 +107,11 @@ export class IndexStatus {
     return hasEnded;
   }
 
+  /** Measures the rest of a build from here, because the rate so far predicts nothing about it. */
+  restartBuild(): void {
+    if (this.builds.has('build')) this.builds.set('build', new BuildProgress('build', this.options.clock.nowMs()));
+  }
+
   /** Starts, reports or ends a repair. Closing the index abandons it. */
   trackRepair(): void {
     this.track('repair', this.rebuilder?.unrepairedEvents ?? 0);
@@ -121,6 +134,11 @@ export class IndexStatus {
   }
 
   private describe(kind: BuildKind): string | undefined {
+    if (kind === 'build' && this.copying !== undefined) {
+      const { peer, bytes, totalBytes } = this.copying;
+      const percent = Math.floor((100 * bytes) / Math.max(1, totalBytes));
+      return `${percent}% done, copying ${Math.ceil(totalBytes / 2 ** 20)} MiB from actor ${peer}`;
+    }
     const { failure } = kind === 'build' ? this.indexing : this.rebuilding;
     return this.measured(kind)?.describe(this.options.clock.nowMs(), failure);
   }
@@ -146,7 +164,7 @@ export class IndexStatus {
     const { lagEvents, log } = this;
     if (lagEvents === 0) return false;
     const records = Math.min(lagEvents, log.state.appliedIndex - this.indexedThrough);
-    const bytes = (lagEvents * log.storedBytes) / this.eventsFrom(log.begin.nextCounter);
+    const bytes = this.lagBytes;
     const { indexWaitEvents, indexWaitRecords, indexWaitBytes } = LIMITS;
     return Math.max(lagEvents / indexWaitEvents, records / indexWaitRecords, bytes / indexWaitBytes) > share;
   }

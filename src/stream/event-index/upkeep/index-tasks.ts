@@ -1,7 +1,7 @@
 import type { Rewrite } from '../tree/index-tree.js';
 import type { EventIndexOptions } from './index-options.js';
 
-export type Task = 'update' | 'flush' | 'compact' | 'consolidate' | 'purge' | 'rebuild' | 'discard';
+export type Task = 'update' | 'flush' | 'compact' | 'consolidate' | 'purge' | 'rebuild' | 'discard' | 'copy';
 
 interface TaskListener {
   failed(error: unknown): void;
@@ -34,8 +34,8 @@ export class IndexTasks {
     return this.running.get(task);
   }
 
-  all(): Promise<void>[] {
-    return [...this.running.values()];
+  allBut(task: Task): Promise<void>[] {
+    return [...this.running].flatMap(([other, running]) => (other === task ? [] : [running]));
   }
 
   /** Starts a task, or joins the one that is running. Never rejects. */

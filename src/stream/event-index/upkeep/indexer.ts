@@ -2,12 +2,14 @@ import { runSliced } from '../../../async/index.js';
 import { FlotillaError, finish, LIMITS, logIndex, type Work } from '../../../base/index.js';
 import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../../codecs/index.js';
 import type { Timer } from '../../../raft-group/index.js';
+import { type IndexRequest, type IndexResponse, NOTHING_TO_COPY } from '../../base/index-transport.js';
+import { Copier } from '../copy/copier.js';
+import { offerFrom } from '../copy/offer.js';
 import { type LinkedEvents, readLinked } from '../keys/link-keys.js';
 import { type BudgetUser, tableBytesOf } from '../tree/budget.js';
 import { IndexFault, type IndexReader, type Purge } from '../tree/folder.js';
 import { findIndexFault } from '../tree/index-check.js';
 import { IndexTree } from '../tree/index-tree.js';
-import { BuildProgress } from './build-progress.js';
 import { Compactor } from './compactor.js';
 import type { EventIndexOptions, IndexedLog } from './index-options.js';
 import { IndexStatus } from './index-status.js';
@@ -29,6 +31,7 @@ export class Indexer implements BudgetUser {
   readonly waits: IndexWaits;
   private readonly log: IndexedLog;
   private readonly compactor: Compactor;
+  private readonly copier: Copier;
   private readonly options: EventIndexOptions;
   private timer: Timer | undefined;
   /** A log smaller than this is cheaper to reindex than to store an index for. */
@@ -55,6 +58,7 @@ export class Indexer implements BudgetUser {
     this.compactor = new Compactor(options, this.tasks, this.status);
     this.waits = new IndexWaits(options, this.status);
     this.smallBytes = Math.min(LIMITS.indexSmallBytes, stored.indexFolder.segmentBytes / 4);
+    this.copier = new Copier(options, this.tasks, this.status, 4 * this.smallBytes);
     this.debtBytes = Math.min(log.storedBytes, this.smallBytes);
     this.expectedThrough = log.storedBytes < this.smallBytes ? 0 : Number.POSITIVE_INFINITY;
     this.seen = { appliedBytes: log.state.appliedBytes, beginIndex: log.begin.index };
@@ -113,7 +117,9 @@ export class Indexer implements BudgetUser {
       if (status.indexing.isActive) throw purgeDelayed(status.indexing.reason);
       if (status.rebuilder?.isRepairing === true) throw purgeDelayed(status.progress);
       this.markUsed();
-      if (tree === undefined) await (tasks.get('discard') ?? this.update());
+      // The files in transit may hold erased events. Once they are adopted or deleted, the purge covers them.
+      if (tasks.has('copy')) await tasks.get('copy');
+      else if (tree === undefined) await (tasks.get('discard') ?? this.update());
       else if (await tree.areTablesPurged(purge)) isDone = await this.purgeRuns(tree, purge);
       else {
         if (tree.frozen === undefined) this.isFlushDue = true;
@@ -123,15 +129,16 @@ export class Indexer implements BudgetUser {
     }
   }
 
-  /** Returns false if the index was closed or discarded meanwhile. */
+  /** Returns false if the index was closed or discarded meanwhile, or a copy has started. */
   private async purgeRuns(tree: IndexTree, purge: Purge): Promise<boolean> {
-    if (tree !== this.tree) return false;
+    if (tree !== this.tree || this.tasks.has('copy')) return false;
     let outcome: 'unfinished' | 'finished' | IndexFault = 'unfinished';
     // Abort a large merge, because it could take minutes and its output would have to be rewritten anyway.
     this.tasks.abortMerge('consolidate');
     await this.tasks.start('purge', async () => {
       try {
         await tree.purge(purge, this.tasks.rewriteFor('purge'), this.log);
+        this.copier.purgedThrough = purge.through;
         outcome = 'finished';
       } catch (error) {
         if (!(error instanceof IndexFault) || error.kind === 'corrupt') throw error;
@@ -143,8 +150,17 @@ export class Indexer implements BudgetUser {
     return outcome !== 'unfinished';
   }
 
+  /** Answers a peer that copies this index. */
+  async offer(request: IndexRequest): Promise<IndexResponse> {
+    this.markUsed();
+    await this.openIfClosed();
+    const { tree } = this;
+    if (tree === undefined || this.status.builds.has('build')) return NOTHING_TO_COPY;
+    return await offerFrom(tree, this.options.stored.indexFolder, request);
+  }
+
   get freeableBytes(): number {
-    return this.isFlushDue ? 0 : (this.tree?.active.memoryBytes ?? 0);
+    return this.isFlushDue || this.tasks.has('copy') ? 0 : (this.tree?.active.memoryBytes ?? 0);
   }
 
   shrink(): void {
@@ -201,7 +217,7 @@ export class Indexer implements BudgetUser {
   }
 
   private get canUpdate(): boolean {
-    if (this.status.indexing.isActive || this.tasks.has('discard')) return false;
+    if (this.status.indexing.isActive || this.tasks.has('discard') || this.tasks.has('copy')) return false;
     return this.tree === undefined || !(this.options.budget.isExhausted || this.isFull(this.tree));
   }
 
@@ -236,19 +252,22 @@ export class Indexer implements BudgetUser {
   startDueTasks(): void {
     const { tree, tasks, log } = this;
     const { budget } = this.options;
-    if (this.status.indexing.isActive || tasks.has('discard')) return;
+    if (this.status.indexing.isActive || tasks.has('discard') || tasks.has('copy')) return;
     if (tree !== undefined && (tree.tail.index < log.begin.index || this.isMostlyExpired(tree))) {
       // A snapshot or retention has overtaken the index.
       this.discard();
       return;
     }
+    const isLeftToPeers = tree !== undefined && this.copier.takesOver(tree);
+    if (isLeftToPeers) this.trackBuild();
+    if (tasks.has('copy')) return;
     if (tree !== undefined && !tree.frozen && !tasks.has('update') && (this.isFlushDue || this.isFull(tree))) {
       this.isFlushDue = false;
       if (tree.tail.index > tree.active.after) tree.freeze(this.status.builds.has('build'));
     }
     if (tree?.frozen !== undefined) void this.tasks.start('flush', () => budget.flushes.run(() => this.flush(tree)));
     if (tree !== undefined) this.compactor.startIfDue(tree);
-    if (this.isBehind && this.canUpdate) void this.update();
+    if (this.isBehind && this.canUpdate && !isLeftToPeers) void this.update();
     const { rebuilder, rebuilding } = this.status;
     if (rebuilder?.isDue === true && !rebuilding.isActive) void tasks.start('rebuild', () => this.rebuild(rebuilder));
   }
@@ -267,8 +286,9 @@ export class Indexer implements BudgetUser {
 
   private onEnded(task: Task): void {
     if (this.status.isStopped) return;
-    if (task === 'update' || task === 'flush') this.trackBuild();
-    if (task === 'flush' || task === 'purge' || task === 'rebuild') this.compactor.isDue = true;
+    if (task === 'copy') this.debtBytes = Math.min(this.debtBytes, this.status.lagBytes);
+    if (task === 'update' || task === 'flush' || task === 'copy') this.trackBuild();
+    if (task === 'flush' || task === 'purge' || task === 'rebuild' || task === 'copy') this.compactor.isDue = true;
     if (task === 'rebuild') this.status.trackRepair();
     this.options.budget.use(this, this.tree?.tableBytes ?? 0);
     this.options.budget.relieve();
@@ -350,7 +370,10 @@ export class Indexer implements BudgetUser {
     this.compactor.isDue = true;
     if (!this.isBehind) this.debtBytes = 0;
     this.status.indexing.failure = undefined;
-    if (tree.tail.index < this.expectedThrough) this.trackBuild(true);
+    if (tree.tail.index < this.expectedThrough) {
+      this.copier.want();
+      this.trackBuild(true);
+    }
     this.expectedThrough = 0;
   }
 
@@ -424,13 +447,14 @@ export class Indexer implements BudgetUser {
     this.startDueTasks();
   }
 
-  /** Deletes the index, which is then rebuilt from the log. */
+  /** Deletes the index, which is then copied or built again. */
   private discard(): void {
     const { indexFolder } = this.options.stored;
-    const { builds, indexing } = this.status;
+    const { indexing } = this.status;
     this.discards++;
-    if (builds.has('build')) builds.set('build', new BuildProgress('build', this.options.clock.nowMs()));
-    const running = this.tasks.all();
+    this.status.restartBuild();
+    this.copier.want();
+    const running = this.tasks.allBut('discard');
     const remove = async (): Promise<void> => {
       await Promise.all(running);
       for (const name of await indexFolder.list()) await indexFolder.remove(name);

@@ -283,6 +283,26 @@ export interface CheckpointPart {
   isLast: boolean;
 }
 
+export interface FetchIndexRequest {
+  proof: Proof | undefined;
+  group: number;
+  name: string;
+  position: number;
+  bytes: number;
+}
+
+export interface FetchIndexResponse {
+  runs: IndexRun[];
+  content: Uint8Array;
+}
+
+export interface IndexRun {
+  name: string;
+  after: number;
+  last: number;
+  purgedThrough: number;
+}
+
 export interface SnapshotResult {
   term: number;
   index: number;
@@ -3300,6 +3320,232 @@ export const CheckpointPart: MessageFns<CheckpointPart> = {
   },
 };
 
+function createBaseFetchIndexRequest(): FetchIndexRequest {
+  return { proof: undefined, group: 0, name: "", position: 0, bytes: 0 };
+}
+
+export const FetchIndexRequest: MessageFns<FetchIndexRequest> = {
+  encode(message: FetchIndexRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.proof !== undefined) {
+      Proof.encode(message.proof, writer.uint32(10).fork()).join();
+    }
+    if (message.group !== 0) {
+      writer.uint32(16).uint64(message.group);
+    }
+    if (message.name !== "") {
+      writer.uint32(26).string(message.name);
+    }
+    if (message.position !== 0) {
+      writer.uint32(32).uint64(message.position);
+    }
+    if (message.bytes !== 0) {
+      writer.uint32(40).uint32(message.bytes);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FetchIndexRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFetchIndexRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.proof = Proof.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.group = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.position = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.bytes = reader.uint32();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseFetchIndexResponse(): FetchIndexResponse {
+  return { runs: [], content: new Uint8Array(0) };
+}
+
+export const FetchIndexResponse: MessageFns<FetchIndexResponse> = {
+  encode(message: FetchIndexResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    for (const v of message.runs) {
+      IndexRun.encode(v!, writer.uint32(10).fork()).join();
+    }
+    if (message.content.length !== 0) {
+      writer.uint32(18).bytes(message.content);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): FetchIndexResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseFetchIndexResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.runs.push(IndexRun.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.content = reader.bytes();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseIndexRun(): IndexRun {
+  return { name: "", after: 0, last: 0, purgedThrough: 0 };
+}
+
+export const IndexRun: MessageFns<IndexRun> = {
+  encode(message: IndexRun, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.name !== "") {
+      writer.uint32(10).string(message.name);
+    }
+    if (message.after !== 0) {
+      writer.uint32(16).uint64(message.after);
+    }
+    if (message.last !== 0) {
+      writer.uint32(24).uint64(message.last);
+    }
+    if (message.purgedThrough !== 0) {
+      writer.uint32(32).uint64(message.purgedThrough);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): IndexRun {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseIndexRun();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.name = reader.string();
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.after = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.last = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.purgedThrough = longToNumber(reader.uint64());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseSnapshotResult(): SnapshotResult {
   return { term: 0, index: 0, receivedBytes: 0 };
 }
@@ -3418,6 +3664,14 @@ export const PeerServiceDefinition = {
       requestType: FetchRecordsRequest as typeof FetchRecordsRequest,
       requestStream: true,
       responseType: FetchRecordsResponse as typeof FetchRecordsResponse,
+      responseStream: true,
+      options: {},
+    },
+    fetchIndex: {
+      name: "FetchIndex",
+      requestType: FetchIndexRequest as typeof FetchIndexRequest,
+      requestStream: true,
+      responseType: FetchIndexResponse as typeof FetchIndexResponse,
       responseStream: true,
       options: {},
     },

@@ -1,0 +1,90 @@
+import { FlotillaError, type Random } from '../../base/index.js';
+import { DEFAULT_GROUP, type IndexRequest, type IndexResponse } from '../../stream/index.js';
+import { between } from '../draws.js';
+import type { SimulatedCluster } from '../runtime/cluster.js';
+import type { SimulatedHost } from '../runtime/simulated-host.js';
+import type { Erasures } from '../workloads/erasures.js';
+
+/** A request of a copy, which has not been sent yet. */
+export interface IndexFetch {
+  readonly host: SimulatedHost;
+  readonly peer: SimulatedHost | undefined;
+  readonly request: IndexRequest;
+  send(): Promise<IndexResponse>;
+}
+
+/** The share of the requests for files that meet each fault. */
+const FAULT_SHARE = 0.025;
+
+/** Deletes indexes, so that replicas copy them from their peers, and disturbs all copies. */
+export class IndexCopies {
+  private readonly cluster: SimulatedCluster;
+  private readonly random: Random;
+  private readonly erasures: Erasures | undefined;
+
+  constructor(cluster: SimulatedCluster, random: Random, erasures: Erasures | undefined) {
+    this.cluster = cluster;
+    this.random = random;
+    this.erasures = erasures;
+  }
+
+  begin(): void {
+    this.cluster.onIndexFetch = (fetch) => this.disturb(fetch);
+    this.next();
+  }
+
+  private next(): void {
+    const { cluster, random } = this;
+    cluster.after(between(random, 300, 2000), () => {
+      if (cluster.calm) return;
+      this.next();
+      const host = random() < 0.3 ? cluster.anyLeader() : cluster.any();
+      const replica = host.disk.find(host.pathOf(DEFAULT_GROUP));
+      if (host.stream === undefined || replica?.kind !== 'directory' || !replica.entries.has('index')) return;
+      this.restart(host, false);
+      replica.remove('index');
+      replica.sync();
+    });
+  }
+
+  private async disturb(fetch: IndexFetch): Promise<IndexResponse> {
+    const { cluster, random } = this;
+    const { host, request } = fetch;
+    if (request.name === '' || cluster.calm) return await fetch.send();
+    const { process } = host;
+    const fault = ['crash', 'corruption', 'merge', 'erasure', 'disconnect'][Math.floor(random() / FAULT_SHARE)];
+    if (fault === 'disconnect') throw new FlotillaError('OUTCOME_UNKNOWN', 'the connection was lost');
+    if (fault === 'corruption') this.corrupt(fetch);
+    if (fault === 'crash')
+      cluster.after(between(random, 0, 10), () => {
+        if (cluster.calm || host.process !== process) return;
+        cluster.stats.crashedCopies++;
+        this.restart(host, random() < 0.5);
+      });
+    if (fault === 'erasure' && this.erasures !== undefined) {
+      cluster.stats.erasuresInCopies++;
+      this.erasures.eraseSomebody();
+    }
+    // The peer meanwhile merges or purges its runs.
+    if (fault === 'merge' || fault === 'erasure')
+      await new Promise<void>((resolve) => process?.schedule(between(random, 200, 1500), resolve));
+    const response = await fetch.send();
+    if (response.content.byteLength === 0) cluster.stats.outdatedCopies++;
+    return response;
+  }
+
+  private corrupt({ peer, request }: IndexFetch): void {
+    const file = peer?.disk.find(`${peer.pathOf(request.group)}/index/${request.name}`);
+    if (file?.kind !== 'file') return;
+    const content = Buffer.from(file.content);
+    const position = request.position + Math.floor(this.random() * request.bytes);
+    content[position] = (content[position] ?? 0) ^ 1;
+    file.damage(content);
+    this.cluster.stats.corruptCopies++;
+  }
+
+  private restart(host: SimulatedHost, power: boolean): void {
+    this.cluster.crash(host, power);
+    this.cluster.restartAfter(between(this.random, 1, 40), host);
+  }
+}
