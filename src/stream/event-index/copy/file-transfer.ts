@@ -75,13 +75,19 @@ export class FileTransfer {
   async fetch(run: Run): Promise<FileEntry[]> {
     const queue = this.missing(run).reverse();
     const errors: unknown[] = [];
+    let gone: FileGone | undefined;
+    // A purge replaces few files. Fetching all others first lets the copy outrun frequent erasures.
+    const onError = (error: unknown): void => {
+      if (error instanceof FileGone) gone = error;
+      else errors.push(error);
+    };
     const work = async (): Promise<void> => {
       for (let entry = queue.pop(); entry !== undefined && errors.length === 0; entry = queue.pop())
-        await this.fetchFile(run, entry).catch((error: unknown) => errors.push(error));
+        await this.fetchFile(run, entry).catch(onError);
     };
     // No write may outlast this call, because a purge can follow it.
     await Promise.all(Array.from({ length: LIMITS.indexCopiedFiles }, work));
-    if (errors.length > 0) throw errors[0];
+    if (errors.length > 0 || gone !== undefined) throw errors[0] ?? gone;
     const nameOf = (entry: FileEntry): string => present(this.stored.get(identityOf(entry)), 'a file was not fetched');
     return run.files.map(({ entry }) => ({ ...entry, name: nameOf(entry) }));
   }
