@@ -345,8 +345,9 @@ function beginErasuresAndCopies(cluster: SimulatedCluster, { seed, bug }: Simula
   const erases = bug === undefined ? random() < ERASURE_SHARE : bug.concernsErasure === true;
   const erasures = erases ? new Erasures(cluster, random) : undefined;
   erasures?.begin();
-  if (bug === undefined ? seed % 2 === 0 : bug.concernsIndexCopies === true)
-    new IndexCopies(cluster, seededRandom(seed ^ INDEX_COPIES), erasures).begin();
+  const copyRandom = seededRandom(seed ^ INDEX_COPIES);
+  if (bug === undefined ? copyRandom() < 0.5 : bug.concernsIndexCopies === true)
+    new IndexCopies(cluster, copyRandom, erasures).begin();
   return erasures;
 }
 
