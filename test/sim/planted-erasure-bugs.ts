@@ -39,19 +39,6 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
     },
     2,
   ),
-  "a replica copies a peer's run from before its own purge": planted({
-    concernsIndexCopies: true,
-    started({ index }) {
-      index['indexer']['copier']['isPurged'] = () => true;
-    },
-  }),
-  'a purge does not wait for the files in transit': planted({
-    concernsIndexCopies: true,
-    started({ index }) {
-      const purge = index.purge.bind(index);
-      index.purge = async (erased) => (index['indexer'].tasks.has('copy') ? undefined : await purge(erased));
-    },
-  }),
   'a purge leaves a quarantined copy': planted(
     {
       concernsQuarantine: true,

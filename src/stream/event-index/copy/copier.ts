@@ -64,8 +64,9 @@ export class Copier {
     const { log, clock } = this.options;
     const { appliedIndex } = log.state;
     const { leaderCommitIndex, initialBacklogEnd } = log.members;
-    if (initialBacklogEnd > this.awaitedIndex) {
-      this.awaitedIndex = initialBacklogEnd;
+    const backlogEnd = log.isCopyingLog ? leaderCommitIndex : initialBacklogEnd;
+    if (backlogEnd > this.awaitedIndex) {
+      this.awaitedIndex = backlogEnd;
       this.isWanted = true;
     }
     const peers = this.isWanted ? this.options.peerIndexes?.() : undefined;

@@ -15,6 +15,8 @@ export interface IndexedLog extends CountedLog {
   readonly leader: ActorId | undefined;
   readonly hasLeaderContact: boolean;
   readonly membership: { readonly voters: readonly ActorId[] };
+  /** See `RaftGroup.isCopyingLog`. */
+  readonly isCopyingLog: boolean;
   readonly members: { readonly leaderCommitIndex: number; readonly initialBacklogEnd: number };
   /** See `RaftGroup.avoidLeading`. */
   avoidLeading(avoids: boolean): void;
