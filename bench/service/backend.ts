@@ -34,6 +34,8 @@ export interface Backend extends Accounts, JobQueue, Subscriptions {}
 
 export interface Accounts {
   createSchema?(): Promise<void>;
+  /** Imports the commands of the aged store, unless the servers started with them. */
+  addHistory?(commands: number): Promise<void>;
   /** Appends one event to each account, without a condition. `version` is its zero-based position there. */
   fill(accounts: readonly string[], version: number): Promise<unknown>;
   /** Brings the store into its steady state after the import. */

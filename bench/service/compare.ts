@@ -13,7 +13,7 @@ import { Deployment, type Rate } from './deployment.js';
 import { printRatios, type Round } from './ratios.js';
 import { prepareFor, type Servers, startServers } from './servers.js';
 import { OPTIONS, type ServiceSettings } from './settings.js';
-import { LOADS, type Load, STORE_NAMES, STORES, type StoreName } from './stores.js';
+import { isFlotilla, LOADS, type Load, STORE_NAMES, STORES, type StoreName } from './stores.js';
 
 const NOTES = `Loads:
   load         reads an aggregate of about 20 events
@@ -24,6 +24,7 @@ const NOTES = `Loads:
 
 Stores, each with fsync on two of three replicas:
   flotilla     every load
+  against      the same for the checkout in --against, if there is one
   postgres     a table whose consumers poll every 50 ms; every load except job
   graphile     the same table, with Graphile Worker for jobs and consumer groups; job and application
   bullmq       BullMQ on Redis 7.2 or later; job
@@ -34,6 +35,7 @@ Setup for the other stores (their npm packages are installed in bench/peers on f
 
 Steps of the speed part, for each load and number of consumers:
   1. Start new servers for each store, import the aggregates, and start four processes with a client each.
+     With --history, Flotilla starts from a cached aged store, and PostgreSQL first imports the same commands.
   2. Cold: run each store at full load for --warm-up seconds, and measure it once.
   3. Warm: continue the full load up to --warm-after seconds, then let the stores take turns for --rounds rounds.
   A turn measures each of --rates with random arrivals, then full load with two requests in flight per process.
@@ -48,6 +50,9 @@ Counts:
 Steps of the counts part, for each of --counts:
   1. Start a Flotilla cluster and four processes that count, and import the aggregates.
   2. Warm up each load, run it at the lowest rate, and print its work per request with the largest sources.`;
+
+/** The stores warm up in turns, because a node that has been idle for half a minute discards its optimized code. */
+const WARM_UP_TURN_SECONDS = 5;
 
 /** A load, and its number of consumers if it has any. */
 interface Trial {
@@ -83,7 +88,8 @@ async function run(given: ServiceSettings): Promise<void> {
 }
 
 async function compareSpeed(settings: ServiceSettings): Promise<void> {
-  const { only, loads } = settings;
+  const { loads, against } = settings;
+  const only = settings.only.filter((store) => store !== 'against' || against !== undefined);
   const storesFor = (load: Load) => STORE_NAMES.filter((it) => only.includes(it) && STORES[it].loads.includes(load));
   const trials = loads
     .filter((load) => storesFor(load).length > 0)
@@ -104,15 +110,16 @@ async function compare(trial: Trial, stores: readonly StoreName[], settings: Ser
   const key = isTyped ? scratchKey() : undefined;
   const running: AsyncDisposable[] = [];
   await using _running = disposingAll(running);
-  const started: Omit<Contender, 'service'>[] = [];
+  const started: (Omit<Contender, 'service'> & { readonly checkout: string })[] = [];
   for (const store of stores) {
-    const servers = await startServers(store, settings, key);
+    const checkout = (store === 'against' && settings.against) || settings.checkout;
+    const servers = await startServers(store, { ...settings, checkout }, key);
     running.push(servers);
-    started.push({ store, servers });
+    started.push({ store, servers, checkout });
   }
   const contenders = await Promise.all(
-    started.map(async ({ store, servers }): Promise<Contender> => {
-      const address = { store, checkout: settings.checkout, hosts: servers.hosts, credentials: servers.credentials };
+    started.map(async ({ store, servers, checkout }): Promise<Contender> => {
+      const address = { store, checkout, hosts: servers.hosts, credentials: servers.credentials };
       const service = await Deployment.start(address, { ...settings, isTyped });
       running.push(service);
       await service.prepare(load, consumers);
@@ -121,10 +128,11 @@ async function compare(trial: Trial, stores: readonly StoreName[], settings: Ser
   );
   const rounds: Round[] = [];
   for (const phase of (['cold', 'warm'] as const).filter((each) => settings.phases.includes(each))) {
-    const warmAfter = (store: StoreName) => (store === 'flotilla' ? settings.warmAfter : settings.peersWarmAfter);
-    // Flotilla comes last, because a node that has been idle for half a minute discards its optimized code.
-    for (const { store, service } of contenders.toReversed())
-      await service.warmUpTo(load, phase === 'cold' ? settings.warmUp : warmAfter(store));
+    const warmAfter = (store: StoreName) => (isFlotilla(store) ? settings.warmAfter : settings.peersWarmAfter);
+    const totalOf = ({ store }: Contender): number => (phase === 'cold' ? settings.warmUp : warmAfter(store));
+    for (let left = Math.max(...contenders.map(totalOf)); left > 0; left -= WARM_UP_TURN_SECONDS)
+      for (const each of contenders.toReversed())
+        await each.service.warmUpTo(load, totalOf(each) - Math.max(0, left - WARM_UP_TURN_SECONDS));
     const results = await takeTurns(contenders, phase === 'cold' ? 1 : settings.rounds, async (contender, at) => [
       contender.store,
       await takeTurn(contender, { ...trial, phase, round: at + 1 }, settings),
@@ -170,6 +178,7 @@ function figuresOf(load: string, rate: Rate, speed: Speed): Figures {
   if (rate === 'unpaced')
     return {
       [`${load}: requests/s`]: speed.perSecond,
+      [`${load} at full load: 99th percentile ms`]: speed.p99Ms,
       ...(speed.handledP50Ms !== undefined && { [`${load} at full load: time to a handler ms`]: speed.handledP50Ms }),
       [`${load}: servers' CPU µs`]: speed.serverCpuUs,
       [`${load}: clients' CPU µs`]: speed.clientCpuUs,

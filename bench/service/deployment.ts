@@ -17,6 +17,8 @@ const WARM_UP_SLICE_SECONDS = 5;
 interface Contents {
   readonly isTyped?: boolean;
   readonly aggregates: number;
+  /** The commands of the aged store that precede them. */
+  readonly history?: number;
   /** Seconds to wait after the import. */
   readonly pause: number;
 }
@@ -42,7 +44,7 @@ export class Deployment implements AsyncDisposable {
   /** Fills an empty store, and starts the instances. */
   static async start(
     address: Address,
-    { aggregates, pause, isTyped = false }: Contents,
+    { aggregates, pause, history = 0, isTyped = false }: Contents,
     env = process.env,
   ): Promise<Deployment> {
     const options: InstanceOptions = { address, aggregates, isTyped };
@@ -50,7 +52,7 @@ export class Deployment implements AsyncDisposable {
     if (address.store !== 'bullmq') {
       // A separate process imports, so that no instance starts with optimized code.
       await using importer = await start();
-      await importer.ask('fill', pause);
+      await importer.ask('fill', history, pause);
     }
     return new Deployment(await Promise.all(times(INSTANCES, start)));
   }

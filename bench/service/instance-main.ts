@@ -20,6 +20,7 @@ const TIMER_SLACK_MS = 2;
 
 const DRIVERS = {
   flotilla: () => import('./flotilla-backend.js'),
+  against: () => import('./flotilla-backend.js'),
   postgres: () => import('./postgres-backend.js'),
   graphile: () => import('./graphile-backend.js'),
   bullmq: () => import('./bullmq-backend.js'),
@@ -47,8 +48,9 @@ const requests = {
 };
 
 const steps = {
-  async fill(pauseSeconds: number): Promise<void> {
+  async fill(history: number, pauseSeconds: number): Promise<void> {
     await backend.createSchema?.();
+    await backend.addHistory?.(history);
     const accounts = times(aggregates, accountAt);
     for (let version = 0; version < AGGREGATE_EVENTS; version++)
       for (let first = 0; first < aggregates; first += BATCH_EVENTS)

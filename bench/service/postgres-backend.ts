@@ -1,7 +1,9 @@
 /** Stores events in a table. Both projections and consumer groups poll it. */
 import { randomUUID } from 'node:crypto';
 import pg, { type Pool } from 'pg';
-import { type Accounts, type Address, type Deposit, deposit, type Subscriptions } from './backend.js';
+import { Shop } from '../aged/shop.js';
+import { times } from '../harness/load.js';
+import { type Accounts, type Address, BATCH_EVENTS, type Deposit, deposit, type Subscriptions } from './backend.js';
 import { Pollers } from './pollers.js';
 import { DEPOSIT_SCHEMA, typedDeposit } from './typed-deposit.js';
 
@@ -75,6 +77,7 @@ export function eventTable(pool: Pool, isTyped: boolean): Accounts {
       await pool.query(TABLE);
       if (isTyped) await pool.query(TAG_AND_KEY);
     },
+    addHistory: (commands) => addHistory(pool, new Shop(commands), isTyped),
     fill: (accounts, version) => query('fill', accounts, accounts.map(depositText), version),
     settle: () => pool.query('VACUUM ANALYZE events'),
     load: async (account) => (await query('load', account)).reduce((balance, { data }) => balance + data.amount, 0),
@@ -86,6 +89,23 @@ export function eventTable(pool: Pool, isTyped: boolean): Accounts {
     },
     ...(isTyped && typedWrites(query)),
   };
+}
+
+/** Each order is an account. The table has a column for only one tag, so it indexes less than Flotilla. */
+async function addHistory(pool: Pool, shop: Shop, isTyped: boolean): Promise<void> {
+  const columns = `account, version, type, data${isTyped ? ', tag, idempotency_key' : ''}`;
+  const insert = `INSERT INTO events (${columns}) SELECT ${columns} FROM json_populate_recordset(NULL::events, $1)`;
+  const rowAt = (at: number): object => {
+    const { kind, idempotencyKey, event } = shop.command(at);
+    const { namespace, tags, metadata, data } = event;
+    const account = namespace.slice(0, namespace.lastIndexOf('/'));
+    const stored = { ...data, metadata, tags };
+    return { account, version: at, type: kind, data: stored, tag: tags[0], idempotency_key: idempotencyKey };
+  };
+  for (let first = 0; first < shop.commands; first += BATCH_EVENTS) {
+    const rows = times(Math.min(BATCH_EVENTS, shop.commands - first), (at) => rowAt(first + at));
+    await pool.query(insert, [JSON.stringify(rows)]);
+  }
 }
 
 /** The load finds a repeated command. As in Flotilla, the append fails if another account has used the key. */

@@ -9,12 +9,18 @@ import { UsageError } from '../harness/options.js';
 import { installPeers } from '../peers/packages.js';
 import { PostgresCluster } from '../postgres/postgres-cluster.js';
 import { postgresBin } from '../postgres/sides.js';
+import { agedClusterOf } from './aged.js';
 import type { Address } from './backend.js';
 import { RedisCluster } from './redis-cluster.js';
-import { STORES, type StoreName } from './stores.js';
+import { isFlotilla, STORES, type StoreName } from './stores.js';
 
 export interface Servers extends AsyncDisposable, Pick<Address, 'hosts' | 'credentials'> {
   cpuTimeUs(): number;
+}
+
+interface ServerOptions extends ClusterOptions {
+  /** The commands in the aged store that Flotilla starts from. */
+  readonly history?: number;
 }
 
 /** Checks ports and programs and installs packages, so that a long run does not fail halfway for lack of one. */
@@ -25,10 +31,12 @@ export async function prepareFor(stores: readonly StoreName[], port: number): Pr
   if (stores.includes('graphile') || stores.includes('bullmq')) installPeers();
 }
 
-export async function startServers(store: StoreName, options: ClusterOptions, key?: ScratchKey): Promise<Servers> {
-  if (store === 'flotilla') return await startFlotilla(options, key);
+export async function startServers(store: StoreName, options: ServerOptions, key?: ScratchKey): Promise<Servers> {
+  const { history = 0 } = options;
   const port = options.port + STORES[store].portOffset;
-  return store === 'bullmq' ? await startRedis(port) : startPostgres(port, key);
+  if (!isFlotilla(store)) return store === 'bullmq' ? await startRedis(port) : startPostgres(port, key);
+  const own = { ...options, port };
+  return await startFlotilla(history > 0 ? { ...own, copyOf: await agedClusterOf(own, history) } : own, key);
 }
 
 export async function startFlotilla(options: ClusterOptions, key: ScratchKey | undefined): Promise<Cluster & Servers> {

@@ -1,5 +1,5 @@
 /** The options of the service benchmark. */
-import { choices, count, counts, type Settings, seconds } from '../harness/options.js';
+import { checkout, choices, count, counts, type Settings, seconds } from '../harness/options.js';
 import { SUBSCRIPTIONS } from './backend.js';
 import { COUNT_KINDS } from './counter.js';
 import { LOADS, STORE_NAMES } from './stores.js';
@@ -10,6 +10,8 @@ export const OPTIONS = {
   counts: choices('what the counts part counts', COUNT_KINDS),
   sources: count('functions to list for each count of bytes or calls', 5),
   only: choices('the stores to measure', STORE_NAMES),
+  against: checkout('another checkout, to measure as a peer'),
+  history: { ...count('commands of the aged store that precede the aggregates in the speed part', 1), fallback: 0 },
   consumers: counts('consumers in the application load; counts use the lowest', [2 * SUBSCRIPTIONS, 50], 2),
   phases: choices('when to measure', ['cold', 'warm']),
   rounds: count('warm measurements of each store', 3),

@@ -4,7 +4,7 @@
 export const LOADS = ['load', 'command', 'recommended', 'job', 'application'] as const;
 export type Load = (typeof LOADS)[number];
 
-export const STORE_NAMES = ['flotilla', 'postgres', 'graphile', 'bullmq'] as const;
+export const STORE_NAMES = ['flotilla', 'against', 'postgres', 'graphile', 'bullmq'] as const;
 export type StoreName = (typeof STORE_NAMES)[number];
 
 interface Store {
@@ -16,7 +16,10 @@ interface Store {
 
 export const STORES: Readonly<Record<StoreName, Store>> = {
   flotilla: { title: 'Flotilla', loads: LOADS, portOffset: 0 },
+  against: { title: 'The other checkout', loads: LOADS, portOffset: 3 },
   postgres: { title: 'PostgreSQL', loads: ['load', 'command', 'recommended', 'application'], portOffset: 10 },
   graphile: { title: 'Graphile Worker', loads: ['job', 'application'], portOffset: 13 },
   bullmq: { title: 'BullMQ', loads: ['job'], portOffset: 16 },
 };
+
+export const isFlotilla = (store: StoreName): boolean => store === 'flotilla' || store === 'against';
