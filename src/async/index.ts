@@ -1,6 +1,7 @@
 /** Concurrency tools: semaphores, serial queues, coalesced tasks, time slicing and timeouts. */
 
 export { andThen } from './and-then.js';
+export { BackgroundSlices } from './background-slices.js';
 export { CallScheduler } from './call-scheduler.js';
 export { CoalescedTask } from './coalesced-task.js';
 export { type Deferred, deferred } from './deferred.js';

@@ -163,6 +163,12 @@ const CHECKS: Record<string, () => Promise<void>> = {
         output.includes(`| warm application with 10 consumers at ${rate}: time to a handler ms | PostgreSQL |`),
       );
     assert.match(uses(), /^client(( server){3}( bundle){5}){6}$/);
+    const once = '--parts speed --loads recommended --phases cold --rates 20 --seconds 0.2 --warm-up 0.1 --pause 0.05';
+    const aged = await outputOf(`service ${once} --aggregates 100 --history 200 --against ${ROOT}`, {
+      POSTGRES_BIN: programFolder(),
+    });
+    for (const peer of ['The other checkout', 'PostgreSQL'])
+      assert.ok(aged.includes(`| cold recommended at full load: 99th percentile ms | ${peer} |`), aged);
   },
 
   async consumers() {

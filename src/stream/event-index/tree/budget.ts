@@ -53,6 +53,11 @@ export class IndexBudget {
     return this.tableBytes >= LIMITS.indexTablesBytes;
   }
 
+  /** Whether the memory tables take more than one index needs while it flushes at leisure. */
+  get isTight(): boolean {
+    return this.tableBytes >= LIMITS.indexTablesBytes / 2;
+  }
+
   /** Whether the memory stays exhausted until a failed write succeeds. */
   get isStuck(): boolean {
     return this.isExhausted && [...this.users.keys()].some(({ failure }) => failure !== undefined);

@@ -144,9 +144,9 @@ export class IndexTree {
   }
 
   /** Replaces the frozen table with a run. With `inThread`, the next table can be filled on another core meanwhile. */
-  async flush(compresses: boolean, inThread = false): Promise<void> {
+  async flush(compresses: boolean, inThread = false, slices?: TimeSlices): Promise<void> {
     const table = present(this.frozen, 'no frozen table');
-    const run = await this.createFrom(table, { compresses, isStaged: false, inThread });
+    const run = await this.createFrom(table, { compresses, isStaged: false, inThread }, slices);
     this.runs = [...this.runs, run];
     this.frozen = undefined;
   }

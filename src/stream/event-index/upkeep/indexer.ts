@@ -1,4 +1,4 @@
-import { runSliced } from '../../../async/index.js';
+import { BackgroundSlices, runSliced } from '../../../async/index.js';
 import { FlotillaError, finish, LIMITS, logIndex, type Work } from '../../../base/index.js';
 import { isSamePosition, type LogRecord, type LogTail, plainSizeOf } from '../../../codecs/index.js';
 import type { Timer } from '../../../raft-group/index.js';
@@ -20,6 +20,10 @@ import { Rebuilder } from './rebuild.js';
 const ERASURE_PAUSE_MS = 100;
 /** A query indexes this many records of at most this size itself, because that costs less than starting a task. */
 const SHORT_LAG = { records: 8, recordBytes: 4096 };
+/** An open index is updated after this many records, so that an update holds up no command for long. */
+const UPDATE_RECORDS = 32;
+/** A flush stops resting once the next memory table is filled to this share. */
+const HURRY_SHARE = 0.25;
 
 /**
  * Keeps the index of a stream up to date. The index holds only applied records, which no leader can replace. Records
@@ -94,7 +98,8 @@ export class Indexer implements BudgetUser {
     const { seen, log } = this;
     this.debtBytes += log.state.appliedBytes - seen.appliedBytes;
     seen.appliedBytes = log.state.appliedBytes;
-    if (this.debtBytes < this.smallBytes && seen.beginIndex === log.begin.index) return;
+    const lagRecords = log.state.appliedIndex - (this.tree?.tail.index ?? log.state.appliedIndex);
+    if (this.debtBytes < this.smallBytes && lagRecords < UPDATE_RECORDS && seen.beginIndex === log.begin.index) return;
     this.compactor.isDue ||= seen.beginIndex !== log.begin.index;
     seen.beginIndex = log.begin.index;
     if (this.status.indexing.isActive) return;
@@ -245,7 +250,15 @@ export class Indexer implements BudgetUser {
   /** A build flushes on another thread, unless its merges fall behind and need that core. */
   private flush(tree: IndexTree): Promise<void> {
     const inThread = this.status.builds.has('build') && tree.runs.length < LIMITS.indexRuns * (2 / 3);
-    return tree.flush(this.compactor.isQuiet, inThread);
+    const { clock, budget } = this.options;
+    const slices = new BackgroundSlices(clock, () => (this.isFlushUrgent(tree) ? budget.slices : undefined));
+    return tree.flush(this.compactor.isQuiet, inThread, slices);
+  }
+
+  private isFlushUrgent({ active, frozen }: IndexTree): boolean {
+    const isAwaited = this.status.builds.size > 0 || (frozen?.purgedThrough ?? 0) < this.purgingThrough;
+    const filledBytes = Math.max(active.memoryBytes, active.logBytes) + this.debtBytes;
+    return isAwaited || this.options.budget.isTight || filledBytes >= HURRY_SHARE * this.tableBytes;
   }
 
   /** Starts the tasks that are due. */
