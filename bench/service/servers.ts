@@ -21,6 +21,7 @@ export interface Servers extends AsyncDisposable, Pick<Address, 'hosts' | 'crede
 interface ServerOptions extends ClusterOptions {
   /** The commands in the aged store that Flotilla starts from. */
   readonly history?: number;
+  readonly cache?: string | undefined;
 }
 
 /** Checks ports and programs and installs packages, so that a long run does not fail halfway for lack of one. */
@@ -32,11 +33,11 @@ export async function prepareFor(stores: readonly StoreName[], port: number): Pr
 }
 
 export async function startServers(store: StoreName, options: ServerOptions, key?: ScratchKey): Promise<Servers> {
-  const { history = 0 } = options;
+  const { history = 0, cache } = options;
   const port = options.port + STORES[store].portOffset;
   if (!isFlotilla(store)) return store === 'bullmq' ? await startRedis(port) : startPostgres(port, key);
   const own = { ...options, port };
-  return await startFlotilla(history > 0 ? { ...own, copyOf: await agedClusterOf(own, history) } : own, key);
+  return await startFlotilla(history > 0 ? { ...own, copyOf: await agedClusterOf(own, history, cache) } : own, key);
 }
 
 export async function startFlotilla(options: ClusterOptions, key: ScratchKey | undefined): Promise<Cluster & Servers> {

@@ -1,5 +1,5 @@
 /** The options of the service benchmark. */
-import { checkout, choices, count, counts, type Settings, seconds } from '../harness/options.js';
+import { checkout, choices, count, counts, path, type Settings, seconds } from '../harness/options.js';
 import { SUBSCRIPTIONS } from './backend.js';
 import { COUNT_KINDS } from './counter.js';
 import { LOADS, STORE_NAMES } from './stores.js';
@@ -12,6 +12,7 @@ export const OPTIONS = {
   only: choices('the stores to measure', STORE_NAMES),
   against: checkout('another checkout, to measure as a peer'),
   history: { ...count('commands of the aged store that precede the aggregates in the speed part', 1), fallback: 0 },
+  cache: path('the directory of aged stores, if not flotilla-aged in the temporary directory'),
   consumers: counts('consumers in the application load; counts use the lowest', [2 * SUBSCRIPTIONS, 50], 2),
   phases: choices('when to measure', ['cold', 'warm']),
   rounds: count('warm measurements of each store', 3),

@@ -164,7 +164,8 @@ const CHECKS: Record<string, () => Promise<void>> = {
       );
     assert.match(uses(), /^client(( server){3}( bundle){5}){6}$/);
     const once = '--parts speed --loads recommended --phases cold --rates 20 --seconds 0.2 --warm-up 0.1 --pause 0.05';
-    const aged = await outputOf(`service ${once} --aggregates 100 --history 200 --against ${ROOT}`, {
+    const history = `--aggregates 100 --history 200 --cache ${join(data, 'service-stores')}`;
+    const aged = await outputOf(`service ${once} ${history} --against ${ROOT}`, {
       POSTGRES_BIN: programFolder(),
     });
     for (const peer of ['The other checkout', 'PostgreSQL'])
