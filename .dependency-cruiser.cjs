@@ -120,7 +120,7 @@ const OWNERS = {
   negotiator: 'src/http',
   'find-my-way': 'src/http',
   tinyqueue: '(src/stream|src/sim|src/testing)',
-  'lru-cache': '(src/backup|src/blocking-io|src/client|src/peer)',
+  'lru-cache': '(src/backup|src/blocking-io|src/client|src/peer|src/service)',
   pino: 'src/telemetry',
   'prom-client': 'src/telemetry',
   tinypool: 'src/node',

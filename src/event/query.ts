@@ -27,6 +27,8 @@ export interface QueryTerms extends QueryItem, NamespaceTerms {
 
 /** A compiled query. An event matches if it is in `namespaces` and matches one of the items, if there are any. */
 export interface Query {
+  /** Set if this object serves many reads, so that its plan is worth keeping. */
+  readonly isReused?: boolean;
   readonly namespaces: NamespaceFilter;
   /** Undefined if only the namespace matters. Empty if the terms contradict each other, so that nothing matches. */
   readonly items?: readonly ItemMatcher[] | undefined;

@@ -6,6 +6,7 @@ import {
   type EventId,
   isCompressed,
   type StoredBatch,
+  sizeOf,
   withOccurrence,
   withTags,
 } from '../../event/index.js';
@@ -188,6 +189,19 @@ export function joinRows(rows: readonly EventRow[], namespace?: string): EventRo
     sink.append(row.bytes, row.start, row.end);
   }
   return { bytes: Buffer.from(sink.bytes), count: rows.length };
+}
+
+/** Encodes events in the given order. */
+export function rowsOfEvents(events: readonly Event[]): EventRows {
+  const sink = events.reduce((size, event) => size + sizeOf(event), 0) > REUSED_BYTES ? new ByteSink() : joined;
+  sink.clear();
+  let current: string | undefined;
+  for (const event of events) {
+    if (event.namespace !== current) writeRowNamespace(sink, event.namespace);
+    current = event.namespace;
+    writeRow(sink, event);
+  }
+  return { bytes: Buffer.from(sink.bytes), count: events.length };
 }
 
 /** Finds the rows in a range of verified bytes without decoding them. `initial` is the namespace at the start. */

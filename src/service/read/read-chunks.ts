@@ -10,6 +10,7 @@ import {
   openingStoredBatch,
   packGathered,
   positionsOf,
+  rowsOfEvents,
   type ScanTask,
   type Selection,
 } from '../../codecs/index.js';
@@ -35,12 +36,12 @@ export class ReaderStalled {
 
 /**
  * Collects a read's results into reasonably sized messages. A fully selected batch is sent in its stored encoding if
- * the reader supports that. Very large batches, and those cut by a filter or a limit, are sent as plain events.
+ * the reader supports that. Very large batches, and those cut by a filter or a limit, are sent as rows or plain events.
  *
  * The `add` methods reject with {@link ReaderStalled} if backpressure lasts too long.
  */
 export class ReadChunks {
-  private readonly plan: Pick<ReadPlan, 'packed' | 'backwards'>;
+  private readonly plan: Pick<ReadPlan, 'packed' | 'backwards' | 'rows'>;
   private readonly sink: ReadSink;
   private readonly slices: TimeSlices;
   private readonly onSent: (events: number, bytes: number) => void;
@@ -170,6 +171,7 @@ export class ReadChunks {
     if (encoded !== undefined) return this.sendEncoded(encoded);
     if (batches.length > 0) return this.sink.send({ kind: 'batches', batches });
     if (rows.length > 0) return this.sink.send({ kind: 'rows', rows: joinRows(rows).bytes });
+    if (this.plan.rows) return this.sink.send({ kind: 'rows', rows: rowsOfEvents(events).bytes });
     if (mayPack && this.canPack(events)) return this.sink.send({ kind: 'gathered', gathered: [packGathered(events)] });
     return this.sink.send({ kind: 'events', events });
   }

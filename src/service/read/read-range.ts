@@ -1,19 +1,9 @@
-import { runSliced } from '../../async/index.js';
 import { FlotillaError, type LogIndex, logIndex, type TimeBound, type Work } from '../../base/index.js';
-import {
-  batchesOf,
-  type EncodedEvents,
-  type LogRecord,
-  positionsOf,
-  type Selection,
-  selectingEvents,
-} from '../../codecs/index.js';
+import { batchesOf, type LogRecord, type Selection, selectingEvents } from '../../codecs/index.js';
 import type { Event, StoredBatch } from '../../event/index.js';
 import { type LogMatches, needsIndex, type Search, type Stream, selected } from '../../stream/index.js';
 import { endPosition, firstPosition, lastCounterAt, type ReadPosition, startPosition } from './read-position.js';
 import type { ReadPlan, ReadRange } from './read-request.js';
-import type { Reader } from './read-resources.js';
-import { ThreadedScan } from './threaded-scan.js';
 
 const ALWAYS: TimeBound = () => true;
 const NEVER: TimeBound = () => false;
@@ -80,55 +70,15 @@ export function selecting(range: ReadRange, batch: StoredBatch): Work<Selection>
 /** A read with a limit up to this may well end with its first step. */
 const PAGE_EVENTS = 1000;
 
+/** Whether a read wants only a few events, which it finds without testing others. */
+export function isPage({ limit, last, tail, hasWhere, latest }: ReadPlan): boolean {
+  return Math.min(limit, last) <= PAGE_EVENTS && !tail && !hasWhere && latest === undefined;
+}
+
 /** Whether a read is expected to pass over a long part of the log. */
 export function isScan({ index }: Stream, plan: ReadPlan, { first, last }: ReadRange): boolean {
   if (index.isShort({ from: first, to: last })) return false;
   return plan.hasWhere || (Math.min(plan.limit, plan.last) > PAGE_EVENTS && !needsIndex(plan.filter));
-}
-
-/** Narrows a range to its last `plan.last` events. */
-export async function lastOf(stream: Stream, range: ReadRange, plan: ReadPlan, reader: Reader): Promise<ReadRange> {
-  const search = stream.search(range.filter, { backwards: true, limit: plan.last, slices: reader });
-  let missing = plan.last;
-  let first: number | undefined;
-  const onChunk = ({ count, lastId }: EncodedEvents): undefined => {
-    missing -= count;
-    if (missing === 0) first = lastId.counter;
-  };
-  const threaded = plan.hasWhere
-    ? new ThreadedScan(plan, reader, { backwards: true, format: 'gathered', incarnation: '', onChunk })
-    : undefined;
-  let { last } = range;
-  const step = async (): Promise<ReadRange | undefined> => {
-    const found = await stepBack(stream, search, range.first, last);
-    if (found === undefined) return range;
-    const rest = threaded?.accepts(range, found, missing) ? await threaded.run(range, found, missing) : range;
-    const counters = rest === undefined ? [] : await runSliced(reader, countersIn(rest, found));
-    first ??= counters.at(-missing);
-    if (first !== undefined)
-      return { ...range, first: found.through, afterCounter: Math.max(first, stream.first.firstCounter) - 1 };
-    missing -= counters.length;
-    last = logIndex(found.through - 1);
-    return undefined;
-  };
-  if (isScan(stream, plan, range)) reader.expectScan();
-  for (;;) {
-    reader.requireConnected();
-    if (reader.isCrowded) search.forget();
-    const narrowed = await reader.step(step);
-    if (narrowed !== undefined) return narrowed;
-  }
-}
-
-function* countersIn(range: ReadRange, found: LogMatches): Work<number[]> {
-  if (found.kind === 'events') return (yield* eventsIn(range, found)).map(({ id }) => id.counter);
-  const counters: number[] = [];
-  for (const batch of found.records.flatMap((record) => batchesIn(range, record))) {
-    const { baseCounter, count } = batch.header;
-    for (const position of positionsOf(yield* selecting(range, batch), count)) counters.push(baseCounter + position);
-    yield;
-  }
-  return counters;
 }
 
 /** The events from the index that belong to the range. */

@@ -1,3 +1,4 @@
+import { LRUCache } from 'lru-cache';
 import { invalidArgument, type LogIndex, type TimeBound } from '../../base/index.js';
 import {
   compileFilter,
@@ -9,7 +10,15 @@ import {
   occurredAtFrom,
   withOccurrenceLimits,
 } from '../../codecs/index.js';
-import { checkChannelName, type Event, type EventId, isQuery, narrowed, parseEventId } from '../../event/index.js';
+import {
+  checkChannelName,
+  type Event,
+  type EventId,
+  isLiteralGlob,
+  isQuery,
+  narrowed,
+  parseEventId,
+} from '../../event/index.js';
 import type { AggregateSnapshot } from '../../state-machines/stream/index.js';
 import type { ListenerDelivery, Stream } from '../../stream/index.js';
 import type { Scope } from '../context/authorize.js';
@@ -115,6 +124,13 @@ export interface ReadRange {
   readonly isBehind: TimeBound;
 }
 
+/** Like prepared statements, by their key. Its length limits the size of the compiled patterns. */
+const REUSED_FILTERS = new LRUCache<string, Filter>({
+  max: 128,
+  maxSize: 64 * 1024,
+  sizeCalculation: (_, key) => key.length,
+});
+
 /** Compiles the filter and restricts it to the caller's scope, if there is one. */
 export function filterFor(
   terms: FilterTerms,
@@ -122,10 +138,25 @@ export function filterFor(
   occurred: OccurrenceLimits | undefined,
   compile = compileFilter,
 ): Pick<ReadPlan, 'filter' | 'filterKey' | 'hasWhere'> {
-  const whole = withOccurrenceLimits(compile(terms), occurred);
-  const filter = scope === undefined ? whole : { ...whole, namespaces: narrowed(whole.namespaces, scope) };
   const hasWhere = occurred !== undefined || Boolean(terms.where?.length);
-  return { filter, filterKey: () => filterKeyOf(terms, scope?.globs, occurred), hasWhere };
+  const filterKey = (): string => filterKeyOf(terms, scope?.globs, occurred);
+  const key = !hasWhere && isPattern(terms) ? filterKey() : undefined;
+  let filter = key === undefined ? undefined : REUSED_FILTERS.get(key);
+  if (filter === undefined) {
+    const whole = withOccurrenceLimits(compile(terms), occurred);
+    filter = scope === undefined ? whole : { ...whole, namespaces: narrowed(whole.namespaces, scope) };
+    if (key !== undefined) {
+      filter = { ...filter, isReused: true };
+      REUSED_FILTERS.set(key, filter);
+    }
+  }
+  return { filter, filterKey, hasWhere };
+}
+
+/** Whether a filter is that of a list, which many reads share. Those of aggregates are nearly all different. */
+function isPattern({ globs, templates, subtrees, tags, anyOf }: FilterTerms): boolean {
+  if (subtrees?.length || tags?.length || anyOf?.length) return false;
+  return Boolean(templates?.length) || globs?.every(isLiteralGlob) === false;
 }
 
 /** Validates a request before anything is read. `scope` is set if the caller may read only some namespaces. */

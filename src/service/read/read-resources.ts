@@ -41,6 +41,8 @@ export class ReadResources {
   readonly threads: ScanThreads | undefined;
   /** The number of reads since the node started. */
   startedReads = 0;
+  /** See {@link Reader.workAhead}. */
+  hasReadAhead = false;
   private readonly open = new CallerShares();
 
   constructor(threads?: ScanThreads) {
@@ -141,6 +143,19 @@ export class Reader implements TimeSlices {
     this.usedSlices++;
     await this.slices.next();
     this.requireConnected();
+  }
+
+  /**
+   * Calls `confirm`, unless another read already works ahead of its confirmation. One is enough to use the idle time,
+   * and more would hold memory while no majority responds.
+   */
+  workAhead(confirm: () => Promise<void>): Promise<void> | undefined {
+    const { readResources } = this;
+    if (readResources.hasReadAhead) return undefined;
+    readResources.hasReadAhead = true;
+    return confirm().finally(() => {
+      readResources.hasReadAhead = false;
+    });
   }
 
   requireConnected(): void {

@@ -3,6 +3,8 @@ import type { EventRows } from '../../codecs/index.js';
 import type { EventId } from '../../event/index.js';
 import { needsIndex } from '../../stream/index.js';
 import { BuildWait } from './build-wait.js';
+import { readEarly } from './early-read.js';
+import { lastOf } from './last-events.js';
 import { LatestEvents, lastOfLatest } from './latest-events.js';
 import {
   type EventBound,
@@ -12,7 +14,7 @@ import {
   removed,
   untilCommitted,
 } from './read-position.js';
-import { lastOf, rangeFrom, resolveRange } from './read-range.js';
+import { isPage, rangeFrom, resolveRange } from './read-range.js';
 import type { ReadPlan, ReadRange, ReadStarted, SnapshotStart } from './read-request.js';
 import type { ReadTargets } from './read-targets.js';
 import { firstRows, mayBeShort, partOfRows } from './short-read.js';
@@ -23,6 +25,8 @@ import { type ReadParts, StepwiseRead } from './stepwise-read.js';
 interface Selection {
   readonly range: ReadRange;
   readonly latest?: LatestEvents;
+  /** All events of the range, if finding the range has read them. */
+  rows?: EventRows | undefined;
 }
 
 /** Executes a read plan: finds its range, reports the start, and sends the events at once or step by step. */
@@ -38,14 +42,30 @@ export class ReadSession {
   }
 
   async run(access?: SnapshotAccess, targets?: ReadTargets): Promise<void> {
+    const { plan, stream, reader } = this.parts;
+    if (plan.minCounter > 0) await untilCommitted(stream, plan.minCounter, reader.signal);
+    const isLocal = plan.consistency === 'local' || (plan.tail && (await this.isLocalEnough()));
+    if (isLocal) stream.group.expectCommits();
+    else if ((this.mayBeShort || isPage(plan)) && stream.index.state === 'current') {
+      const early = readEarly(this.parts, electionWaitMs(plan), (end, sink) =>
+        new ReadSession({ ...this.parts, sink }).readThrough(end, true, access, targets),
+      );
+      if (early !== undefined && (await early)) return;
+    }
+    const end = isLocal ? stream.group.commitIndex : await stream.group.confirmReadIndex(electionWaitMs(plan));
+    await this.readThrough(end, !isLocal, access, targets);
+  }
+
+  private async readThrough(
+    end: LogIndex,
+    confirmed: boolean,
+    access: SnapshotAccess | undefined,
+    targets: ReadTargets | undefined,
+  ): Promise<void> {
     const { plan, stream, reader, sink } = this.parts;
     reader.patience = 'forward';
     reader.maxWaitMs = this.buildWait.startWaitMs;
-    if (plan.minCounter > 0) await untilCommitted(stream, plan.minCounter, reader.signal);
     const isWhole = this.mayBeShort && plan.start === undefined;
-    const isLocal = plan.consistency === 'local' || (plan.tail && (await this.isLocalEnough()));
-    if (isLocal) stream.group.expectCommits();
-    const end = isLocal ? stream.group.commitIndex : await stream.group.confirmReadIndex(electionWaitMs(plan));
     const { revision } = stream;
     if (reader.isDue) await reader.next();
     const snapshot = access && (await this.findSnapshot(access, end));
@@ -59,7 +79,7 @@ export class ReadSession {
       kind: 'started',
       incarnation: stream.group.incarnation,
       endId: this.cachedEndId(end) ?? (await this.endId(end)),
-      confirmed: !isLocal,
+      confirmed,
       firstCounter: stream.first.firstCounter,
       erasureGeneration: revision,
     };
@@ -70,11 +90,13 @@ export class ReadSession {
     reader.patience = plan.tail ? undefined : 'briefly';
     if (selection === undefined) reader.maxWaitMs = Number.POSITIVE_INFINITY;
     const sending = sink.send(started);
-    if (sending !== undefined) await sending;
-    const { range, latest } = selection ?? (await this.selectAfterBuild(bounds, isFromStart));
+    if (sending !== undefined) {
+      if (selection !== undefined) selection.rows = undefined;
+      await sending;
+    }
+    const selected = selection ?? (await this.selectAfterBuild(bounds, isFromStart));
     try {
-      // This function must not hold the rows or their promise, because it would retain them for a stalled reader.
-      await (this.mayBeShort ? this.sendShort(range) : this.sendSteps(range, latest));
+      await this.send(selected);
     } catch (error) {
       // The log's error refers to records, but the reader needs an event id to resume from.
       const isRemoved = error instanceof FlotillaError && error.code === 'POSITION_REMOVED';
@@ -123,7 +145,15 @@ export class ReadSession {
   private async select(range: ReadRange): Promise<Selection> {
     const { plan, stream, reader } = this.parts;
     if (plan.latest !== undefined) return { range, latest: await this.latestIn(range, plan.latest.before) };
-    return { range: Number.isFinite(plan.last) && !plan.fromNow ? await lastOf(stream, range, plan, reader) : range };
+    return Number.isFinite(plan.last) && !plan.fromNow ? await lastOf(stream, range, plan, reader) : { range };
+  }
+
+  /** The caller must not hold the rows or their promise, because it would retain them for a stalled reader. */
+  private send(selection: Selection): Promise<void> | undefined {
+    const { range, latest, rows } = selection;
+    selection.rows = undefined;
+    if (rows !== undefined) return this.sendRows(range, rows);
+    return this.mayBeShort ? this.sendShort(range) : this.sendSteps(range, latest);
   }
 
   private sendShort(range: ReadRange): Promise<void> {

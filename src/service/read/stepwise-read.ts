@@ -43,10 +43,12 @@ export class StepwiseRead {
     this.sink = sink;
     this.reader = reader;
     this.chunks = new ReadChunks(plan, sink, reader, onSent);
-    this.matching = stream.search(plan.filter, { backwards: plan.backwards, limit: plan.limit, slices: reader });
+    const { backwards, limit, start } = plan;
+    const afterCounter = start === undefined ? 0 : start.id.counter - Number(start.included);
+    this.matching = stream.search(plan.filter, { backwards, limit, afterCounter, slices: reader });
     if (!plan.hasWhere && (plan.packed || sink.encoded === undefined)) return;
     this.threaded = new ThreadedScan(plan, reader, {
-      backwards: plan.backwards,
+      backwards,
       format: this.chunks.format,
       incarnation: stream.group.incarnation,
       onChunk: (chunk) => this.chunks.addEncoded(chunk),

@@ -12,6 +12,7 @@ import {
 } from '../../../src/event/index.js';
 import { scopeOf } from '../../../src/service/context/authorize.js';
 import { filterFor } from '../../../src/service/read/read-request.js';
+import { ComponentPlan } from '../../../src/stream/event-index/query/component-plan.js';
 import { UNSLICED } from '../../../src/stream/index.js';
 import { scanLog } from '../../../src/stream/lookup/log-scan.js';
 import { readWith } from '../../service/read-fixture.js';
@@ -122,6 +123,26 @@ test('a page of a common glob reads only its own records', async () => {
     const { counters } = await cheaply(() => readWith(stream, { filter, backwards, limit: 50 }), { events: 300 });
     assert.deepEqual(counters, (backwards ? matching(filter).reverse() : matching(filter)).slice(0, 50));
   }
+});
+
+test('the last page of a common glob reads its records once', async () => {
+  const filter = { globs: ['/orders/*/paid'] };
+  const { counters } = await cheaply(() => readWith(stream, { filter, last: 50 }), { events: 400 });
+  assert.deepEqual(counters, matching(filter).slice(-50));
+});
+
+test('a repeated glob keeps the keys that it chose, but only for the records that they cover', async (context) => {
+  const filter = { globs: ['/gifts/*/*'] };
+  const expected = matching(filter);
+  const choices = context.mock.method(ComponentPlan.prototype, 'rarest');
+  const read = async (range = {}) => (await cheaply(() => readWith(stream, { filter, ...range }))).counters;
+  assert.deepEqual(await read({ startAfter: `${expected.at(-1)}.1` }), []);
+  assert.deepEqual(await read(), expected);
+  assert.ok(choices.mock.callCount() > 0);
+  choices.mock.resetCalls();
+  assert.deepEqual(await read(), expected);
+  assert.deepEqual(await read({ startAfter: `${expected[0]}.1` }), expected.slice(1));
+  assert.equal(choices.mock.callCount(), 0);
 });
 
 test('globs that match most events scan the log once, and hardly use the index', async () => {

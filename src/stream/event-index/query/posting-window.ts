@@ -5,6 +5,7 @@ import type { Found } from '../tree/point-lookup.js';
 import { type CountedKeys, KeyCounter } from './component-plan.js';
 import {
   type Choice,
+  type ChosenKeys,
   cheapestOf,
   hasAtMost,
   hasKey,
@@ -35,6 +36,8 @@ export interface WindowLimits {
   readonly names?: number;
   /** The number of candidates above which component keys count as too many keys. Default: no limit. */
   readonly candidates?: number | undefined;
+  /** The window ends once a key has more events than this after its first posting. Default: no limit. */
+  readonly events?: number | undefined;
 }
 
 /** A pass over the keys of a set. */
@@ -78,6 +81,8 @@ export class PostingWindow {
   private bytes = 0;
   /** The payloads of the postings from this position on may still be views of blocks instead of copies. */
   private firstView = 0;
+  /** The events of the current key after its first posting, or undefined before that. */
+  private keyEvents: number | undefined;
 
   private constructor(query: WindowQuery, { from, to }: Span, limits: WindowLimits) {
     this.query = query;
@@ -154,6 +159,8 @@ export class PostingWindow {
     if (choice === UNLISTED_CHOICE && !part.hasUnlistedTags) return true;
     const first = choice.sets[0];
     if (first?.namespaces === undefined) return this.addCheapest(part, cursor, choice, lead);
+    const chosen = lead === '' ? choice.chosen?.get(part) : undefined;
+    if (chosen !== undefined && this.isServedBy(chosen, part)) return this.addChosen(chosen, cursor);
     if (choice.manyNamesAfter === part.after) return this.addManyNames(part, cursor, choice, first, lead);
     const { postings, bytes, firstView } = this;
     const { length } = postings;
@@ -171,18 +178,34 @@ export class PostingWindow {
     byName: KeySet,
     lead: string,
   ): Promise<boolean> {
-    const { keys, names = keys, candidates = Number.POSITIVE_INFINITY } = this.limits;
+    const { keys, names = keys } = this.limits;
+    const span = spanIn(part, this.span);
     choice.manyNamesAfter = part.after;
     const found = await this.rarest(cursor, choice, lead, Number.POSITIVE_INFINITY);
     if (found === undefined) return await this.addSet(byName, cursor, keys);
-    const share = lead === '' && found.events > keys ? found.events / eventsOf(part, this.span) : 0;
+    const share = lead === '' && found.events > keys ? found.events / eventsOf(part, span) : 0;
     // Common components do not show that such a prefix is common too. Only its names or a scan can.
     if (share > COMMON_SHARE && choice.components.hasPartialPrefix) return await this.addSet(byName, cursor, keys);
     // Names have their copies next to each other, so they are cheaper than ids, but not than a dense scan.
-    const namesMax = share > 1 / 2 ? 0 : Math.min(names, found.events - found.copies + found.copies / COPIES_PER_ID);
-    const isByName = namesMax > UNCOUNTED && (await hasAtMost(byName, namesMax, cursor, this.query.slices));
-    if (!isByName && this.postings.length + found.events > candidates) return false;
-    return await this.addSet(isByName ? byName : setOf(found), cursor, Number.POSITIVE_INFINITY);
+    const worthNames = share > 1 / 2 ? 0 : found.events - found.copies + found.copies / COPIES_PER_ID;
+    const namesMax = Math.min(names, worthNames);
+    if (namesMax > UNCOUNTED && (await hasAtMost(byName, namesMax, cursor, this.query.slices)))
+      return await this.addSet(byName, cursor, Number.POSITIVE_INFINITY);
+    const validNames = worthNames <= names ? Number.POSITIVE_INFINITY : names;
+    const chosen = { ...span, set: setOf(found), events: found.events, names: validNames };
+    choice.chosen ??= new WeakMap();
+    if (lead === '') choice.chosen.set(part, chosen);
+    return await this.addChosen(chosen, cursor);
+  }
+
+  private isServedBy(chosen: ChosenKeys, part: IndexPart): boolean {
+    const { from, to } = spanIn(part, this.span);
+    return chosen.from <= from && to <= chosen.to && (this.limits.names ?? this.limits.keys) <= chosen.names;
+  }
+
+  private addChosen({ set, events }: ChosenKeys, cursor: KeyCursor): boolean | Promise<boolean> {
+    const { candidates = Number.POSITIVE_INFINITY } = this.limits;
+    return this.postings.length + events <= candidates && this.addSet(set, cursor, Number.POSITIVE_INFINITY);
   }
 
   /** A load by tag usually has nothing to choose from, and then needs no promise. */
@@ -238,6 +261,7 @@ export class PostingWindow {
   /** Adds the postings of a key, and then seeks `next`. */
   private addKey({ set, cursor, shapes }: KeyWalk, key: string, next: string | undefined): Found<string> {
     const { backwards, slices } = this.query;
+    this.keyEvents = undefined;
     const visiting = hasKey(set, key, shapes) ? cursor.visit(key, this.span, backwards, this.add) : undefined;
     const isDue = this.keys % KEYS_AT_ONCE === 0 && slices.isDue;
     if (visiting !== undefined || isDue) return seekAfter(visiting, isDue ? slices : undefined, cursor, next);
@@ -249,6 +273,9 @@ export class PostingWindow {
     if (posting.last <= this.query.afterCounter) return !this.query.backwards;
     this.postings.push(posting);
     this.bytes += posting.end - posting.start;
+    this.keyEvents = this.keyEvents === undefined ? 0 : this.keyEvents + posting.count;
+    if (this.keyEvents > (this.limits.events ?? Number.POSITIVE_INFINITY))
+      this.endBefore(posting.index + (this.query.backwards ? -1 : 1));
     if (this.exceeds(2)) {
       this.trim();
       if (this.firstView > 0 || this.postings.length > VIEWS_MAX / 2) this.detach();
@@ -307,9 +334,13 @@ function inSearchOrder(postings: Posting[], step: number): Posting[] {
   return postings;
 }
 
+function spanIn({ after, tail }: IndexPart, { from, to }: Span): Span {
+  return { from: Math.max(from, after + 1), to: Math.min(to, tail.index) };
+}
+
 /** Estimates the number of a part's events in a span. */
 function eventsOf({ after, tail, firstCounter }: IndexPart, { from, to }: Span): number {
-  const records = Math.min(to, tail.index) - Math.max(from - 1, after);
+  const records = to - from + 1;
   return ((tail.nextCounter - firstCounter) * records) / (tail.index - after);
 }
 

@@ -16,7 +16,7 @@ import {
   typeKey,
   UNLISTED_TAGS,
 } from '../keys/keys.js';
-import type { KeyCursor, PartShapes, Span } from '../keys/posting.js';
+import type { IndexPart, KeyCursor, PartShapes, Span } from '../keys/posting.js';
 import { type Shape, shapeOfGlob } from '../keys/shapes.js';
 import { ComponentPlan } from './component-plan.js';
 
@@ -44,6 +44,16 @@ export interface Choice {
   readonly components: ComponentPlan;
   /** The `after` of the last part that had too many names, so that the next window need not try them again. */
   manyNamesAfter?: number;
+  /** The component keys that were chosen instead of names, by part. */
+  chosen?: WeakMap<IndexPart, ChosenKeys>;
+}
+
+/** Keys that list all candidates in a span. The span ends within its part, so later records do not outdate them. */
+export interface ChosenKeys extends Span {
+  readonly set: KeySet;
+  readonly events: number;
+  /** A window that may examine more names than this must choose again. */
+  readonly names: number;
 }
 
 export interface QueryPlan {
@@ -60,7 +70,16 @@ export const UNLISTED_CHOICE: Choice = {
   components: new ComponentPlan(),
 };
 
-export function planOf({ namespaces, items }: Query): QueryPlan {
+const PLANS = new WeakMap<Query, QueryPlan>();
+
+export function planOf(query: Query): QueryPlan {
+  if (query.isReused !== true) return newPlan(query);
+  const plan = PLANS.get(query) ?? newPlan(query);
+  PLANS.set(query, plan);
+  return plan;
+}
+
+function newPlan({ namespaces, items }: Query): QueryPlan {
   const choices = items?.map((item) => choiceOf(item, namespaces)) ?? [choiceByName(namespaces)];
   if (choices.some(isWide)) return { choices: [choiceByName(namespaces)], isWide: true };
   if (items?.some(({ tags }) => tags.length > 0)) choices.push(UNLISTED_CHOICE);

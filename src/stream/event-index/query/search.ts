@@ -71,7 +71,7 @@ export class Search {
   private readonly selected: Query;
   private readonly query: WindowQuery;
   private readonly logScan: BackwardScan | ForwardScan;
-  private readonly limits: { postings: number; bytes: number; keys: number };
+  private readonly limits: { postings: number; bytes: number; keys: number; events: number | undefined };
   private known: { readonly view: IndexView; readonly window: PostingWindow } | undefined;
   /** The number of bytes that may be scanned without a match before the index is tried. */
   private scanBudget: number;
@@ -96,7 +96,8 @@ export class Search {
     this.linkIndex = options.withAddedTags ? index.links.lastIndex : 0;
     this.query = { plan: planOf(selected), backwards, afterCounter, slices, withLinks: this.linkIndex > 0 };
     this.logScan = backwards ? new BackwardScan(index.log) : new ForwardScan(index.log);
-    this.limits = { postings: Math.min(FIRST_POSTINGS, limit + GROWTH), bytes: FIRST_WINDOW_BYTES, keys: FIRST_KEYS };
+    const postings = Math.min(FIRST_POSTINGS, limit + GROWTH);
+    this.limits = { postings, bytes: FIRST_WINDOW_BYTES, keys: FIRST_KEYS, events: options.limit };
     this.scanBudget = this.query.plan.isWide ? LIMITS.readChunkBytes : 0;
   }
 
@@ -172,6 +173,7 @@ export class Search {
       keys,
       names: Math.max(FIRST_NAMES, limits.postings / 2),
     });
+    limits.events = undefined;
     limits.postings = Math.min(POSTINGS_MAX, limits.postings * GROWTH);
     limits.bytes = Math.min(LIMITS.readChunkBytes, limits.bytes * GROWTH);
     this.dense = window && this.denseRecords(window);
@@ -191,8 +193,8 @@ export class Search {
     const length = step * (farthest - nearest) + 1;
     const hasEnded = step * (end - farthest) >= length;
     let missing = this.wanted;
-    const lastWanted = postings.find(({ count }) => {
-      missing -= count;
+    const lastWanted = postings.find(({ first, count }) => {
+      if (first > this.query.afterCounter) missing -= count;
       return missing <= 0;
     });
     const through = (last: number): Span => ({ from: Math.min(nearest, last), to: Math.max(nearest, last) });
