@@ -10,6 +10,7 @@ const BENCHMARKS = new Map<string, () => Promise<{ benchmark: Benchmark }>>([
   ['service', () => import('./service/compare.js')],
   ['consumers', () => import('./consumers/compare.js')],
   ['history', () => import('./history/compare.js')],
+  ['interfaces', () => import('./interfaces/compare.js')],
   ['groups', () => import('./groups.js')],
   ['job-retention', () => import('./job-retention.js')],
   ['job-results', () => import('./job-results.js')],

@@ -31,6 +31,10 @@ export class NodeProcess {
     return Number(this.child.pid);
   }
 
+  get url(): string {
+    return `http://127.0.0.1:${this.options.httpPort}`;
+  }
+
   get isRunning(): boolean {
     return this.child.exitCode === null && this.child.signalCode === null;
   }
@@ -61,7 +65,7 @@ export class NodeProcess {
   }
 
   async get(path: string): Promise<string> {
-    const response = await fetch(`http://127.0.0.1:${this.options.httpPort}${path}`);
+    const response = await fetch(this.url + path);
     if (!response.ok) throw new Error(`GET ${path} returned ${response.status}: ${await response.text()}`);
     return await response.text();
   }

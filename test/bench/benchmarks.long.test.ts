@@ -220,6 +220,12 @@ const CHECKS: Record<string, () => Promise<void>> = {
     assertFigures(rows, { rateRatio: 4, jobsPerSecond: 2, workingMiB: 2, emptyJobsPerSecond: 2 });
   },
 
+  async interfaces() {
+    const rows = await rowsOf('interfaces --sizes small --count 50 --seconds 0.001', { POSTGRES_BIN: '' });
+    assert.deepEqual(new Set(column(rows, 'via')), new Set(['plain', 'typed', 'http', 'websocket', 'webhook', 'cli']));
+    assert.ok(rows.every(({ via, ratio }) => via === undefined || via === 'plain' || Number(ratio) > 0));
+  },
+
   async 'job-results'() {
     const rows = await rowsOf('job-results --jobs 5 --warmup 1 --nodes 1');
     assert.deepEqual(column(rows, 'ending'), ['respond', 'return']);
