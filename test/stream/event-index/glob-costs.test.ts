@@ -131,10 +131,10 @@ test('the last page of a common glob reads its records once', async () => {
   assert.deepEqual(counters, matching(filter).slice(-50));
 });
 
-test('a repeated glob keeps the keys that it chose, but only for the records that they cover', async (context) => {
-  const filter = { globs: ['/gifts/*/*'] };
+test('a repeated glob keeps the keys that it chose, but only for the records that they cover', async () => {
+  const filter = { globs: ['/*/*/refunded'] };
   const expected = matching(filter);
-  const choices = context.mock.method(ComponentPlan.prototype, 'rarest');
+  const choices = mock.method(ComponentPlan.prototype, 'rarest');
   const read = async (range = {}) => (await cheaply(() => readWith(stream, { filter, ...range }))).counters;
   assert.deepEqual(await read({ startAfter: `${expected.at(-1)}.1` }), []);
   assert.deepEqual(await read(), expected);
@@ -143,6 +143,7 @@ test('a repeated glob keeps the keys that it chose, but only for the records tha
   assert.deepEqual(await read(), expected);
   assert.deepEqual(await read({ startAfter: `${expected[0]}.1` }), expected.slice(1));
   assert.equal(choices.mock.callCount(), 0);
+  choices.mock.restore();
 });
 
 test('globs that match most events scan the log once, and hardly use the index', async () => {
