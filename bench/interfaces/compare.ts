@@ -49,7 +49,7 @@ interface Timing {
   readonly cpuMs: number;
 }
 
-const WARM_UP = 'warmup';
+const WARM_UP = 'warmup' as const;
 const BATCH = 100;
 const DAY_MS = 86_400_000;
 const SOCKET_MESSAGE_BYTES = 256 * 1024;
