@@ -1,7 +1,7 @@
 /** Tests the client's implicit, unnamed producer: its stamps and its handling of responses. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { deferred } from '../../../src/client/produce/pending-batches.js';
+import { deferred } from '../../../src/async/index.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
 import type { Verdict } from '../../support/fakes/fake-node.js';
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
+import { deferred } from '../../../src/async/index.js';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { FlotillaClient, type Receipt } from '../../../src/client/index.js';
-import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { openBody } from '../../../src/codecs/index.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
 import type { Verdict } from '../../support/fakes/fake-node.js';

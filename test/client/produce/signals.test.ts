@@ -4,8 +4,8 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
+import { deferred } from '../../../src/async/index.js';
 import { LIMITS } from '../../../src/base/index.js';
-import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
 import type { Verdict } from '../../support/fakes/fake-node.js';
 

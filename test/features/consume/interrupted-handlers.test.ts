@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
+import { deferred } from '../../../src/async/index.js';
 import { present } from '../../../src/base/index.js';
 import type { Delivery, FlotillaClient } from '../../../src/client/index.js';
-import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { startTestCluster, textsOf } from '../../support/in-memory.js';
 import { until } from '../../support/until.js';
 

@@ -1,8 +1,8 @@
 /** Settings that would be ignored or misread are refused before anything is stored. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { deferred } from '../../../src/async/index.js';
 import { GROUP_SETTING_NAMES, SHARED_SETTING_NAMES } from '../../../src/base/index.js';
-import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
 

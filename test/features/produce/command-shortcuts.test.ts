@@ -1,10 +1,10 @@
 /** Tests that the work that a command skips or starts early does not change its result. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { deferred } from '../../../src/async/index.js';
 import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { findReceipt } from '../../../src/client/produce/find-receipt.js';
-import { deferred } from '../../../src/client/produce/pending-batches.js';
 import { RaftGroup } from '../../../src/raft-group/raft-group.js';
 import { ReadIndexes } from '../../../src/raft-group/requests/read-indexes.js';
 import { KeyLookup } from '../../../src/stream/append/key-lookup.js';
