@@ -187,7 +187,10 @@ const pages: Readonly<Record<string, (stored: string) => string | Promise<string
   'docs/reference/metrics.md': (stored) => withTable(stored, metricTable()),
   'docs/reference/consumer-groups.md': (stored) =>
     withDescriptions(stored, {
-      Setting: propertyRows('client/consumers/group-options.ts', 'GroupChanges'),
+      Setting: [
+        ...propertyRows('client/consumers/group-options.ts', 'GroupChanges'),
+        ...propertyRows('client/consumers/queue-options.ts', 'QueueOptions'),
+      ],
       Option: propertyRows('client/consumers/group-options.ts', 'GroupOptions'),
       'Option of `run()`': propertyRows('client/consumers/consumer-group.ts', 'RunOptions'),
       'Option of `deliveries()`': propertyRows('client/consumers/delivery-loop.ts', 'LoopOptions'),

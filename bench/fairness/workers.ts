@@ -92,6 +92,8 @@ export async function runEmptyJobs(
     if (started++ === 0) firstMs = lastMs;
     if (started >= jobs || (started > 1 && lastMs - firstMs >= 1000 * seconds)) stop.abort();
   };
+  const timer = setTimeout(() => stop.abort(), 1000 * seconds + PROBE_TIMEOUT_MS);
   await queue.work(handler, slots, stop.signal);
+  clearTimeout(timer);
   return { jobs: started, jobsPerSecond: (1000 * started) / (lastMs - firstMs) };
 }

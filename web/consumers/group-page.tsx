@@ -17,7 +17,8 @@ import { LimitFields, limitsOf } from './limit-fields.js';
 import { LossCheckbox, lossOf } from './loss-checkbox.js';
 import { MissedCard } from './missed-card.js';
 import { ParkedCard } from './parked-card.js';
-import { GroupStatus, orderOf, ProgressStats } from './progress.js';
+import { GroupStatus, orderOf, ProgressStats, rateOf } from './progress.js';
+import { fairnessOf, QueueCards } from './queue-cards.js';
 import { StartFields, startOf } from './start-fields.js';
 import { FindJobButton, FoundJobCard, WaitingCard } from './waiting-card.js';
 
@@ -80,8 +81,9 @@ export function GroupPage({ path }: { path: Named }): VNode {
             <ProgressStats progress={group} />
             <FoundJobCard path={path} />
             {group.missed > 0 && <MissedCard path={path} group={group} />}
+            <QueueCards settings={group.settings} progress={group} />
             <JobsCard path={path} order={group.settings.order} holdOnPark={group.settings.holdOnPark} />
-            <WaitingCard path={path} />
+            <WaitingCard path={path} hasQueues={Boolean(group.settings.priorities ?? group.settings.fairness)} />
             <div class="columns wide-left">
               <Card title="Backlog over time">
                 <Chart
@@ -126,10 +128,11 @@ function GroupSettings({ path, settings }: Pick<Group, 'settings'> & { path: Nam
         facts={{
           Filter: <FilterSummary filter={settings.filter} />,
           Order: orderOf(settings),
+          Fairness: fairnessOf(settings),
           'Ack timeout': formatDuration(settings.ackTimeoutMs),
           'Maximum attempts': formatCount(settings.maxDeliveries),
           Backoff: `${formatDuration(settings.backoffMs)} to ${formatDuration(settings.backoffMaxMs)}`,
-          'Rate limit': rateLimit ? `${formatCount(rateLimit.max)} per ${formatDuration(rateLimit.perMs)}` : 'None',
+          'Rate limit': rateLimit ? rateOf(rateLimit) : 'None',
           'Hold on park': holdOnPark ? 'Yes' : 'No',
         }}
       />

@@ -64,9 +64,16 @@ export function ParkedStatus({ count }: { count: number }): VNode {
   return <Status tone="warning" label={`${formatCount(count)} parked`} />;
 }
 
+export function ruleOf({ namespace, tag }: NonNullable<Webhook['orderBy']>[number]): string {
+  return [tag && `tag ${tag}`, namespace].filter(Boolean).join(' in ');
+}
+
+export function rateOf({ max, perMs }: NonNullable<Group['settings']['rateLimit']>): string {
+  return `${formatCount(max)} per ${formatDuration(perMs)}`;
+}
+
 export function orderOf({ order, orderBy }: Pick<Webhook, 'order' | 'orderBy'>): string {
-  const keys = orderBy?.map(({ namespace, tag }) => [tag && `tag ${tag}`, namespace].filter(Boolean).join(' in '));
-  return keys === undefined ? order : `by ${keys.join(', ')}`;
+  return orderBy === undefined ? order : `by ${orderBy.map(ruleOf).join(', ')}`;
 }
 
 export function GroupStatus({ group }: { group: Group }): VNode {

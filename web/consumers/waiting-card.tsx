@@ -68,12 +68,13 @@ function JobCard({ path, id }: { path: Named; id: string }): VNode {
   );
 }
 
-export function WaitingCard({ path }: { path: Named }): VNode {
+/** The jobs are in stream order, which is not the order in which they start if the consumer group `hasQueues`. */
+export function WaitingCard({ path, hasQueues }: { path: Named; hasQueues: boolean }): VNode {
   const params = { path, query: { limit: SHOWN } };
   const query = useQuery([path], (signal) => dataOf(api.GET(`${GROUP}/waiting`, { params, signal })), POLL_MS);
   const columns = [EVENT_COLUMN, NAMESPACE_COLUMN, useActions(path)];
   return (
-    <Card title="Next waiting jobs">
+    <Card title={hasQueues ? 'Oldest waiting jobs' : 'Next waiting jobs'}>
       <Loaded query={query}>
         {({ jobs }) => (
           <Table columns={columns} rows={jobs} rowKey={({ id }) => id} empty={<Empty title="No job is waiting" />} />

@@ -6,8 +6,9 @@ import type { Values } from '../ui/form.js';
 const LISTED_TEMPLATES = 8;
 
 /** The stored filter of a channel, consumer group or webhook. */
-export function FilterSummary({ filter }: { filter: Filter }): VNode {
-  const { globs, subtrees = [], templates = [], exclude, types, tags = [], anyOf = [], where, ignoreCase } = filter;
+export function FilterSummary({ filter }: { filter: Partial<Filter> }): VNode {
+  const { globs = [], subtrees = [], templates = [], exclude = [], ignoreCase } = filter;
+  const { types = [], tags = [], anyOf = [], where = [] } = filter;
   const terms = [
     ...globs.filter((glob) => glob !== '/**/*' || globs.length > 1),
     ...subtrees.map((root) => `${root} and below`),

@@ -5,6 +5,7 @@ import { JobsCard } from '../consumers/jobs-card.js';
 import { LossCheckbox, lossOf } from '../consumers/loss-checkbox.js';
 import { ParkedCard } from '../consumers/parked-card.js';
 import { orderOf, ProgressStats } from '../consumers/progress.js';
+import { fairnessOf, QueueCards } from '../consumers/queue-cards.js';
 import { POLL_MS, useQuery } from '../state/query.js';
 import { href, navigate } from '../state/route.js';
 import { FilterSummary } from '../streams/filter.js';
@@ -44,6 +45,7 @@ export function WebhookPage({ path }: { path: Named }): VNode {
               </Banner>
             )}
             <ProgressStats progress={webhook} />
+            <QueueCards settings={webhook} progress={webhook} />
             {webhook.failing > 0 && <JobsCard path={path} order={webhook.order} />}
             <AttemptsCard path={path} />
             {webhook.parked > 0 && <ParkedCard path={path} count={webhook.parked} />}
@@ -120,6 +122,7 @@ function WebhookSettings({ path, webhook }: Props): VNode {
           URL: <code>{webhook.url}</code>,
           Filter: <FilterSummary filter={webhook.filter} />,
           Order: orderOf(webhook),
+          Fairness: fairnessOf(webhook),
           Format: webhook.format,
           ...(webhook.createdBy && { 'Created by': webhook.createdBy }),
           'Request headers': webhook.headerNames.join(', ') || 'None',

@@ -8,7 +8,7 @@ export interface LoopOptions {
   /**
    * The number of additional events to buffer. A buffered event's timeout does not run, and waiting does not count as
    * an attempt. An iteration that takes over 500 ms returns them to other workers. Up to 999, and ignored under a rate
-   * limit. Default: 1.
+   * limit, priorities or fairness. Default: 1.
    */
   readonly prefetch?: number | undefined;
   /** Aborting this signal ends the loop when the next event is requested. */

@@ -31,7 +31,10 @@ export interface GroupJob {
   readonly nextTryAt?: Date;
   /** The name or address of the consumer that holds the event, or empty. */
   readonly consumer: string;
-  /** Why the job is not running. `consumer` means that no consumer has room for it, or knows it. */
+  /**
+   * Why the job is not running. `consumer` means that no consumer has room for it, or knows it. `tenant-limit` means
+   * that its tenant is at a limit of `fairness`.
+   */
   readonly reason?: (typeof JOB_REASONS)[number];
   /** The ordering key: a namespace or a tag. Empty with the orders `all` and `none`. */
   readonly key: string;

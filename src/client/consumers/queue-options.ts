@@ -38,15 +38,15 @@ export interface Fairness {
 /** Both settings are refused if they could separate the events of an ordering key. `null` removes one. */
 export interface QueueOptions {
   /**
-   * Up to eight filters, most urgent first. The first match counts, and other jobs come last. A running job is not
-   * interrupted. Filters on types, tags or `where` need `order: 'none'`.
+   * Up to eight filters, most urgent first. Other jobs come last. Their wildcards also match leading dots.
    *
    * @example
    * client.group('exports', { subtree: '/exports', priorities: [{ glob: '/exports/urgent/**' }] });
    */
   readonly priorities?: readonly FilterOptions[] | null | undefined;
   /**
-   * Within a priority, starts one job of each tenant in turn. A change replaces the whole setting.
+   * Gives turns to the tenants that `by` names, each with an optional `maxInFlight` and `rateLimit`. A change replaces
+   * all three.
    *
    * @example
    * client.group('exports', { subtree: '/exports', fairness: { by: '/exports/{tenant}', maxInFlight: 4 } });

@@ -118,11 +118,17 @@ async function checkGroup(
   if (hasLoss) add(lossText(countText(stats.skipped, 'event'), state), show);
   if (hasParkedLoss && group.parkedLoss) add(parkedLossText(group.parkedLoss, state), show);
   if (stats.isFull) add('has reached its memory limit, so new events wait behind its waiting jobs', 'group jobs list');
+  if (stats.hasTooManyTenants) add(TOO_MANY_TENANTS, show);
   const holding = heldKeys > 0 ? `, holding ${countText(heldKeys, 'ordering key')} until replayed or dropped` : '';
   if (parked > 0) add(`has ${countText(parked, 'parked event')}${holding}`, 'group parked list');
   if (missed > 0) add(`has missed ${countText(missed, 'event')} from before its filter grew`, 'group show');
   return findings;
 }
+
+/** Names no tenant, because the monitor permission does not cover them. */
+const TOO_MANY_TENANTS =
+  'has reached its limit of tenants with a backlog, so the jobs of further tenants wait until others finish; add ' +
+  'consumers, or check that fairness.by names tenants rather than jobs';
 
 function lossText(lost: string, { settings }: Stream['state'], effect = ''): string {
   const remedy = waitsForJobs(settings) ? 'raise max-bytes if it was the cause' : 'keepUnfinished prevents this';

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from 'node:util';
 import {
   type ActorId,
   type Caller,
@@ -18,6 +19,7 @@ import {
 import { DEFAULT_STREAM } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { InboundRelay } from '../../peer/index.js';
+import type { GroupSettings } from '../../state-machines/stream/index.js';
 import { type ConsumerHandle, type ConsumerPort, ExpiredDeliveries, type Stream } from '../../stream/index.js';
 import { authorizeCall, type Scope } from '../context/authorize.js';
 import { type Dispatcher, remoteLeader } from '../context/dispatcher.js';
@@ -250,12 +252,14 @@ export class MemberSession {
 
   private portFor(stream: Stream, request: JoinRequest, scope?: Scope): ConsumerPort {
     const { group, tracksLeases, followsChanges, consumerName } = request;
+    const joined = stream.state.groups.get(group)?.settings;
     return {
       address: this.options.call.address,
       name: consumerName,
       isOf: (client) => client === clientOf(this.options.caller),
       follows: (settings) => {
-        if (!followsChanges || !isVisible({ settings }, scope)) return false;
+        if (!followsChanges) return joined !== undefined && selectsAlike(joined, settings);
+        if (!isVisible({ settings }, scope)) return false;
         void this.send({ kind: 'settings', settings });
         return true;
       },
@@ -465,4 +469,11 @@ function requireSameStream(own: string, named: string): void {
 
 function leaderLost(): FlotillaError {
   return new FlotillaError('NOT_LEADER', "the stream's leader changed or is unreachable; join again");
+}
+
+/** Whether a consumer gets the same events in the same order per key. It need not know about priorities or fairness. */
+function selectsAlike(one: GroupSettings, other: GroupSettings): boolean {
+  return (['filter', 'order', 'orderBy', 'holdOnPark'] as const).every((name) =>
+    isDeepStrictEqual(one[name], other[name]),
+  );
 }
