@@ -70,8 +70,9 @@ export function deliveriesToProto(deliveries: readonly Delivery[], isPacked: boo
   return responseOf({ $case: 'deliveries', value: { deliveries: value } });
 }
 
-/** Packed events need ascending ids, which scheduled events do not have. */
-function isPackable({ attempt, event, claim }: Delivery): boolean {
+/** Packed events need ascending ids, which scheduled events and the turns of queues may not have. */
+function isPackable({ attempt, event, claim }: Delivery, at: number, all: readonly Delivery[]): boolean {
+  if (at > 0 && event.id.counter < (all[at - 1]?.event.id.counter ?? 0)) return false;
   return attempt === 1 && claim === undefined && event.deliverAt === undefined;
 }
 

@@ -156,7 +156,7 @@ function changesFor(
   const filter = (wanted && grownFilter(stored.filter, wanted)) ?? stored.filter;
   const rules = stored.derivedOrder && derivedRules(group, request);
   // If the order cannot change yet, the worker still starts. It warns, and the next one tries again.
-  const isPostponed = rules !== undefined && !stream.consumers.canReorder(group, { orderBy: rules });
+  const isPostponed = rules !== undefined && !stream.consumers.canReorder(group, { ...stored, orderBy: rules });
   const orderBy = (isPostponed ? undefined : rules) ?? stored.orderBy;
   const known =
     definitions && !isPostponed ? withKnown(stream, group.known, textsToRemember(request, group)) : group.known;

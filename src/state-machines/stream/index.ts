@@ -12,7 +12,7 @@ export * from './consumers/group-records.js';
 export * from './consumers/group-state.js';
 export * from './consumers/job-failures.js';
 export * from './consumers/namespace-cursors.js';
-export type { RateUsage, Starts } from './consumers/rate-usage.js';
+export type { RateUsage, Starts, TenantUsage } from './consumers/rate-usage.js';
 export * from './consumers/webhooks.js';
 export * from './definitions.js';
 export * from './erasure-list.js';

@@ -13,6 +13,7 @@ import {
   groupCommand,
   groupKey,
   hasHashes,
+  hasQueues,
   hasRetention,
   isLedgerFull,
   jobExpiryMsOf,
@@ -168,7 +169,7 @@ export class Consumers {
   /** Returns a consumer group's statistics on the leader, with the backlog as counted so far. */
   statsOf(state: ConsumerGroup): ConsumerGroupStats {
     const local = this.localOf(state);
-    return { ...local.runnerStats(state), ...local.backlogOf(state).known(state) };
+    return { ...local.runnerStats(state), ...local.withTenants(local.backlogOf(state).known(state)) };
   }
 
   /** Like {@link statsOf}, but waits up to `waitMs` for the backlog to be counted. */
@@ -178,7 +179,7 @@ export class Consumers {
     const stats = {
       ...(blockedReason && { blockedReason }),
       ...local.runnerStats(state),
-      ...(await local.backlogOf(state).count(state, waitMs)),
+      ...local.withTenants(await local.backlogOf(state).count(state, waitMs)),
     };
     if (local.runner !== undefined) return stats;
     // Without a runner the keys are unknown, but a held key normally has one parked event.
@@ -298,7 +299,8 @@ export class Consumers {
     const keepsReplays = change.action === 'reset' && this.options.activeVersion.has(FEATURES.keptJobs);
     await group.execute(groupCommand(group.self, keepsReplays ? { ...change, parksReplays: true } : change));
     if (change.action === 'delete') this.prune();
-    else if (isNew && change.action === 'create' && rateLimitOf(change)) this.localOf(change).created();
+    else if (isNew && change.action === 'create' && (rateLimitOf(change) ?? change.settings.fairness?.rateLimit))
+      this.localOf(change).created();
   }
 
   /** See {@link lostJobs}. */
@@ -343,8 +345,11 @@ export class Consumers {
       this.requireReorderable(before, settings);
       await this.regroup(before, change, async (state) => {
         this.requireReorderable(state, settings);
-        if (!this.keepsLedger(state)) return undefined;
-        return await this.passed.plan(state, settings.filter, newKinds, regroupsCursors(state, settings));
+        const mustRewind = regroupsQueues(state, settings) || regroupsCursors(state, settings);
+        if (this.keepsLedger(state)) return await this.passed.plan(state, settings.filter, newKinds, mustRewind);
+        return regroupsQueues(state, settings) && !isLedgerFull(state.ledger)
+          ? this.passed.planRewind(state)
+          : undefined;
       });
     });
   }
@@ -381,7 +386,8 @@ export class Consumers {
     return webhook === undefined && !isLedgerFull(ledger);
   }
 
-  canReorder(state: ConsumerGroup, settings: Pick<GroupSettings, 'orderBy'>): boolean {
+  canReorder(state: ConsumerGroup, settings: GroupSettings): boolean {
+    if (regroupsQueues(state, settings)) return !isLedgerFull(state.ledger);
     return this.keepsLedger(state) || !regroupsCursors(state, settings);
   }
 
@@ -389,8 +395,8 @@ export class Consumers {
     if (this.canReorder(state, settings)) return;
     throw new FlotillaError(
       'NOT_READY',
-      `the ordering keys of consumer group "${state.name}" cannot change while a key is far behind the others; ` +
-        'nothing was changed: let the consumers catch up, or park the event that blocks them',
+      `the ordering keys and queues of consumer group "${state.name}" cannot change while a key is far behind the ` +
+        'others; nothing was changed: let the consumers catch up, or park the event that blocks them',
     );
   }
 
@@ -591,6 +597,16 @@ function regroupsCursors(
   const keys = deferred.map(([key]) => key);
   // A hashed key does not reveal which templates it matches, so any change to the rules could affect it.
   return hasHashes(deferred) || findRegroupedKey(keys, settings.orderBy, orderBy) !== undefined;
+}
+
+/**
+ * Whether all progress must move to the ledger. The cursors of queues are valid only under their rules. A feed with
+ * queues also skips the settled ranges, so it relies on no key having a settled event after an unsettled one.
+ */
+function regroupsQueues({ settings: before }: ConsumerGroup, after: GroupSettings): boolean {
+  if (!hasQueues(before) && !hasQueues(after)) return false;
+  const { filter } = before;
+  return !haveSameFilterAndOrder(before, { ...after, filter });
 }
 
 const NO_PROGRESS = { position: 0, settled: [], failed: [], acknowledged: 0, parked: 0, skipped: 0 };

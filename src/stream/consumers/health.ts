@@ -1,6 +1,6 @@
-import { LIMITS } from '../../base/index.js';
+import { type GroupRateLimit, LIMITS } from '../../base/index.js';
 import type { Clock } from '../../raft-group/index.js';
-import { type ConsumerGroup, failingCountOf, pauseOf } from '../../state-machines/stream/index.js';
+import { type ConsumerGroup, failingCountOf, pauseOf, rateLimitOf } from '../../state-machines/stream/index.js';
 import type { CountedStats } from './backlog/backlog.js';
 import { isRecentLoss } from './dispatch/loss-notices.js';
 import type { RunnerStats, Waits } from './running/runner.js';
@@ -47,11 +47,14 @@ function stallOf(observed: Observed): Stall {
   if (waits === undefined || members.length === 0)
     return { stalledMs: backlog > postponedCountOf(group, clock) ? ageMs : 0 };
   if (stats.isFull || stats.blockedReason !== undefined) return { stalledMs: ageMs };
-  const { ownMs, behindMs } = waits.heads.some(({ history }) => history?.isPostponed)
-    ? longestWaits(waits, clock)
-    : { ownMs: ageMs, behindMs: 0 };
+  const { heads, unexcused } = waits;
+  const { ownMs, behindMs } =
+    unexcused !== undefined || heads.some(({ history }) => history?.isPostponed)
+      ? longestWaits({ ...waits, heads: unexcused?.() ?? heads }, clock)
+      : { ownMs: ageMs, behindMs: 0 };
   if (behindMs > LIMITS.intendedWaitMs) return { stalledMs: behindMs, cause: 'postponed' };
-  const unthrottledMs = stats.throttled === undefined ? clock.nowMs() - waits.throttledUntilMs : 0;
+  const isThrottled = stats.throttled !== undefined && (unexcused === undefined || rateLimitOf(group) !== undefined);
+  const unthrottledMs = isThrottled ? 0 : clock.nowMs() - waits.throttledUntilMs;
   return { stalledMs: Math.max(0, Math.min(ownMs, unthrottledMs) - group.settings.ackTimeoutMs) };
 }
 
@@ -70,9 +73,15 @@ function isPausedOnPurpose({ group, incarnation }: Observed): boolean {
 function isAtRisk({ group, stats, waits, maxAgeMs }: Observed): boolean {
   if (maxAgeMs === undefined) return false;
   if (stats.backlogAgeMs > RISKY_AGE_SHARE * maxAgeMs) return true;
-  const { max = 1, perMs = 0 } = group.settings.rateLimit ?? {};
-  if (Math.floor((stats.backlog - stats.inFlight - 1) / max) * perMs > maxAgeMs) return true;
+  if (drainMsOf(stats, group.settings.rateLimit) > maxAgeMs) return true;
+  const [largest] = stats.tenants ?? [];
+  if (largest !== undefined && drainMsOf(largest, group.settings.fairness?.rateLimit) > maxAgeMs) return true;
   return waits?.heads.some((open) => waits.workingSet.expiresInBackoff(open)) === true;
+}
+
+/** How long a rate limit makes the last job of a backlog wait. */
+function drainMsOf({ backlog, inFlight }: Record<'backlog' | 'inFlight', number>, limit?: GroupRateLimit): number {
+  return limit === undefined ? 0 : Math.floor((backlog - inFlight - 1) / limit.max) * limit.perMs;
 }
 
 /** `ownMs` counts a postponed job from when it was due. `behindMs` is for the later events of its key. */

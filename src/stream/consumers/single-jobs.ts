@@ -196,7 +196,8 @@ export class SingleJobs {
     const state = this.stateOf(name);
     const local = this.options.localOf(name);
     const statusInMemory = (): Status | undefined => local.runner?.statusOf(state, id.counter);
-    const found = await findJob(this.options, state, id, statusInMemory);
+    const isTenantLimited = (job: QueuedEvent): boolean => local.runner?.isTenantLimited(job) === true;
+    const found = await findJob(this.options, state, id, statusInMemory, isTenantLimited);
     const carried = found === undefined ? local.runner?.carriedJob(id.counter) : undefined;
     const status = carried && statusInMemory();
     if (status === undefined || carried?.event.id.actor !== id.actor) return found;

@@ -19,9 +19,10 @@ import type { GroupFilter, QueuedEvent } from '../lookup/due-copies.js';
 import type { EventLookup } from '../lookup/event-lookup.js';
 import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
 import { PendingEvents } from '../schedule/pending-events.js';
+import { DeferredEvents } from './base/deferred-events.js';
 import { openFilterIn, storedFilterIn } from './base/group-filters.js';
 import { parkedNamespaceOf } from './base/parked.js';
-import { EventSet, overlap } from './base/tally.js';
+import { overlap } from './base/tally.js';
 
 export interface UniqueJobsOptions {
   readonly log: ScannedLog;
@@ -132,8 +133,8 @@ export class UniqueJobs {
     const stateAt = this.stateAt(name);
     const state = stateAt(0);
     const { position, cancelled = [] } = state;
-    const deferred = deferredEventsIn(state, namespace, lastCounter);
-    const cursor = deferred.extent[0]?.[0] ?? NONE;
+    const deferred = DeferredEvents.of(state);
+    const cursor = firstCursorIn(deferred, state, namespace);
     const unsettledFrom = (from: number): number => {
       const start = Math.max(from, position + 1);
       return after(stateAt(start).settled, start);
@@ -187,15 +188,12 @@ export class UniqueJobs {
   }
 }
 
-/** The events that are unsettled because of a cursor that can apply to the namespace. */
-function deferredEventsIn({ settings, deferred }: ConsumerGroup, namespace: string, end: number): EventSet {
-  if (deferred === undefined) return new EventSet([], end);
+/** The lowest cursor that can apply to the events of a namespace, or infinity. */
+function firstCursorIn({ cursors }: DeferredEvents, { settings }: ConsumerGroup, namespace: string): number {
   const { orderBy = [] } = settings;
-  const ordering = new Ordering(orderBy);
-  const key = ordering.keyOf({ namespace });
-  const keys = [key, hashedName(key, sha256Hex)];
-  const cursors = orderBy.some(({ tag }) => tag !== undefined) ? deferred : deferred.filter(([k]) => keys.includes(k));
-  return new EventSet([], end, [], new Map(cursors), ordering);
+  if (cursors.isEmpty || cursors.queueCount > 0 || orderBy.some(({ tag }) => tag !== undefined)) return cursors.first;
+  const key = new Ordering(orderBy).keyOf({ namespace });
+  return cursors.get(key) ?? cursors.get(hashedName(key, sha256Hex)) ?? NONE;
 }
 
 /** The first counter from `from` on that is in none of the ranges, which must not touch. */

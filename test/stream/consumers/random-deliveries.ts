@@ -5,6 +5,7 @@ import { type Event, parseEventId } from '../../../src/event/index.js';
 import type { Nack, Settlement } from '../../../src/stream/index.js';
 import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
 import { AcceptedJobs } from './accepted-jobs.js';
+import { BY_TENANT, priorities } from './queue-settings.js';
 import { type TestConsumer, TestGroup } from './test-group.js';
 
 const NAMESPACES = ['/a', '/a', '/b', '/c', '/d', '/e'];
@@ -19,7 +20,7 @@ const NACKS: readonly Omit<Nack, 'id'>[] = [
 
 /**
  * `limits` adds rate limits, held keys, replays and cancellations. `retention` also keeps the stream at its max-bytes,
- * deletes consumer groups and repeats elections.
+ * deletes consumer groups and repeats elections. With `hasQueues`, priorities and fairness change too.
  */
 export type Mix = 'plain' | 'limits' | 'retention';
 
@@ -35,6 +36,7 @@ export async function randomDeliveries(
   seed: number,
   afterStep: (group: TestGroup) => void,
   mix: Mix,
+  hasQueues = false,
 ): Promise<TestGroup> {
   const hasLimits = mix !== 'plain';
   const accepted = new AcceptedJobs();
@@ -92,13 +94,20 @@ export async function randomDeliveries(
   };
   const reorder = (): Promise<void> =>
     group.stream.consumers.update('a', ({ settings: { holdOnPark: _, ...settings } }) => {
-      const order = pick(['namespace', 'namespace', 'none', 'all'] as const);
+      const order = pick(['namespace', 'namespace', 'none', hasQueues ? 'none' : 'all'] as const);
       return { settings: { ...settings, order, ...(hasLimits && order !== 'none' && { holdOnPark: true }) } };
     });
   const limitRate = (max: number): Promise<void> =>
     group.stream.consumers.update('a', ({ settings: { rateLimit: _, ...settings } }) => ({
       settings: max === 0 ? settings : { ...settings, rateLimit: { max, perMs: max === 1 ? 100 : 1100 } },
     }));
+  const changeQueues = (): Promise<void> =>
+    group.stream.consumers.update('a', ({ settings: { priorities: _, fairness: __, ...settings } }) => {
+      const limits = pick([{}, {}, { maxInFlight: 1 }, { rateLimit: { max: 3, perMs: pick([100, 1100]) } }]);
+      const urgent = below(2) === 0 && { priorities: priorities('/b', pick(['/a', '/c'])) };
+      const fair = below(4) > 0 && { fairness: { ...BY_TENANT, ...limits } };
+      return { settings: { ...settings, ...urgent, ...fair } };
+    });
   const erase = async (): Promise<void> => {
     const namespace = pick(NAMESPACES);
     const selector = compileErasureSelector({ filter: { globs: [namespace] } });
@@ -167,6 +176,10 @@ export async function randomDeliveries(
       [3, () => start(limitRate(pick([0, 1, 5])))],
       [6, () => start(cancel(group.stream.state.lastCounter - below(8)))],
     );
+  if (hasQueues) {
+    await group.finish(changeQueues());
+    weighted.push([3, () => start(changeQueues())]);
+  }
   if (mix === 'retention') {
     await group.run(group.stream.changeSettings({ maxBytes }));
     weighted.push(

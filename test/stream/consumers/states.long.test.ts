@@ -2,9 +2,27 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type DeliveryState, TRANSITIONS } from '../../../src/stream/consumers/base/delivery-state.js';
 import { OpenEvent } from '../../../src/stream/consumers/base/open-event.js';
+import { queueOf } from '../../../src/stream/consumers/dispatch/queue.js';
+import type { Turns } from '../../../src/stream/consumers/dispatch/turns.js';
 import { scaled } from '../../support/scale.js';
+import { limit } from './queue-settings.js';
 import { randomDeliveries } from './random-deliveries.js';
 import type { TestGroup } from './test-group.js';
+
+function checkQueues(turns: Turns | undefined, heads: readonly OpenEvent[]): void {
+  if (turns === undefined) return;
+  const countIn = (events: readonly OpenEvent[], ...states: DeliveryState[]): number =>
+    events.filter(({ state }) => states.includes(state)).length;
+  for (const tenant of turns.tenants.all()) {
+    const own = heads.filter((open) => queueOf(open).tenant === tenant);
+    assert.equal(tenant.running, countIn(own, 'leased', 'settling'));
+    assert.equal(tenant.chosen, own.filter((open) => turns.chosen.has(open)).length);
+    assert.equal(
+      tenant.queues.reduce((sum, queue) => sum + (queue?.backoffCount ?? 0), 0),
+      countIn(own, 'backoff'),
+    );
+  }
+}
 
 function checkHolders({ stream }: TestGroup): void {
   const runner = stream.consumers['groups'].get('a')?.runner;
@@ -28,6 +46,7 @@ function checkHolders({ stream }: TestGroup): void {
   assert.equal(stream.consumers['options'].budget.groupMemory.unloadedBytes, charged);
   for (const open of seen) assert.equal(open.isUnloaded, backoffs.isUnloaded(open));
   if (runner.isSuspended) return;
+  checkQueues(runner['dispatcher'].turns, [...seen]);
   for (const lane of lanes.all()) {
     const { first } = lane;
     const isBlocked = lane.holds > 0 || lanes.stopped.has(lane);
@@ -74,4 +93,20 @@ test('no job is lost to retention through resets, replays, moves, deletions and 
       assert.deepEqual({ backlog, inFlight }, { backlog: 0, inFlight: 0 });
     });
   assert.deepEqual([...seen].sort(), ['hold', 'incomplete move', 'move', 'replay after a move']);
+});
+
+test('no job is lost from a queue through failed commits, erasures, retention and changes', async (context) => {
+  let hasDeferred = false;
+  const observe = (group: TestGroup): void => {
+    checkHolders(group);
+    hasDeferred ||= group.state.deferred?.some(([name]) => name.startsWith('/$queue/')) === true;
+  };
+  for (let seed = 1; seed <= scaled(18, 400); seed++)
+    await context.test(`seed ${seed}`, async (inner) => {
+      if (seed % 3 === 1) limit(inner, { groupBytes: 6000, groupReserveBytes: 3000 });
+      const group = await randomDeliveries(seed, observe, seed % 2 === 0 ? 'limits' : 'retention', true);
+      const { backlog, inFlight } = await group.stats();
+      assert.deepEqual({ backlog, inFlight }, { backlog: 0, inFlight: 0 });
+    });
+  assert.ok(hasDeferred);
 });

@@ -7,11 +7,10 @@ import {
   ALL_COUNTERS,
   type CounterTree,
   entriesOf,
-  type RangeTree,
   rangeAt,
-  treeOf,
   withEntry,
   withoutEntries,
+  withoutRange,
   withRange,
 } from './counter-tree.js';
 import { dropsAfterReset, dropsAfterRetention, withDroppedCopies, withDroppedLedger } from './dropped-jobs.js';
@@ -33,21 +32,17 @@ import {
   type GroupSettings,
   groupKey,
   isWebhook,
+  queueRulesOf,
   rateLimitOf,
   settledThrough,
   type WebhookGroup,
 } from './group-state.js';
 import type { FailuresHeader } from './job-failures.js';
-import { hashedCursors, hasNames, movedCursors, type NamespaceCursor } from './namespace-cursors.js';
-import { usageAfter } from './rate-usage.js';
+import { Cursors } from './namespace-cursors.js';
+import { tenantRatesAfter, usageAfter } from './rate-usage.js';
 import { afterDepartures, withoutScheduledCancelled, withScheduledCancelled } from './scheduled-cancellations.js';
+import { type StoredGroup, storedOf, withLazyLists, withListsAt } from './stored-group.js';
 import { afterAttempts, type WebhookAttempt, withoutLastError, withoutResponse } from './webhooks.js';
-
-/** A consumer group with its long lists as trees, so that a progress update need not copy them. */
-interface StoredGroup extends Omit<ConsumerGroup, 'settled' | 'failed'> {
-  readonly settled: RangeTree;
-  readonly failed: CounterTree<FailedEvent>;
-}
 
 /** The replicated state of all consumer groups of a stream. */
 export class ConsumerGroups {
@@ -67,12 +62,7 @@ export class ConsumerGroups {
   private generation: number;
 
   constructor(groups: readonly ConsumerGroup[] = [], generation = 0) {
-    this.groups = new Map(
-      groups.map((group) => [
-        groupKey(group.name),
-        { ...group, settled: treeOf(group.settled), failed: treeOf(group.failed) },
-      ]),
-    );
+    this.groups = new Map(groups.map((group) => [groupKey(group.name), storedOf(group)]));
     this.webhookKeys = new Set(groups.filter(({ webhook }) => webhook).map(({ name }) => groupKey(name)));
     this.generation = generation;
   }
@@ -106,12 +96,7 @@ export class ConsumerGroups {
   /** Returns the current state of a consumer group as a lookup, whose lists have only the entries for one counter. */
   byCounter(name: string): ((counter: number) => ConsumerGroup) | undefined {
     const group = this.groups.get(groupKey(name));
-    if (group === undefined) return undefined;
-    return (counter) => ({
-      ...group,
-      settled: [rangeAt(group.settled, counter)].filter((range) => range !== undefined),
-      failed: entriesOf(group.failed, [counter, counter]),
-    });
+    return group && ((counter) => withListsAt(group, counter));
   }
 
   /** Whether `failed` has entries, without building that list. */
@@ -194,9 +179,9 @@ export class ConsumerGroups {
           ? afterLedgerChange(group, ledger, present(sha256, 'a ledger needs a hash function'))
           : group;
       const next = { ...withPause(withOrigin(moved, change), isPaused), ...changed(group, change) };
-      this.groups.set(key, withCompactLedger(known === undefined ? next : { ...next, known }));
+      this.groups.set(key, withCompactLedger(withoutUnusedRates(known === undefined ? next : { ...next, known })));
     } else if (change.action === 'reset') {
-      const { start: _, ledger: __, cancelled: ___, ...kept } = withExpiring(withCursors(group, []), []);
+      const { start: _, ledger: __, cancelled: ___, ...kept } = withExpiring(withoutCursors(group), []);
       const { position, start } = change;
       const rest = withoutScheduledCancelled(dropsAfterReset(kept, position), [[position + 1, ALL_COUNTERS[1]]]);
       const reparked = change.parksReplays && replaysParked(group);
@@ -210,23 +195,18 @@ export class ConsumerGroups {
 
   /** Applies a progress update. Progress from another generation is ignored. */
   progress(progress: GroupProgress, sha256: Sha256): void {
-    const { group: name, generation, position, reports = [] } = progress;
+    const { group: name, generation, reports = [] } = progress;
     const key = groupKey(name);
     const group = this.groups.get(key);
     if (group === undefined || group.generation !== generation) return;
     this.#progressed.add(group.name);
-    const ranges = progress.settled.reduce(withRange, group.settled);
-    const passed = Math.max(group.position, position);
-    const reached = rangeAt(ranges, passed + 1)?.[1] ?? passed;
-    const moved =
-      progress.deferred === undefined
-        ? group
-        : withCursors(group, movedCursors(group.deferred ?? [], progress.deferred, sha256));
-    const { detached, skippedMs, countedBefore, rateUsage } = progress;
+    const moved = cursorsAfter(group, progress, sha256);
+    const { detached, skippedMs, countedBefore, rateUsage, tenantUsage } = progress;
+    const { position, settled } = settledAfter(group, progress);
     const next = {
       ...(detached === undefined ? moved : withLedger(moved, withSettled(group.ledger, detached))),
-      position: reached,
-      settled: withoutEntries(ranges, [0, reached]),
+      position,
+      settled,
       acknowledged: group.acknowledged + progress.acknowledged,
       ...parkedAfter(group, progress),
       redelivered: group.redelivered + progress.failed.length - (progress.postponed ?? 0),
@@ -237,7 +217,13 @@ export class ConsumerGroups {
     if (countedBefore !== undefined) next.countedBefore = countedBefore;
     if (rateUsage !== undefined)
       next.rateUsage = usageAfter(group.rateUsage, rateUsage, rateLimitOf(group)?.perMs ?? 0);
-    next.failed = failedAfter(group, next, progress, this.uncheckedThrough.get(key));
+    if (tenantUsage !== undefined) {
+      const { fairness, ackTimeoutMs } = group.settings;
+      const perMs = fairness?.rateLimit?.perMs ?? 0;
+      next.tenantRates = tenantRatesAfter(group.tenantRates, tenantUsage, { perMs, ackTimeoutMs });
+    }
+    const left = progress.deferred && group.deferred?.countersOf(progress.deferred, sha256);
+    next.failed = failedAfter(group, next, progress, this.uncheckedThrough.get(key), left);
     this.uncheckedThrough.set(key, 0);
     const ended = withoutEndedReplays(withScheduledCancelled(next, progress.cancelledScheduled), progress);
     const dropped = progress.unparking?.recordsDrop ? withDroppedCopies(ended, progress.unparking.copies) : ended;
@@ -345,43 +331,46 @@ export class ConsumerGroups {
   }
 }
 
-/** Builds each list when it is first read. Code that runs for every job must not read them or spread the result. */
-function withLazyLists(group: StoredGroup): ConsumerGroup {
-  let settled: readonly CounterRange[] | undefined;
-  let failed: readonly FailedEvent[] | undefined;
-  return {
-    ...group,
-    get settled(): readonly CounterRange[] {
-      settled ??= entriesOf(group.settled);
-      return settled;
-    },
-    get failed(): readonly FailedEvent[] {
-      failed ??= entriesOf(group.failed);
-      return failed;
-    },
-  };
+/** Returns the position and the settled ranges after a progress update. */
+function settledAfter(group: StoredGroup, progress: GroupProgress): Pick<StoredGroup, 'position' | 'settled'> {
+  let ranges = progress.settled.reduce(withRange, group.settled);
+  let passed = Math.max(group.position, progress.position);
+  if (progress.recalled !== undefined) {
+    ranges = progress.recalled.reduce(withoutRange, withRange(ranges, [0, passed]));
+    passed = rangeAt(ranges, 0)?.[1] ?? 0;
+  }
+  const position = rangeAt(ranges, passed + 1)?.[1] ?? passed;
+  return { position, settled: withoutEntries(ranges, [0, position]) };
+}
+
+/** Moves the cursors, and tracks the failed events that those of queues cover. */
+function cursorsAfter(before: StoredGroup, progress: GroupProgress, sha256: Sha256): StoredGroup {
+  const { deferred, recalled = [], deferredFailed: added } = progress;
+  const moved = deferred === undefined ? before : withCursors(before, Cursors.of(before).moved(deferred, sha256));
+  if ((added ?? moved.deferredFailed) === undefined) return moved;
+  const { deferredFailed: earlier = [], ...group } = moved;
+  const passed = mergeRanges([[0, Cursors.of(group).first - 1], ...recalled]);
+  const deferredFailed = without(added === undefined ? earlier : mergeRanges([...earlier, ...added]), passed);
+  return deferredFailed.length === 0 ? group : { ...group, deferredFailed };
 }
 
 /**
- * A failed event is kept while it is unsettled, being replayed, or at the cursor of a deferred key. This checks only
- * the events for which one of those may have changed.
+ * A failed event is kept while it is unsettled, being replayed, at a key's cursor, or in a deferred queue.
+ * This checks only the events for which that may have changed. `left` has the counters that cursors have left.
  */
 function failedAfter(
   before: StoredGroup,
-  { position, settled, replays, deferred }: StoredGroup,
+  { position, settled, replays, deferred, deferredFailed = [] }: StoredGroup,
   progress: Pick<GroupProgress, 'settled' | 'failed' | 'replayed' | 'detached' | 'cancelled'>,
   uncheckedThrough = ALL_COUNTERS[1],
+  left: readonly number[] = [],
 ): CounterTree<FailedEvent> {
   let { failed } = before;
   for (const event of progress.failed) failed = withEntry(failed, event);
   for (const range of progress.detached ?? []) failed = withoutEntries(failed, range);
   for (const range of progress.cancelled ?? []) failed = withoutEntries(failed, range);
   if (failed === undefined) return undefined;
-  let cursors: ReadonlySet<number> | undefined;
-  const isCursor = (counter: number): boolean => {
-    cursors ??= new Set(deferred?.map(([, next]) => next));
-    return cursors.has(counter);
-  };
+  const isDeferred = (counter: number): boolean => deferred?.hasKeyAt(counter) || isIn(deferredFailed, counter);
   const affected: CounterRange[] = [
     [0, uncheckedThrough],
     [before.position + 1, position],
@@ -389,14 +378,14 @@ function failedAfter(
     ...(progress.replayed ?? []),
   ];
   for (const [counter] of progress.failed) affected.push([counter, counter]);
-  if (deferred !== before.deferred)
-    for (const [, next] of before.deferred ?? []) if (!isCursor(next)) affected.push([next, next]);
+  for (const next of left) affected.push([next, next]);
+  for (const range of without(before.deferredFailed ?? [], deferredFailed)) affected.push(range);
   for (const range of affected) {
     // Retention can settle a great many at once, so neighbours are removed together.
     let first: number | undefined;
     for (const [counter] of entriesOf<FailedEvent>(failed, range)) {
       const isSettled = counter <= position || rangeAt(settled, counter) !== undefined;
-      if (isSettled && !isIn(replays, counter) && !isCursor(counter)) first ??= counter;
+      if (isSettled && !isIn(replays, counter) && !isDeferred(counter)) first ??= counter;
       else if (first !== undefined) [failed, first] = [withoutEntries(failed, [first, counter - 1]), undefined];
     }
     if (first !== undefined) failed = withoutEntries(failed, [first, range[1]]);
@@ -409,7 +398,11 @@ function afterLedgerChange(group: StoredGroup, change: LedgerChange, sha256: Sha
   if (missed === 'drop')
     return withLedger(change.recordsDrop ? withDroppedLedger(group) : group, withMissedDropped(group.ledger));
   const { position, settled, deferred, settings } = group;
-  const keys = deferred && { cursors: hashedCursors(deferred, sha256), orderBy: settings.orderBy ?? [] };
+  const keys = deferred && {
+    cursors: deferred.hashed(sha256).list,
+    orderBy: settings.orderBy ?? [],
+    ...(deferred.queueCount > 0 && queueRulesOf(settings)),
+  };
   const kept: LedgerSpan | undefined = keep && {
     outcome: 'settled',
     patterns: keep,
@@ -423,7 +416,7 @@ function afterLedgerChange(group: StoredGroup, change: LedgerChange, sha256: Sha
   // The position can pass a cancelled job that the filter no longer selects, which would later count as missed.
   const next = withLedger(group, kept && group.cancelled ? withSettled(ledger, group.cancelled) : ledger);
   if (rewindTo === undefined) return next;
-  return { ...withCursors(next, []), position: Math.min(rewindTo, settledThrough(group)), settled: undefined };
+  return { ...withoutCursors(next), position: Math.min(rewindTo, settledThrough(group)), settled: undefined };
 }
 
 function withWorkers(
@@ -471,8 +464,8 @@ function changed(
  * response.
  */
 function withoutEventContent(group: StoredGroup, sha256: Sha256, keepsErrors: boolean): StoredGroup {
-  const { webhook, attempts = [], deferred = [] } = group;
-  const hashed = hasNames(deferred) ? { ...group, deferred: hashedCursors(deferred, sha256) } : group;
+  const { webhook, attempts = [], deferred } = group;
+  const hashed = deferred?.hasNames ? { ...group, deferred: deferred.hashed(sha256) } : group;
   if (webhook === undefined) return hashed;
   const pausedFor = keepsErrors ? webhook.pausedFor : withoutLastError(webhook.pausedFor);
   const purged = attempts.map((attempt) => withoutResponse(attempt, keepsErrors));
@@ -484,8 +477,17 @@ function withPause({ isPaused: before, ...group }: StoredGroup, isPaused = befor
   return isPaused === true ? { ...group, isPaused } : group;
 }
 
-function withCursors({ deferred: _, ...group }: StoredGroup, deferred: readonly NamespaceCursor[]): StoredGroup {
-  return deferred.length === 0 ? group : { ...group, deferred };
+function withCursors({ deferred: _, ...group }: StoredGroup, deferred: Cursors): StoredGroup {
+  return deferred.isEmpty ? group : { ...group, deferred };
+}
+
+function withoutCursors({ deferred: _, deferredFailed: __, ...group }: StoredGroup): StoredGroup {
+  return group;
+}
+
+function withoutUnusedRates(stored: StoredGroup): StoredGroup {
+  const { tenantRates: _, ...group } = stored;
+  return stored.settings.fairness?.rateLimit === undefined ? group : stored;
 }
 
 function withExpiring({ expiring: _, ...group }: StoredGroup, expiring: readonly number[]): StoredGroup {

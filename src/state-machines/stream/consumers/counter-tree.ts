@@ -1,7 +1,8 @@
 import type { CounterRange } from './counter-ranges.js';
 
-/** A tuple that starts with an event counter. */
-type Entry = readonly [counter: number, ...rest: number[]];
+/** A tuple that starts with an event counter. A tree may instead be sorted by names. */
+type Entry = readonly [key: number | string, ...rest: unknown[]];
+type KeyRange = readonly [first: Entry[0], last: Entry[0]];
 
 /**
  * An immutable AVL tree of entries with distinct counters. A change takes logarithmic time and shares most nodes with
@@ -22,14 +23,19 @@ export function treeOf<E extends Entry>(sorted: readonly E[], start = 0, end = s
   return entry && node(treeOf(sorted, start, middle), entry, treeOf(sorted, middle + 1, end));
 }
 
-/** Appends the entries whose counters lie in a range to `found`, in ascending order, and returns it. */
-export function entriesOf<E extends Entry>(tree: CounterTree<E>, range = ALL_COUNTERS, found: E[] = []): E[] {
+/** Appends all entries, or those whose counters lie in a range, to `found` in ascending order, and returns it. */
+export function entriesOf<E extends Entry>(tree: CounterTree<E>, range?: KeyRange, found: E[] = []): E[] {
   if (tree === undefined) return found;
-  const counter = tree.entry[0];
-  if (counter > range[0]) entriesOf(tree.left, range, found);
-  if (counter >= range[0] && counter <= range[1]) found.push(tree.entry);
-  if (counter < range[1]) entriesOf(tree.right, range, found);
+  const key = tree.entry[0];
+  if (range === undefined || key > range[0]) entriesOf(tree.left, range, found);
+  if (range === undefined || (key >= range[0] && key <= range[1])) found.push(tree.entry);
+  if (range === undefined || key < range[1]) entriesOf(tree.right, range, found);
   return found;
+}
+
+export function entryAt<E extends Entry>(tree: CounterTree<E>, key: E[0]): E | undefined {
+  if (tree === undefined || key === tree.entry[0]) return tree?.entry;
+  return entryAt(key < tree.entry[0] ? tree.left : tree.right, key);
 }
 
 export function firstEntryOf<E extends Entry>(tree: CounterTree<E>): E | undefined {
@@ -38,11 +44,14 @@ export function firstEntryOf<E extends Entry>(tree: CounterTree<E>): E | undefin
 
 /** Adds an entry, or replaces the one with its counter. */
 export function withEntry<E extends Entry>(tree: CounterTree<E>, entry: E): CounterTree<E> {
-  return join(below(tree, entry[0]), entry, above(tree, entry[0]));
+  if (tree === undefined || entry[0] === tree.entry[0]) return node(tree?.left, entry, tree?.right);
+  return entry[0] < tree.entry[0]
+    ? balanced(withEntry(tree.left, entry), tree.entry, tree.right)
+    : balanced(tree.left, tree.entry, withEntry(tree.right, entry));
 }
 
 /** Removes the entries whose counters lie in a range. */
-export function withoutEntries<E extends Entry>(tree: CounterTree<E>, range: CounterRange): CounterTree<E> {
+export function withoutEntries<E extends Entry>(tree: CounterTree<E>, range: KeyRange): CounterTree<E> {
   const left = below(tree, range[0]);
   const right = above(tree, range[1]);
   const next = firstEntryOf(right);
@@ -72,13 +81,13 @@ export function withoutRange(tree: RangeTree, range: CounterRange): RangeTree {
   return start < first ? withEntry(rest, [start, first - 1]) : rest;
 }
 
-function below<E extends Entry>(tree: CounterTree<E>, counter: number): CounterTree<E> {
+function below<E extends Entry>(tree: CounterTree<E>, counter: Entry[0]): CounterTree<E> {
   if (tree === undefined) return undefined;
   const { left, entry, right } = tree;
   return entry[0] < counter ? join(left, entry, below(right, counter)) : below(left, counter);
 }
 
-function above<E extends Entry>(tree: CounterTree<E>, counter: number): CounterTree<E> {
+function above<E extends Entry>(tree: CounterTree<E>, counter: Entry[0]): CounterTree<E> {
   if (tree === undefined) return undefined;
   const { left, entry, right } = tree;
   return entry[0] > counter ? join(above(left, counter), entry, right) : above(right, counter);

@@ -24,9 +24,11 @@ export interface LedgerSpan {
   /** Absent for single events that were in flight during a change. They are settled even if they count as missed. */
   readonly patterns?: NamespacePatterns;
   readonly except?: NamespacePatterns;
-  /** Hashed keys under `orderBy`, whose events are left out from their cursors on. */
+  /** Hashed keys under `orderBy`, and queues under the next two fields, which are left out from their cursors on. */
   readonly cursors?: readonly NamespaceCursor[];
   readonly orderBy?: readonly OrderRule[];
+  readonly priorities?: readonly StoredFilter[];
+  readonly fairness?: { readonly by: OrderRule };
 }
 
 /** What the typed workers of a consumer group or projection have defined. */

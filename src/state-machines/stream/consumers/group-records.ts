@@ -5,7 +5,7 @@ import type { CounterRange } from './counter-ranges.js';
 import type { KnownDefinitions, LedgerSpan } from './filter-ledger.js';
 import type { FailedEvent, GroupSettings, PlannedLoss, RecordedWorker } from './group-state.js';
 import type { NamespaceCursor } from './namespace-cursors.js';
-import type { RateUsage } from './rate-usage.js';
+import type { RateUsage, TenantUsage } from './rate-usage.js';
 import type { AttemptReport, Webhook } from './webhooks.js';
 
 /** Replays or drops parked events. */
@@ -46,10 +46,14 @@ export interface GroupProgress {
   /** The counters of the replayed copies that `skipped` includes. */
   readonly expired?: readonly number[];
   /**
-   * Changes to the cursors of deferred ordering keys, applied in order. Each entry adds or advances a cursor, or
-   * deletes the cursor if its counter is 0.
+   * Changes to the cursors of deferred ordering keys and queues, applied in order. Each entry adds or moves a cursor,
+   * or deletes the cursor if its counter is 0.
    */
   readonly deferred?: readonly NamespaceCursor[];
+  /** The events that the cursors of queues have passed. They are taken out of the position and the settled ranges. */
+  readonly recalled?: readonly CounterRange[];
+  /** Adds to the state's field of this name. */
+  readonly deferredFailed?: readonly CounterRange[];
   /** Settled events that go to the ledger, because they were in flight when it changed. */
   readonly detached?: readonly CounterRange[];
   /** The number of entries in `failed` that only postpone their events. */
@@ -57,6 +61,7 @@ export interface GroupProgress {
   readonly skippedMs?: number;
   readonly countedBefore?: number;
   readonly rateUsage?: RateUsage;
+  readonly tenantUsage?: readonly TenantUsage[];
   readonly unparking?: Unparking;
   /** Replaces the state's field of this name, or removes it if 0. `moved` then adds to the state's. */
   readonly movingThrough?: number;

@@ -4,8 +4,8 @@ import type { Ancestry } from '../ancestry.js';
 import type { FilterOrigin, StoredFilter } from '../channels.js';
 import type { CounterRange } from './counter-ranges.js';
 import type { FilterLedger, KnownDefinitions } from './filter-ledger.js';
-import type { NamespaceCursor } from './namespace-cursors.js';
-import type { RateUsage } from './rate-usage.js';
+import { Cursors, type NamespaceCursor } from './namespace-cursors.js';
+import type { RateUsage, TenantRates } from './rate-usage.js';
 import type { Webhook, WebhookState } from './webhooks.js';
 
 /** The settings of a consumer group. The numeric settings are defined in `GROUP_SETTINGS`. */
@@ -78,12 +78,17 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly settings: GroupSettings;
   /** Increases when the consumer group is reset or recreated, which invalidates earlier deliveries. */
   readonly generation: number;
-  /** Every event up to this counter is settled (needs no further delivery) or does not match the filter. */
+  /**
+   * Every event up to this counter is settled (needs no further delivery), deferred, or does not match the filter. It
+   * moves back when the events of a deferred queue are recalled.
+   */
   readonly position: number;
   /** Settled ranges after `position`, sorted and disjoint. */
   readonly settled: readonly CounterRange[];
-  /** Ordering keys with unsettled events before `position`, each with its own cursor. */
+  /** Ordering keys and queues with unsettled events before `position`, each with its own cursor. */
   readonly deferred?: readonly NamespaceCursor[];
+  /** The counters in `failed` that a queue's cursor covers. Only a change of the settings can defer such a job. */
+  readonly deferredFailed?: readonly CounterRange[];
   /** While set, nothing is delivered, but consumers keep their leases. */
   readonly isPaused?: boolean;
   /** The position at the creation or the last reset. Absent if it was 0, or before cluster version 6. */
@@ -123,6 +128,7 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   /** When `skipped` last grew, in UTC milliseconds. */
   readonly skippedMs?: number;
   readonly rateUsage?: RateUsage;
+  readonly tenantRates?: TenantRates;
   /** The largest difference between the counters of a job and of the record with its unlinked response. */
   readonly responseReach?: number;
   readonly parkedLoss?: ParkedLoss;
@@ -155,9 +161,9 @@ export function groupKey(name: string): string {
   return name.toLowerCase();
 }
 
-/** No event up to this counter is unsettled, not even one with a deferred key. */
-export function settledThrough({ position, deferred = [] }: Pick<ConsumerGroup, 'position' | 'deferred'>): number {
-  return deferred.reduce((least, [, cursor]) => Math.min(least, cursor - 1), position);
+/** No event up to this counter is unsettled, not even a deferred one. */
+export function settledThrough(group: Pick<ConsumerGroup, 'position'> & Parameters<typeof Cursors.of>[0]): number {
+  return Math.min(group.position, Cursors.of(group).first - 1);
 }
 
 /**
@@ -178,12 +184,24 @@ export function expiredReplaysOf({ expiring = [] }: ConsumerGroup, firstCounter:
   return expiring.filter((copy) => copy < firstCounter);
 }
 
-/** The lowest counter at which a deferred key may lose an event that `skipped` does not include, or infinity. */
+/** The lowest counter at which a cursor may lose an event that `skipped` does not include, or infinity. */
 export function firstUncountedOf(
-  { countedBefore = 0, deferred = [] }: Pick<ConsumerGroup, 'countedBefore' | 'deferred'>,
-  cursors = deferred,
+  group: Pick<ConsumerGroup, 'countedBefore'> & Parameters<typeof Cursors.of>[0],
+  cursors = Cursors.of(group),
 ): number {
-  return Math.max(countedBefore, Math.min(...cursors.map(([, next]) => next)));
+  return Math.max(group.countedBefore ?? 0, cursors.first);
+}
+
+/** The settings that assign jobs to queues. */
+export type QueueSettings = Pick<GroupSettings, 'priorities' | 'fairness'>;
+
+export function hasQueues({ priorities, fairness }: QueueSettings): boolean {
+  return priorities !== undefined || fairness !== undefined;
+}
+
+/** Leaves out the limits, which move no job to another queue. */
+export function queueRulesOf({ priorities, fairness }: QueueSettings): QueueSettings {
+  return { ...(priorities && { priorities }), ...(fairness && { fairness: { by: fairness.by } }) };
 }
 
 const MINUTE_MS = 60_000;

@@ -1,17 +1,20 @@
 import { withTimeout } from '../../../async/index.js';
-import type { CounterSet } from '../../../base/index.js';
+import { type CounterSet, LIMITS } from '../../../base/index.js';
 import type { Clock } from '../../../raft-group/index.js';
 import {
   type ConsumerGroup,
+  type GroupSettings,
+  hasQueues,
   lagOf,
   mergeRanges,
   missedSpansOf,
-  type StoredFilter,
   without,
 } from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
 import { missedFilter, openFilter } from '../base/group-filters.js';
+import { haveSameQueues, QueueClassifier } from '../base/job-queues.js';
 import { parkedNamespaces } from '../base/parked.js';
+import { QueueCounts } from '../base/queue-counts.js';
 import { type Count, type CountedLog, EventSet, EventTally, rangeOf, sumOf } from '../base/tally.js';
 
 export interface BacklogStats {
@@ -57,27 +60,30 @@ type Part = (typeof PARTS)[number];
 
 /** Counts a consumer group's events on demand, so an unmonitored consumer group costs nothing. */
 export class Backlog {
-  readonly filter: StoredFilter;
-  readonly ledger: ConsumerGroup['ledger'];
   private readonly group: ConsumerGroup;
   private readonly log: CountedLog;
   private readonly clock: Clock;
   private readonly tallies: Readonly<Record<Part, EventTally>>;
 
   constructor(log: CountedLog, clock: Clock, group: ConsumerGroup) {
-    const { name, settings, ledger } = group;
-    this.ledger = ledger;
+    const { name, settings } = group;
     this.group = group;
     this.log = log;
     this.clock = clock;
-    this.filter = settings.filter;
+    const classifier = hasQueues(settings) ? new QueueClassifier(settings) : undefined;
     const copies = { namespaces: parkedNamespaces(name) };
     this.tallies = {
-      unsettled: new EventTally(log, openFilter(group)),
+      unsettled: new EventTally(log, openFilter(group), classifier?.queueOf.bind(classifier)),
       missed: new EventTally(log, missedFilter(group)),
-      replays: new EventTally(log, copies),
+      replays: new EventTally(log, copies, classifier?.queueOfParked.bind(classifier)),
       parked: new EventTally(log, copies),
     };
+  }
+
+  /** Whether the consumer group still selects and classifies the same events. */
+  isValidFor({ settings, ledger }: ConsumerGroup): boolean {
+    const counted = this.group.settings;
+    return settings.filter === counted.filter && ledger === this.group.ledger && haveSameQueues(settings, counted);
   }
 
   /** Returns the backlog to use after an erasure. It recounts only the ranges that had erased events. */
@@ -123,7 +129,7 @@ export class Backlog {
     const stats = (counts: Partial<Record<Part, Count>>): CountedStats => {
       const countOf = (part: Part): Count => counts[part] ?? this.tallies[part].known(sets[part]);
       const [unsettled, replays, parked] = [countOf('unsettled'), countOf('replays'), countOf('parked')];
-      const { count, oldestMs } = sumOf([unsettled, replays]);
+      const { count, oldestMs, queues = [] } = sumOf([unsettled, replays]);
       const through = Math.min(unsettled.through, replays.through);
       const replaying = replays.through >= end ? replays.count : group.replaying;
       const missed = countOf('missed').count;
@@ -135,10 +141,23 @@ export class Backlog {
         backlogComplete: through >= end,
         backlogCountedThrough: through,
         ...(missed > 0 && { missed }),
+        ...(hasQueues(group.settings) && queueStatsOf(QueueCounts.sum(queues), group.settings)),
       };
     };
     return { sets, stats };
   }
+}
+
+/** Only a runner knows which jobs are in flight, or wait for a limit. */
+function queueStatsOf(counts: QueueCounts, { priorities, fairness }: GroupSettings): Partial<CountedStats> {
+  const byPriority = priorities && Array.from({ length: priorities.length + 1 }, (_, at) => counts.byPriority[at] ?? 0);
+  const largest = fairness && counts.ranked().slice(0, LIMITS.listedTenants);
+  const tenantCount = counts.byTenant.size;
+  return {
+    ...(byPriority && { backlogByPriority: byPriority }),
+    ...(largest && { tenants: largest.map(([tenant, backlog]) => ({ tenant, backlog, inFlight: 0 })), tenantCount }),
+    ...(tenantCount > LIMITS.groupTenants && { hasTooManyTenants: true }),
+  };
 }
 
 /** The counters from `first` to `end` at which a copy is still parked. */

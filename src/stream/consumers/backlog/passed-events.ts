@@ -91,6 +91,11 @@ export class PassedEvents {
     return removed === undefined ? missed : { keep: removed, ...missed };
   }
 
+  /** Moves all progress to the ledger. */
+  planRewind(group: ConsumerGroup): LedgerChange {
+    return { keep: patternsOf(group.settings.filter), rewindTo: this.passedBy(group)[1] };
+  }
+
   planReplay(group: ConsumerGroup): LedgerChange {
     const first = Math.min(...missedSpansOf(group.ledger).map(({ ranges }) => ranges[0]?.[0] ?? 1));
     const rewindTo = Math.max(first, this.passedBy(group)[0]) - 1;

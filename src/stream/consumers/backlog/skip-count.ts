@@ -3,8 +3,11 @@ import { DEFAULT_GLOB, isQuery } from '../../../event/index.js';
 import {
   type Ancestry,
   type ConsumerGroup,
+  Cursors,
   firstUncountedOf,
+  hasQueues,
   isIn,
+  isQueueName,
   type StoredFilter,
 } from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
@@ -13,12 +16,22 @@ import { type CountedLog, EventSet, scanToCount } from '../base/tally.js';
 
 /** The unsettled events that retention is about to remove, read in advance so that the filter can be applied. */
 interface Preview {
-  /** The events' counters by deferred ordering key. Other events are under the empty string. */
-  readonly counters: Map<string, number[]>;
+  readonly events: Map<string, Previewed>;
   readonly first: number;
-  /** The cursors of the keys that were deferred at the time. */
-  readonly cursors: ReadonlyMap<string, number>;
+  /** The cursors at the time. */
+  readonly cursors: Cursors;
+  /** The number of the events that those cursors covered. */
+  deferredCount: number;
   through: number;
+}
+
+/** The events of a preview that have the same cursors. */
+interface Previewed {
+  /** Set if their ordering key was deferred. */
+  readonly key: string | undefined;
+  /** Set if the consumer group has queues. A queue's cursor can come to cover any of them. */
+  readonly queue: string | undefined;
+  readonly counters: number[];
 }
 
 /** Without a filter, a preview only excludes system events, which is not worth rereading a busy stream for. */
@@ -49,16 +62,27 @@ export class SkipCount {
     const set = EventSet.unsettled(group, firstCounter, firstKept - 1);
     const [range] = set.extent;
     if (range === undefined || !hasTime()) return;
+    const { cursors } = set.deferred;
     const isLong = this.log.group.state.machine.ancestry.count(range[0] + 1, set.end) > UNFILTERED_PREVIEW_EVENTS;
-    if (isLong && set.cursors.size === 0 && isUnfiltered(group.settings.filter)) return;
-    const preview: Preview = { counters: new Map(), first: firstCounter, cursors: set.cursors, through: range[0] - 1 };
+    if (isLong && cursors.isEmpty && isUnfiltered(group.settings.filter)) return;
+    const preview: Preview = {
+      events: new Map(),
+      first: firstCounter,
+      cursors,
+      deferredCount: 0,
+      through: range[0] - 1,
+    };
     this.preview = preview;
     try {
       await scanToCount(this.log, openFilter(group), [range[0], set.end], ({ events, through }) => {
         for (const event of events.filter((each) => set.has(each))) {
-          const { id } = event;
-          const key = set.deferredKeyOf(event) ?? '';
-          if (preview.counters.get(key)?.push(id.counter) === undefined) preview.counters.set(key, [id.counter]);
+          const key = set.deferred.keyOf(event);
+          const queue = hasQueues(group.settings) ? set.deferred.queueNameOf(event) : undefined;
+          const name = `${queue ?? ''} ${key ?? ''}`;
+          const previewed = preview.events.get(name) ?? { key, queue, counters: [] };
+          preview.events.set(name, previewed);
+          previewed.counters.push(event.id.counter);
+          if (set.deferred.has(event)) preview.deferredCount++;
         }
         preview.through = through;
         return hasTime();
@@ -84,7 +108,7 @@ export class SkipCount {
    * Returns the number of events skipped since the last call. Excludes events that the runner has already read
    * according to its cursors.
    */
-  take(feedThrough: number, nextOf: (namespace: string) => number | undefined): number {
+  take(feedThrough: number, nextOf: (name: string) => number | undefined): number {
     const { firstCounter } = firstOf(this.log.group);
     const { groups, ancestry } = this.log.group.state.machine;
     const group = groups.get(this.name);
@@ -94,12 +118,13 @@ export class SkipCount {
     const { cancelled = [] } = group;
     const unread = (first: number, last: number): number =>
       countUnsettled(group, ancestry, Math.max(first, feedThrough + 1), last);
-    const { counters = [], first = firstCounter, through = firstCounter } = this.preview ?? {};
+    const { events, first = firstCounter, through = firstCounter } = this.preview ?? {};
     count += unread(this.next, first - 1) + unread(through + 1, firstCounter - 1);
     count += this.unseenDeferred(group, firstCounter - 1);
-    for (const [namespace, each] of counters) {
-      const next = namespace === '' ? feedThrough + 1 : (nextOf(namespace) ?? firstCounter);
-      count += each.filter((counter) => counter >= next && counter < firstCounter && !isIn(cancelled, counter)).length;
+    const cursorOf = (name?: string): number => (name === undefined ? undefined : nextOf(name)) ?? firstCounter;
+    for (const { key, queue, counters } of events?.values() ?? []) {
+      const next = Math.min(cursorOf(key), cursorOf(queue), key === undefined ? feedThrough + 1 : firstCounter);
+      count += counters.filter((each) => each >= next && each < firstCounter && !isIn(cancelled, each)).length;
     }
     if (first < firstCounter) this.preview = undefined;
     this.next = firstCounter;
@@ -118,7 +143,8 @@ export class SkipCount {
     const start = Math.max(this.next, firstUncountedOf(group));
     const before = passed(start, preview === undefined ? end : preview.first - 1);
     if (preview === undefined) return before;
-    const deferredSince = group.deferred?.filter(([key]) => !preview.cursors.has(key));
+    const isNewKey = (name: string): boolean => !isQueueName(name) && preview.cursors.get(name) === undefined;
+    const deferredSince = Cursors.from(group.deferred?.filter(([name]) => isNewKey(name)));
     const unseen = Math.min(end + 1, Math.max(preview.first, firstUncountedOf(group, deferredSince)));
     const after = passed(Math.max(start, preview.through + 1), unseen - 1);
     return before + Math.ceil(after * deferredShare(preview, ancestry)) + passed(unseen, end);
@@ -131,9 +157,8 @@ function countUnsettled(group: ConsumerGroup, ancestry: Ancestry, first: number,
 }
 
 /** The fraction of a preview's events that had deferred keys, or 1 if it found none to extrapolate from. */
-function deferredShare({ counters, cursors, through }: Preview, ancestry: Ancestry): number {
-  const deferred = [...counters].reduce((sum, [namespace, each]) => sum + (namespace === '' ? 0 : each.length), 0);
-  return deferred === 0 ? 1 : deferred / ancestry.count(Math.min(...cursors.values()), through);
+function deferredShare({ deferredCount, cursors, first, through }: Preview, ancestry: Ancestry): number {
+  return deferredCount === 0 ? 1 : deferredCount / ancestry.count(Math.max(first, cursors.first), through);
 }
 
 function isUnfiltered(filter: StoredFilter): boolean {

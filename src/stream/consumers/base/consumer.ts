@@ -149,7 +149,7 @@ export interface ConsumerHandle {
    * ExpiredDeliveries}. A settlement with a batch is atomic and rejects with a plain DELIVERY_EXPIRED.
    */
   settle(settlement: Settlement): Promise<Proposed | undefined>;
-  /** Returns a promise if deliveries may be waiting only until their slots of a rate limit are committed. */
+  /** Returns a promise if deliveries may be waiting only for reserved slots, or for the recall of a queue. */
   reserving?(): Promise<void> | undefined;
   /** The id of the event of a held delivery. Undefined if its lease has ended, or the event has been erased since. */
   eventIdOf(delivery: number): Event['id'] | undefined;

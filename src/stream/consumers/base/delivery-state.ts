@@ -23,12 +23,12 @@ export const TRANSITIONS: Readonly<Record<DeliveryState, { readonly [Next in Del
   waiting: {
     queued: 'Nothing blocks its lane',
     backoff: 'It is first in its lane, and a delay from before it was read has not ended',
-    closed: 'It was removed or cancelled, its key was deferred, or it duplicates a settled carried event',
+    closed: 'It was removed or cancelled, its key or queue was deferred, or it duplicates a settled carried event',
   },
   queued: {
     leased: 'It is sent to a consumer',
     parking: 'An operator parks it',
-    closed: 'It was removed or cancelled, or the filter or order changes',
+    closed: 'It was removed or cancelled, its queue was deferred, or the filter or order changes',
   },
   leased: {
     settling: 'The consumer acknowledges it',

@@ -1,4 +1,4 @@
-import { compileStoredFilter, type FilterTerms } from '../../../codecs/index.js';
+import { compileStoredFilter, type Filter, type FilterTerms } from '../../../codecs/index.js';
 import {
   ANY_NAMESPACE,
   canonicalTags,
@@ -14,6 +14,7 @@ import {
 import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
 import { type GroupFilter, type QueuedEvent, withDueCopies } from '../../lookup/due-copies.js';
 import { viewed } from '../../lookup/selected.js';
+import { type JobQueue, namespacesOfPriority, SHARED_TENANT } from './job-queues.js';
 import { withOutcome } from './ledger-filter.js';
 
 export function groupFilter(terms: FilterTerms): GroupFilter {
@@ -54,14 +55,7 @@ export function missedFilter({ settings, ledger }: ConsumerGroup): GroupFilter {
 
 /** Narrows a consumer group's filter to the events of one ordering key. */
 export function keyFilter({ settings, ledger, start }: ConsumerGroup, ordering: Ordering, key: string): GroupFilter {
-  const filter = compileStoredFilter(settings.filter);
-  const tag = tagOfKey(key);
-  const { items = [{ namespaces: ANY_NAMESPACE, types: [], tags: [] }] } = filter;
-  const candidates = withDueCopies(
-    tag === undefined
-      ? { ...filter, namespaces: narrowed(filter.namespaces, namespacesOfKey(key, ordering)) }
-      : { ...filter, items: items.map((item) => ({ ...item, tags: canonicalTags([...item.tags, tag]) })) },
-  );
+  const candidates = withDueCopies(narrowedToKey(compileStoredFilter(settings.filter), key, ordering.hasRules));
   const view = (stored: Event): QueuedEvent | undefined => {
     const event = viewed(stored, candidates);
     return event !== undefined && ordering.keyOf(event) === key ? event : undefined;
@@ -69,7 +63,32 @@ export function keyFilter({ settings, ledger, start }: ConsumerGroup, ordering: 
   return withOutcome(withoutRepeats({ ...candidates, view }, start), ledger, 'open');
 }
 
-function namespacesOfKey(key: string, { hasRules }: Ordering): NamespaceFilter {
-  if (!hasRules) return exactNamespace(key);
+/**
+ * Narrows {@link openFilter} to the events that can be in a queue, for a search in the index. Returns undefined if
+ * they have nothing in common.
+ */
+export function queueFilter({ settings, ledger, start }: ConsumerGroup, queue: JobQueue): GroupFilter | undefined {
+  const all = compileStoredFilter(settings.filter);
+  let filter = all;
+  const priority = settings.priorities?.[queue.priority];
+  if (priority !== undefined) {
+    const [namespaces, { items }] = [namespacesOfPriority(priority), compileStoredFilter(priority)];
+    if (namespaces !== undefined) filter = { ...filter, namespaces: narrowed(filter.namespaces, namespaces) };
+    else if (items !== undefined && all.items === undefined)
+      filter = { ...filter, items: items.map((item) => ({ ...item, namespaces: ANY_NAMESPACE })) };
+  }
+  if (queue.tenant !== SHARED_TENANT) filter = narrowedToKey(filter, queue.tenant, true);
+  return filter === all ? undefined : withOutcome(withoutRepeats(withDueCopies(filter), start), ledger, 'open');
+}
+
+function narrowedToKey(filter: Filter, key: string, isSubtree: boolean): Filter {
+  const tag = tagOfKey(key);
+  if (tag === undefined) return { ...filter, namespaces: narrowed(filter.namespaces, namespacesOfKey(key, isSubtree)) };
+  const { items = [{ namespaces: ANY_NAMESPACE, types: [], tags: [] }] } = filter;
+  return { ...filter, items: items.map((item) => ({ ...item, tags: canonicalTags([...item.tags, tag]) })) };
+}
+
+function namespacesOfKey(key: string, isSubtree: boolean): NamespaceFilter {
+  if (!isSubtree) return exactNamespace(key);
   return { prefixes: [key + NAME_END, `${key}/`], matches: (name) => name === key || name.startsWith(`${key}/`) };
 }

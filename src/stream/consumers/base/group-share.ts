@@ -41,6 +41,21 @@ export class GroupShare {
     return false;
   }
 
+  /** The number of bytes until {@link allows} returns false, which is negative beyond that. */
+  room(demand: Demand): number {
+    const [own, shared] = ALLOWANCES[demand];
+    const { held, memory } = this;
+    return Math.max(
+      Math.min(own * LIMITS.groupBytes - held, shared * LIMITS.groupsBytes - memory.bytes),
+      Math.min(LIMITS.groupReserveBytes - held, 2 * LIMITS.groupsBytes - memory.bytes),
+    );
+  }
+
+  /** What is left of the node's budget for unloaded events. */
+  get unloadedRoom(): number {
+    return LIMITS.unloadedJobsBytes - this.memory.unloadedBytes;
+  }
+
   /** The maximum number of event bytes to buffer from one log read. */
   quota(demand: Demand): number {
     const hasRoom = demand !== 'reserve' && this.memory.bytes < LIMITS.groupsBytes;

@@ -4,12 +4,13 @@ import {
   type Event,
   isDueNamespace,
   matchesItems,
+  type NamespaceFilter,
   Ordering,
   originalOf,
   parkedEventOf,
   selectsNamespaces,
 } from '../../../event/index.js';
-import type { GroupSettings, StoredFilter } from '../../../state-machines/stream/index.js';
+import { type QueueSettings, queueRulesOf, type StoredFilter } from '../../../state-machines/stream/index.js';
 import type { QueuedEvent } from '../../lookup/due-copies.js';
 
 /** The tenant of the jobs that `fairness.by` does not match, and of all jobs if there is no such setting. */
@@ -23,17 +24,16 @@ export interface JobQueue {
   readonly tenant: string;
 }
 
-export type QueueSettings = Pick<GroupSettings, 'priorities' | 'fairness'>;
+export function haveSameQueues(one: QueueSettings, other: QueueSettings): boolean {
+  return one === other || JSON.stringify(queueRulesOf(one)) === JSON.stringify(queueRulesOf(other));
+}
 
 /** Assigns jobs to queues. */
 export class QueueClassifier {
-  /** Whether a job's queue depends on more than its namespace, type and tags, so that it needs the job's content. */
-  readonly readsContent: boolean;
   private readonly tests: readonly ((job: QueuedEvent) => boolean)[];
   private readonly tenants: Ordering | undefined;
 
   constructor({ priorities = [], fairness }: QueueSettings) {
-    this.readsContent = priorities.some(({ where }) => where.length > 0);
     this.tests = priorities.map(testOf);
     this.tenants = fairness && new Ordering([fairness.by]);
   }
@@ -57,6 +57,20 @@ export class QueueClassifier {
   }
 }
 
+/** Whether a priority ignores namespaces. Its default glob would leave out system namespaces that the group selects. */
+function isAnywhere(priority: StoredFilter): boolean {
+  return priority.exclude.length === 0 && ![priority, ...(priority.anyOf ?? [])].some(selectsNamespaces);
+}
+
+/** Matches at least the namespaces of a priority's jobs. Returns undefined if they can have any. */
+export function namespacesOfPriority(priority: StoredFilter): NamespaceFilter | undefined {
+  if (isAnywhere(priority)) return undefined;
+  const { namespaces } = compileStoredFilter(priority);
+  if (!skipsDots(priority)) return namespaces;
+  const dotted = overlookedBy(priority).namespaces;
+  return { ...dotted, matches: (name) => namespaces.matches(name) || dotted.matches(name) };
+}
+
 /** Wildcards also match leading dots here, so that a dot in an id neither delays a job nor splits an ordering key. */
 function testOf(filter: StoredFilter): (job: QueuedEvent) => boolean {
   const matches = exactTestOf(filter);
@@ -69,9 +83,7 @@ function testOf(filter: StoredFilter): (job: QueuedEvent) => boolean {
 
 function exactTestOf(filter: StoredFilter): (job: QueuedEvent) => boolean {
   const { namespaces, items, condition } = compileStoredFilter(filter);
-  // The default glob would leave out the system namespaces that the consumer group selects.
-  const isAnywhere = filter.exclude.length === 0 && ![filter, ...(filter.anyOf ?? [])].some(selectsNamespaces);
-  const isInside = isAnywhere ? () => true : ({ namespace }: Event) => namespaces.matches(namespace);
+  const isInside = isAnywhere(filter) ? () => true : ({ namespace }: Event) => namespaces.matches(namespace);
   if (condition === undefined) return isInside;
   if (filter.where.length === 0 && items !== undefined) return (job) => matchesItems(items, job) && isInside(job);
   return (job) => isInside(job) && finish(condition(job.original ? { ...job, ...job.original } : job));

@@ -1,13 +1,13 @@
-import { sha256Hex } from '../../../codecs/index.js';
-import { compileNamespaces, type Event, Ordering } from '../../../event/index.js';
+import { compileNamespaces, type Event } from '../../../event/index.js';
 import {
+  Cursors,
   endOfEntries,
   type FilterLedger,
-  hashedName,
   isIn,
   type LedgerSpan,
 } from '../../../state-machines/stream/index.js';
 import type { GroupFilter } from '../../lookup/due-copies.js';
+import { DeferredEvents } from './deferred-events.js';
 
 type Outcome = LedgerSpan['outcome'] | 'open';
 type Covers = (event: Event) => boolean;
@@ -45,14 +45,12 @@ function coverageOf(span: LedgerSpan): Covers {
   const known = compiledSpans.get(span);
   if (known !== undefined) return known;
   const [included, excluded] = [span.patterns, span.except].map((patterns) => patterns && compileNamespaces(patterns));
-  const cursors = new Map(span.cursors);
-  const ordering = new Ordering(span.orderBy);
+  const deferred = new DeferredEvents(Cursors.from(span.cursors), span);
   const covers: Covers = (event) => {
     const { id, namespace } = event;
     if (!isIn(span.ranges, id.counter) || included?.matches(namespace) === false || excluded?.matches(namespace))
       return false;
-    const next = cursors.size === 0 ? undefined : cursors.get(hashedName(ordering.keyOf(event), sha256Hex));
-    return next === undefined || id.counter < next;
+    return !deferred.has(event);
   };
   compiledSpans.set(span, covers);
   return covers;

@@ -13,7 +13,7 @@ const EVENT_OBJECT_BYTES = 512;
 const PAIR_BYTES = 80;
 const TAG_BYTES = 24;
 /** An unloaded event with its lane, history, timer and replicated attempts, excluding strings. */
-const UNLOADED_BYTES = 1024;
+export const UNLOADED_BYTES = 1024;
 const NO_CONTENT = new ArrayBuffer(0);
 const NO_BYTES = new Uint8Array(0);
 
@@ -51,6 +51,12 @@ export interface Lane {
   holds: number;
 }
 
+/** The queue of an event, if its consumer group has priorities or fairness. */
+export interface EventQueue {
+  /** Called after each change of the event's state. */
+  moved(open: OpenEvent, from: DeliveryState): void;
+}
+
 /**
  * An unsettled event that matches a consumer group's filter. Thousands are alive at a time, and the garbage collector
  * copies every surviving object, so all state is either inlined in this object or shared with other events.
@@ -79,6 +85,9 @@ export class OpenEvent {
   /** Undefined until a delivery ends without an acknowledgement. */
   history: DeliveryHistory | undefined = undefined;
   lane: Lane | undefined = undefined;
+  queue: EventQueue | undefined = undefined;
+  /** Whether the event counts as read ahead for its queue. That ends with its first delivery or delay. */
+  isAhead = false;
   /** The next event in the lane. */
   behind: OpenEvent | undefined = undefined;
   /** The lease and the delivery number apply while the event is `leased` or `settling`. */
@@ -120,7 +129,9 @@ export class OpenEvent {
     if (TRANSITIONS[this.currentState][state] === undefined)
       throw new AssertionFailure(`the delivery of event ${this.counter} cannot go from ${this.state} to ${state}`);
     if (state !== 'closed' && this.isUnloaded) throw new AssertionFailure(`event ${this.counter} has no content`);
+    const from = this.currentState;
     this.currentState = state;
+    this.queue?.moved(this, from);
     if (state === 'closed' && this.listedIn !== undefined) this.unlist(this.listedIn);
   }
 

@@ -8,6 +8,7 @@ import {
   encodeProgress,
   type FailedEvent,
   firstEntryOf,
+  type GroupProgress,
   hashedCursors,
   mergeRanges,
   type NamespaceCursor,
@@ -16,6 +17,7 @@ import {
   type RangeTree,
   type RateUsage,
   type Responded,
+  type TenantUsage,
   withoutRange,
   withRange,
 } from '../../../state-machines/stream/index.js';
@@ -50,17 +52,22 @@ interface Changes {
   readonly report?: AttemptReport | undefined;
   /** Only one change with this field may be uncommitted at a time. */
   readonly rateUsage?: RateUsage;
+  /** Likewise for each tenant. */
+  readonly tenantUsage?: TenantUsage;
 }
 
 export const NO_CHANGES: Changes = { settled: [], failed: [], acknowledged: 0, parked: 0 };
 
 /** Progress that a consumer group makes without a settlement from a consumer. */
-interface Pass {
+export interface Pass {
   /** Events that leave memory because they are deferred or skipped. */
   readonly events?: readonly OpenEvent[];
   /** Counter ranges that contain no event for the feed to deliver. */
   readonly gaps?: readonly CounterRange[];
   readonly cursors?: readonly NamespaceCursor[];
+  /** See `GroupProgress.recalled`. No other progress may refer to them until this is committed. */
+  readonly recalled?: readonly CounterRange[];
+  readonly deferredFailed?: readonly CounterRange[];
   /** Ranges of parked copies that will not be replayed. */
   readonly replayed?: readonly CounterRange[];
   /** The counters of the replayed copies that `skipped` includes. */
@@ -77,6 +84,8 @@ type Passed = Required<Omit<Pass, 'events'>>;
 const NOTHING_PASSED: Passed = {
   gaps: [],
   cursors: [],
+  recalled: [],
+  deferredFailed: [],
   replayed: [],
   expired: [],
   discarded: [],
@@ -184,22 +193,25 @@ export class ProgressCommitter {
   }
 
   /** Adds progress to the next entry. */
-  pass({
-    events = [],
-    gaps = [],
-    cursors = [],
-    replayed = [],
-    expired = [],
-    discarded = [],
-    skipped = 0,
-    countedBefore = 0,
-  }: Pass): void {
+  pass({ events = [], ...changes }: Pass): void {
+    const passed = { ...NOTHING_PASSED, ...changes };
+    const { gaps, cursors, replayed, deferredFailed, skipped, countedBefore } = passed;
     const ranges = rangesOf(events);
     this.closed(ranges, events.length);
-    if (ranges.length + gaps.length + cursors.length + replayed.length + skipped + countedBefore === 0) return;
+    if (
+      ranges.length +
+        gaps.length +
+        cursors.length +
+        replayed.length +
+        deferredFailed.length +
+        skipped +
+        countedBefore ===
+      0
+    )
+      return;
     this.totalSkipped += skipped;
     if (skipped > 0) this.onSkipped?.();
-    this.passes.push({ gaps: [...gaps, ...ranges], cursors, replayed, expired, discarded, skipped, countedBefore });
+    this.passes.push({ ...passed, gaps: [...gaps, ...ranges] });
     if (this.passes.length >= PASSES_MAX && !this.isWriting) this.flush().catch(ignoreFailure);
   }
 
@@ -342,6 +354,7 @@ export class ProgressCommitter {
     const detached: CounterRange[] = [];
     const failed: FailedEvent[] = [];
     const reports: AttemptReport[] = [];
+    const tenantUsage: TenantUsage[] = [];
     let rateUsage: RateUsage | undefined;
     let acknowledged = 0;
     let parked = 0;
@@ -351,6 +364,7 @@ export class ProgressCommitter {
       failed.push(...change.failed);
       if (report !== undefined) reports.push(quotesErased(change) ? purgedReport(report, true) : report);
       rateUsage ??= change.rateUsage;
+      if (change.tenantUsage !== undefined) tenantUsage.push(change.tenantUsage);
       acknowledged += change.acknowledged;
       parked += change.parked;
       if (change.isPostponed === true) postponed++;
@@ -363,7 +377,7 @@ export class ProgressCommitter {
       // event.
       if (retried?.reloadedFor !== undefined) deferred.push([retried.reloadedFor, retried.counter]);
     }
-    deferred.push(...passed.cursors);
+    for (const cursor of passed.cursors) deferred.push(cursor);
     const payload = encodeProgress({
       group: name,
       generation,
@@ -373,8 +387,7 @@ export class ProgressCommitter {
         ([, last]) => last > position,
       ),
       ...(replayed.length > 0 && { replayed }),
-      ...(passed.expired.length > 0 && { expired: passed.expired }),
-      ...(passed.discarded.length > 0 && { discarded: passed.discarded }),
+      ...(passed !== NOTHING_PASSED && listsOf(passed)),
       failed,
       acknowledged,
       parked,
@@ -382,6 +395,7 @@ export class ProgressCommitter {
       ...(passed.skipped > 0 && this.skippedMs !== undefined && { skippedMs: this.skippedMs }),
       ...(passed.countedBefore > 0 && { countedBefore: passed.countedBefore }),
       ...(rateUsage && { rateUsage }),
+      ...(tenantUsage.length > 0 && { tenantUsage }),
       ...(deferred.length > 0 && { deferred: this.hidesNames ? hashedCursors(deferred, sha256Hex) : deferred }),
       ...(detached.length > 0 && { detached: mergeRanges(detached) }),
       ...(postponed > 0 && { postponed }),
@@ -390,6 +404,15 @@ export class ProgressCommitter {
     });
     return { term: this.term, group: name, generation, payload };
   }
+}
+
+function listsOf({ expired, discarded, recalled, deferredFailed }: Passed): Partial<GroupProgress> {
+  return {
+    ...(expired.length > 0 && { expired }),
+    ...(discarded.length > 0 && { discarded }),
+    ...(recalled.length > 0 && { recalled }),
+    ...(deferredFailed.length > 0 && { deferredFailed }),
+  };
 }
 
 function quotesErased({ settled, retried }: Changes): boolean {
@@ -401,6 +424,8 @@ function merged(passes: readonly Passed[]): Passed {
   return {
     gaps: mergeRanges(passes.flatMap(({ gaps }) => gaps)),
     cursors: passes.flatMap(({ cursors }) => cursors),
+    recalled: passes.flatMap(({ recalled }) => recalled),
+    deferredFailed: passes.flatMap(({ deferredFailed }) => deferredFailed),
     replayed: passes.flatMap(({ replayed }) => replayed),
     expired: passes.flatMap(({ expired }) => expired),
     discarded: mergeRanges(passes.flatMap(({ discarded }) => discarded)),
@@ -426,7 +451,7 @@ function settlementOf(changes: readonly Changes[]): { ranges: CounterRange[]; co
  * Returns the counter ranges that these events settle, ascending and disjoint. Replayed, reloaded and detached
  * events settle no range.
  */
-function rangesOf(events: readonly OpenEvent[]): CounterRange[] {
+export function rangesOf(events: readonly OpenEvent[]): CounterRange[] {
   const ranges: [number, number][] = [];
   for (const { first, counter, copies, reloadedFor, isDetached } of events) {
     if (copies !== undefined || reloadedFor !== undefined || isDetached) continue;

@@ -8,8 +8,8 @@ import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
 import { type EventLookup, holds, type LastBatch } from '../../lookup/event-lookup.js';
 import type { ScannedLog } from '../../lookup/log-scan.js';
 import { viewed } from '../../lookup/selected.js';
+import { DeferredEvents } from './deferred-events.js';
 import { outcomesIn } from './ledger-filter.js';
-import { EventSet } from './tally.js';
 
 /** A job has up to four places: its event, its due copy, a parked copy and a marker. */
 const OPEN_BATCHES = 4;
@@ -61,5 +61,5 @@ export function isUnsettled(state: ConsumerGroup, event: QueuedEvent): boolean {
   const at = event.id.counter;
   if (isIn(state.cancelled ?? [], at) || outcomesIn(state.ledger)(event) !== 'open') return false;
   if (at > state.position && !isIn(state.settled, at)) return true;
-  return state.deferred !== undefined && EventSet.unsettled(state, at, at).has(event);
+  return DeferredEvents.of(state).has(event);
 }

@@ -1,78 +1,64 @@
 import type { Semaphore } from '../../../async/index.js';
 import { type CounterSet, FlotillaError, firstWhere } from '../../../base/index.js';
-import { sha256Hex } from '../../../codecs/index.js';
-import { type Event, Ordering } from '../../../event/index.js';
+import type { Event } from '../../../event/index.js';
 import {
   type ConsumerGroup,
   type CounterRange,
-  hashedName,
-  isHashed,
   isIn,
   mergeRanges,
   without,
 } from '../../../state-machines/stream/index.js';
 import type { GroupFilter } from '../../lookup/due-copies.js';
 import { type ScannedLog, type ScanStep, scanLog } from '../../lookup/log-scan.js';
+import { DeferredEvents } from './deferred-events.js';
+import type { JobQueue } from './job-queues.js';
+import { QueueCounts } from './queue-counts.js';
 
-/**
- * A set of events. It contains the events in some counter ranges and, for each ordering key with a cursor, that key's
- * events from the cursor up to `end`.
- */
+/** A set of events. It contains the events in some counter ranges, and the deferred events from `first` to `end`. */
 export class EventSet {
   readonly ranges: readonly CounterRange[];
-  readonly cursors: ReadonlyMap<string, number>;
-  readonly ordering: Ordering;
+  readonly deferred: DeferredEvents;
   readonly end: number;
   /** Counters that are not in the set, whatever the ranges and cursors say. */
   readonly except: readonly CounterRange[];
   /** The counter ranges that may contain events of the set. */
   readonly extent: readonly CounterRange[];
-  private readonly usesHashes: boolean;
+  private readonly first: number;
 
   constructor(
     ranges: readonly CounterRange[],
     end: number,
     except: readonly CounterRange[] = [],
-    cursors: ReadonlyMap<string, number> = new Map(),
-    ordering = new Ordering(),
+    deferred = DeferredEvents.NONE,
+    first = 0,
   ) {
-    this.ordering = ordering;
     this.ranges = without(ranges, except);
     this.except = except;
-    this.cursors = cursors;
-    this.usesHashes = [...cursors.keys()].some(isHashed);
+    this.deferred = deferred;
+    this.first = first;
     this.end = end;
-    this.extent = mergeRanges([...this.ranges, ...rangeOf(Math.min(...cursors.values()), end)]);
+    this.extent = mergeRanges([...this.ranges, ...rangeOf(Math.max(first, deferred.cursors.first), end)]);
   }
 
   /** The events from `first` to `end` that a consumer group has neither settled nor cancelled. */
-  static unsettled(
-    { position, settled, settings, deferred = [], cancelled }: ConsumerGroup,
-    first: number,
-    end: number,
-  ): EventSet {
-    const cursors = new Map(deferred.map(([key, next]) => [key, Math.max(first, next)]));
-    const ordering = new Ordering(cursors.size === 0 ? [] : settings.orderBy);
-    const ranges = without(rangeOf(Math.max(first, position + 1), end), settled);
-    return new EventSet(ranges, end, cancelled, cursors, ordering);
+  static unsettled(group: ConsumerGroup, first: number, end: number): EventSet {
+    const ranges = without(rangeOf(Math.max(first, group.position + 1), end), group.settled);
+    return new EventSet(ranges, end, group.cancelled, DeferredEvents.of(group), first);
   }
 
   has(event: Event): boolean {
     const { counter } = event.id;
-    return isIn(this.ranges, counter) || (this.deferredKeyOf(event) !== undefined && !isIn(this.except, counter));
-  }
-
-  /** Returns the event's ordering key if the event is in the set because of that key's cursor. */
-  deferredKeyOf(event: Event): string | undefined {
-    const key = this.ordering.keyOf(event);
-    const next = this.cursors.get(this.usesHashes ? hashedName(key, sha256Hex) : key);
-    return event.id.counter >= (next ?? Number.POSITIVE_INFINITY) ? key : undefined;
+    if (isIn(this.ranges, counter)) return true;
+    return counter >= this.first && this.deferred.has(event) && !isIn(this.except, counter);
   }
 
   /** The counters at which the two sets may differ. */
   difference(other: EventSet): CounterRange[] {
-    const moves = [...new Set([...this.cursors.keys(), ...other.cursors.keys()])].flatMap((key) => {
-      const both = [this, other].map(({ cursors }) => cursors.get(key) ?? this.end + 1);
+    const names = new Set([this, other].flatMap(({ deferred }) => deferred.cursors.list.map(([name]) => name)));
+    const moves = [...names].flatMap((name) => {
+      const both = [this, other].map(({ deferred, first }) =>
+        Math.max(first, deferred.cursors.get(name) ?? this.end + 1),
+      );
       return rangeOf(Math.min(...both), Math.max(...both) - 1);
     });
     const changes = (['ranges', 'except'] as const).flatMap((part) => [
@@ -131,6 +117,8 @@ export interface Count {
   readonly oldestMs: number;
   /** The count covers the events up to this counter. */
   readonly through: number;
+  /** The parts of `count` by queue, if the tally classifies its events. */
+  readonly queues?: readonly QueueCounts[];
 }
 
 interface Bucket extends Count {
@@ -138,6 +126,8 @@ interface Bucket extends Count {
 }
 
 const BUCKETS_MAX = 1024;
+/** Limits the subtotals of tenants in all buckets, at about 50 bytes each. */
+const SUBTOTALS_MAX = 131_072;
 
 /**
  * Counts the matching events of a changing set. It keeps a subtotal for each range that it has read, and rereads only
@@ -146,13 +136,15 @@ const BUCKETS_MAX = 1024;
 export class EventTally {
   private readonly log: CountedLog;
   private readonly filter: GroupFilter;
+  private readonly queueOf: ((event: Event) => JobQueue) | undefined;
   private set = new EventSet([], 0);
   /** Ascending and disjoint. */
   private buckets: Bucket[] = [];
   private running: Promise<unknown> = Promise.resolve();
   private queued: { set: EventSet; readonly result: Promise<Count> } | undefined;
 
-  constructor(log: CountedLog, filter: GroupFilter) {
+  constructor(log: CountedLog, filter: GroupFilter, queueOf?: (event: Event) => JobQueue) {
+    this.queueOf = queueOf;
     this.log = log;
     this.filter = filter;
   }
@@ -213,7 +205,8 @@ export class EventTally {
         const members = events.filter((event) => this.set.has(event));
         const oldestMs = members[0]?.timestampMs ?? Number.POSITIVE_INFINITY;
         if (through < first) return true;
-        this.add({ first, through, count: members.length, oldestMs });
+        const queues = this.queueOf && { queues: [QueueCounts.of(members.map(this.queueOf))] };
+        this.add({ first, through, count: members.length, oldestMs, ...queues });
         first = through + 1;
         return isIn(this.set.extent, first);
       });
@@ -224,7 +217,17 @@ export class EventTally {
     const { buckets } = this;
     const place = firstWhere(buckets, ({ first }) => first > bucket.first);
     buckets.splice(place, 0, bucket);
-    if (buckets.length <= BUCKETS_MAX) return;
+    while ((buckets.length > BUCKETS_MAX || this.subtotalCount > SUBTOTALS_MAX) && this.mergeSmallest());
+  }
+
+  private get subtotalCount(): number {
+    if (this.queueOf === undefined) return 0;
+    return this.buckets.reduce((sum, { queues }) => sum + (queues?.[0]?.byTenant.size ?? 0), 0);
+  }
+
+  /** Returns false if no two buckets are adjacent. */
+  private mergeSmallest(): boolean {
+    const { buckets } = this;
     let smallest: { readonly at: number; readonly first: number; readonly through: number } | undefined;
     for (const [at, { first, through }] of buckets.entries()) {
       const next = buckets[at + 1];
@@ -232,9 +235,11 @@ export class EventTally {
       if (smallest === undefined || next.through - first < smallest.through - smallest.first)
         smallest = { at, first, through: next.through };
     }
-    if (smallest === undefined) return;
+    if (smallest === undefined) return false;
     const { at, first, through } = smallest;
-    buckets.splice(at, 2, { first, through, ...sumOf(buckets.slice(at, at + 2)) });
+    const { queues, ...sum } = sumOf(buckets.slice(at, at + 2));
+    buckets.splice(at, 2, { first, through, ...sum, ...(queues && { queues: [QueueCounts.sum(queues)] }) });
+    return true;
   }
 }
 
@@ -243,7 +248,9 @@ function rangesOf(buckets: readonly Bucket[]): CounterRange[] {
 }
 
 export function sumOf(counts: readonly Count[]): Omit<Count, 'through'> {
+  const queues = counts.flatMap((each) => each.queues ?? []);
   return {
+    ...(queues.length > 0 && { queues }),
     count: counts.reduce((sum, { count }) => sum + count, 0),
     oldestMs: Math.min(...counts.map(({ oldestMs }) => oldestMs)),
   };

@@ -7,6 +7,8 @@ import { DeclinedEvents } from './declined.js';
 import { type Lanes, takeFrom } from './lanes.js';
 import type { DeliveryLeases } from './leases.js';
 import type { RateLimiter } from './rate-limiter.js';
+import type { TenantRates } from './tenant-rates.js';
+import type { Turns } from './turns.js';
 
 export interface DeliveryDispatcherOptions {
   readonly clock: Clock;
@@ -17,13 +19,15 @@ export interface DeliveryDispatcherOptions {
 
 /**
  * Assigns ready events to consumers. Isolated events (suspected of crashing a consumer) and declined events go first,
- * then other redeliveries, then new events.
+ * then other redeliveries, then new events. With priorities or fairness, `Turns` decides the order instead.
  */
 export class DeliveryDispatcher {
   readonly members = new Set<ConsumerState>();
   settings: GroupSettings;
   lanes: Lanes;
   limiter: RateLimiter | undefined = undefined;
+  turns: Turns | undefined = undefined;
+  tenantRates: TenantRates | undefined = undefined;
   /** Under a rate limit, new events and redeliveries take turns, or a few failing events could use the whole rate. */
   private prefersNew = false;
   private readonly options: DeliveryDispatcherOptions;
@@ -36,6 +40,8 @@ export class DeliveryDispatcher {
    */
   private readonly batches = new Map<ConsumerState, OpenEvent[]>();
   private left = 0;
+  /** When no chosen event was last waiting for a reservation. */
+  private chosenMs = 0;
   /** A consumer that gets no more events until it holds few enough to take an isolated event. */
   private draining: ConsumerState | undefined;
   /**
@@ -51,7 +57,7 @@ export class DeliveryDispatcher {
   }
 
   get readyCount(): number {
-    return this.returned.length + this.lanes.readyCount;
+    return this.turns?.readyCount ?? this.returned.length + this.lanes.readyCount;
   }
 
   /** Whether redeliveries are waiting for a consumer with room. */
@@ -69,6 +75,7 @@ export class DeliveryDispatcher {
    * events than a worker has credit for. If all of them fit the limits, no commit would deliver them sooner.
    */
   get wantsCommits(): boolean {
+    if (this.turns?.hasLimits === true) return true;
     if (!this.hasQueued) return false;
     const { clock, leases } = this.options;
     if (this.hasRetries || this.limiter !== undefined || clock.isBusy?.() !== true) return true;
@@ -83,14 +90,13 @@ export class DeliveryDispatcher {
   }
 
   get isEmpty(): boolean {
-    return !this.hasQueued && this.declined.isEmpty;
+    return !this.hasQueued && this.declined.isEmpty && this.turns?.hasLine !== true;
   }
 
   /** Whether a consumer could take an event, but no event is ready. */
   get isStarved(): boolean {
-    return (
-      this.readyCount === 0 && this.options.leases.size < this.settings.maxInFlight && this.leastLoaded() !== undefined
-    );
+    const hasReady = this.turns?.hasLine ?? this.readyCount > 0;
+    return !hasReady && this.options.leases.size < this.settings.maxInFlight && this.leastLoaded() !== undefined;
   }
 
   /** Queues an event for redelivery. */
@@ -98,16 +104,38 @@ export class DeliveryDispatcher {
     open.moveTo('queued');
     const { history } = open;
     if (history?.declinedBy !== undefined) this.declined.add(open, history.declinedBy);
-    else (history?.isIsolated === true ? this.isolated : this.returned).push(open);
+    else this.pushRetry(open);
+  }
+
+  private pushRetry(open: OpenEvent): void {
+    if (this.turns !== undefined) this.turns.push(open, true);
+    else (open.history?.isIsolated === true ? this.isolated : this.returned).push(open);
+  }
+
+  /** See `RateLimiter.started`. */
+  started(events: readonly OpenEvent[]): void {
+    this.limiter?.started(events);
+    this.tenantRates?.started(events);
+  }
+
+  /** See `RateLimiter.returned`. */
+  released(open: OpenEvent, isDeclined: boolean): void {
+    this.limiter?.returned(open, isDeclined);
+    this.tenantRates?.returned(open, isDeclined);
+  }
+
+  /** Gives back the reserved slots of all rate limits. */
+  pause(): void {
+    this.limiter?.reservations?.want(0);
+    this.turns?.putBack();
   }
 
   /** Lets every consumer receive the matching declined events again. Returns their number. */
   offerAgain(matches: (open: OpenEvent) => boolean): number {
     const events = this.declined.take(matches);
     for (const open of events) {
-      const history = open.requireHistory();
-      history.declinedBy = undefined;
-      (history.isIsolated ? this.isolated : this.returned).push(open);
+      open.requireHistory().declinedBy = undefined;
+      this.pushRetry(open);
     }
     return events.length;
   }
@@ -142,11 +170,15 @@ export class DeliveryDispatcher {
   takeReturned(matches: (open: OpenEvent) => boolean): OpenEvent[] {
     return [this.isolated, this.returned]
       .flatMap((queue) => takeFrom(queue, matches))
-      .concat(this.declined.take(matches));
+      .concat(
+        this.declined.take(matches),
+        this.turns?.take((open) => open.history !== undefined && matches(open)) ?? [],
+      );
   }
 
   /** Removes matching events from all ready queues. */
   takeReady(matches: (open: OpenEvent) => boolean): OpenEvent[] {
+    if (this.turns !== undefined) return this.declined.take(matches).concat(this.turns.take(matches));
     return this.takeReturned(matches).concat(this.lanes.takeReady(matches));
   }
 
@@ -180,23 +212,89 @@ export class DeliveryDispatcher {
 
   /** The number of queued events that the consumers could take now. */
   private get demand(): number {
-    let [events, credit] = [this.readyCount + this.isolated.length, 0];
+    const { freeSlots } = this;
+    let events = this.turns?.startableCount(freeSlots) ?? this.readyCount + this.isolated.length;
     for (const declined of this.declined.all())
       if (this.leastLoaded(declined.by) !== undefined) events += declined.events.length;
+    return Math.min(events, freeSlots);
+  }
+
+  private get freeSlots(): number {
+    let slots = 0;
     for (const member of this.members)
-      if (this.hasRoom(member)) credit += Math.min(member.credit, this.settings.maxInFlightPerMember - member.inFlight);
-    return Math.min(events, credit);
+      if (this.hasRoom(member)) slots += Math.min(member.credit, this.settings.maxInFlightPerMember - member.inFlight);
+    return slots;
   }
 
   private assignAndSend(prefersNew: boolean): void {
-    this.assignIsolated();
-    if (prefersNew) this.assignNew();
-    if (!this.declined.isEmpty) this.assignDeclined();
-    this.assignReturned();
-    this.assignNew();
+    if (this.turns !== undefined) this.assignTurns(this.turns);
+    else {
+      this.assignIsolated();
+      if (prefersNew) this.assignNew();
+      if (!this.declined.isEmpty) this.assignDeclined();
+      this.assignReturned();
+      this.assignNew();
+    }
     if (this.batches.size === 0) return;
     this.batches.forEach(this.send);
     this.batches.clear();
+  }
+
+  private assignTurns(turns: Turns): void {
+    this.draining = undefined;
+    if (!this.declined.isEmpty) this.offerDeclined(turns);
+    const { freeSlots } = this;
+    if (freeSlots === 0) turns.putBack();
+    const kept = turns.chosen.size === 0 ? [] : [...turns.chosen].reverse();
+    let slots = this.awaitsReservations(turns, kept) ? 0 : Math.min(this.left, freeSlots);
+    let member: ConsumerState | undefined;
+    // Finding the least loaded consumer takes a step for each one, so each gets its share at once.
+    const share = Math.ceil(Math.min(slots, turns.readyCount) / this.members.size);
+    for (let taken = 0; slots > 0; taken++) {
+      if (member === undefined || taken % share === 0 || !this.hasRoom(member)) member = this.leastLoaded();
+      const open = member && (kept.pop() ?? turns.choose(this.limiter !== undefined));
+      if (member === undefined || open === undefined) break;
+      if (!turns.isCleared(open)) turns.keep(open);
+      else if (!this.assignChosen(turns, open, member)) continue;
+      slots--;
+    }
+    if (turns.chosen.size > 0) turns.reserve();
+  }
+
+  /**
+   * Events that were chosen together are sent together. A pull would otherwise end with those of the tenant whose
+   * reservation is committed first. The wait ends before that reservation expires.
+   */
+  private awaitsReservations(turns: Turns, kept: readonly OpenEvent[]): boolean {
+    const nowMs = this.options.clock.nowMs();
+    const areCleared = kept.every((open) => turns.isCleared(open));
+    if (areCleared) this.chosenMs = nowMs;
+    return !areCleared && nowMs - this.chosenMs < LIMITS.rateReservationMs;
+  }
+
+  /** Returns false if no consumer can take the event now. */
+  private assignChosen(turns: Turns, open: OpenEvent, idlest: ConsumerState): boolean {
+    const { history } = open;
+    const { declinedBy } = history ?? {};
+    const member = history === undefined ? idlest : declinedBy ? this.leastLoaded(declinedBy) : this.consumerFor(open);
+    if (member === undefined) {
+      turns.cancel(open);
+      this.declined.add(open, present(declinedBy, 'a consumer has room'));
+    } else if (history?.isIsolated === true && !(this.draining === undefined && this.isolate(open, member)))
+      turns.keep(open);
+    else {
+      turns.assign(open, member);
+      this.assign(open, member);
+      return true;
+    }
+    return false;
+  }
+
+  /** Declined events wait outside their queues until another consumer has room. */
+  private offerDeclined(turns: Turns): void {
+    for (const { by, events } of this.declined.all())
+      for (let count = this.leastLoaded(by)?.credit ?? 0; count > 0 && events.length > 0; count--)
+        turns.push(present(events.shift(), 'no event is declined'), true);
   }
 
   stopDraining(): void {
@@ -208,18 +306,23 @@ export class DeliveryDispatcher {
     this.draining = undefined;
     for (let open = this.isolated.peek(); open !== undefined && this.left > 0; open = this.isolated.peek()) {
       const member = this.consumerFor(open);
-      if (member === undefined) return;
-      const unrelated = member.port.kind === 'pool' ? member.inFlight - (this.batches.get(member)?.length ?? 0) : 0;
-      const limit = unrelated + present(open.history?.batchLimit, 'an isolated event has no batch limit');
-      if (member.inFlight >= limit && this.drainTimer !== 'expired') {
-        this.drain(member);
-        return;
-      }
-      this.stopDraining();
+      if (member === undefined || !this.isolate(open, member)) return;
       this.isolated.shift();
-      member.limit = Math.min(member.limit, limit);
       this.assign(open, member);
     }
+  }
+
+  /** Limits a consumer so that it can take an isolated event. Returns false if it must drain first. */
+  private isolate({ history }: OpenEvent, member: ConsumerState): boolean {
+    const unrelated = member.port.kind === 'pool' ? member.inFlight - (this.batches.get(member)?.length ?? 0) : 0;
+    const limit = unrelated + present(history?.batchLimit, 'an isolated event has no batch limit');
+    if (member.inFlight >= limit && this.drainTimer !== 'expired') {
+      this.drain(member);
+      return false;
+    }
+    this.stopDraining();
+    member.limit = Math.min(member.limit, limit);
+    return true;
   }
 
   private drain(member: ConsumerState): void {
@@ -296,13 +399,13 @@ export class DeliveryDispatcher {
     return credit > 0 && inFlight < Math.min(limit, this.settings.maxInFlightPerMember) && member !== this.draining;
   }
 
-  /** The events of a batch get consecutive ids in stream order. */
+  /** The events of a batch get consecutive ids in stream order, or in the order of their turns. */
   private readonly send = (events: OpenEvent[], member: ConsumerState): void => {
     const { leases } = this.options;
     if (member.port.kind === 'pool') member.limit = Number.POSITIVE_INFINITY;
     const lease = this.newLease(member, false);
     const signer = member.isLate ? undefined : member.worker;
-    const deliveries = events.sort(byCounter).map((open): Delivery => {
+    const deliveries = (this.turns ? events : events.sort(byCounter)).map((open): Delivery => {
       const delivery = { id: leases.grant(open, lease), attempt: open.attempt, event: open.event };
       return signer ? { claim: signer.claimFor(delivery.id), ...delivery } : delivery;
     });

@@ -19,6 +19,8 @@ export class Lanes {
   readonly ordering: Ordering;
   /** Set with `holdOnPark`, before any event is added. */
   parkedHolds: ParkedHolds | undefined = undefined;
+  /** Set with priorities or fairness. It then takes the ready events. */
+  turns: { push(open: OpenEvent): void } | undefined = undefined;
   /** The lanes whose first event waits for a parked event. */
   readonly stopped = new Set<Lane>();
   private readonly order: GroupOrder;
@@ -151,7 +153,8 @@ export class Lanes {
 
   private enqueue(open: OpenEvent): void {
     open.moveTo('queued');
-    this.ready.push(open);
+    if (this.turns === undefined) this.ready.push(open);
+    else this.turns.push(open);
   }
 
   private laneOf(open: OpenEvent): Lane | undefined {

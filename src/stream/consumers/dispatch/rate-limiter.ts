@@ -11,9 +11,9 @@ interface RateLimiterOptions extends RateReservationsOptions {
 }
 
 /**
- * Limits the rate of a consumer group or webhook. A delivery to a consumer that tracks leases occupies a slot from the
- * time it is sent, but its period begins only when the leader knows that its handler has started, or may have. The
- * limit therefore holds at the handlers, however long the network or a prefetch buffer delays an event. Other
+ * Limits the rate of a consumer group, webhook or tenant. A delivery to a consumer that tracks leases occupies a slot
+ * from the time it is sent, but its period begins only when the leader knows that its handler has started, or may have.
+ * The limit therefore holds at the handlers, however long the network or a prefetch buffer delays an event. Other
  * deliveries count from when they are sent.
  */
 export class RateLimiter {
@@ -42,6 +42,10 @@ export class RateLimiter {
   get room(): number {
     const { window, clock } = this.options;
     return Math.max(0, window.room(this.limit, clock.nowMs()) - this.unstarted.size);
+  }
+
+  get isIdle(): boolean {
+    return this.unstarted.size + this.presumed.size === 0 && !this.replicated.isBusy;
   }
 
   sent(events: readonly OpenEvent[], { port }: ConsumerState): void {

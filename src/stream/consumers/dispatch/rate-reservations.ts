@@ -9,6 +9,8 @@ export interface RateReservationsOptions {
   readonly window: RateWindow;
   readonly progress: ProgressCommitter;
   readonly dispatch: () => void;
+  /** Set if the limit is that of the tenant with this hash. */
+  readonly tenant?: string;
 }
 
 const RETRY_MS = 1000;
@@ -34,6 +36,10 @@ export class RateReservations {
   constructor(options: RateReservationsOptions, unstarted: RateReservations['unstarted']) {
     this.options = options;
     this.unstarted = unstarted;
+  }
+
+  get isBusy(): boolean {
+    return this.writing !== undefined || this.retryTimer !== undefined;
   }
 
   /** Returns the number of events that may be sent now. */
@@ -66,7 +72,7 @@ export class RateReservations {
   /** Writes the changes since the last write, if any. */
   save(): void {
     const { window } = this.options;
-    if (this.writing !== undefined || this.retryTimer !== undefined || this.isStopped) return;
+    if (this.isBusy || this.isStopped) return;
     const reserved = this.unstarted.size + this.wanted;
     if (window.unsaved + window.freed.length > 0 || this.wanted > this.granted || reserved !== window.reserved)
       this.writing = this.write(reserved);
@@ -78,12 +84,16 @@ export class RateReservations {
   }
 
   private async write(reserved: number): Promise<void> {
-    const { clock, window, progress, dispatch } = this.options;
+    const { clock, window, progress, dispatch, tenant } = this.options;
     const [{ unsaved }, added, atMs] = [window, this.wanted - this.granted, clock.utcMs()];
     const starts: Starts[] = unsaved === 0 ? [] : [[Math.ceil(atMs - clock.nowMs() + window.lastStartMs), unsaved]];
     // These are not written again after a failure, whose outcome may be unknown.
     const freed = window.freed.splice(0).map((ms) => Math.floor(atMs - clock.nowMs() + ms) - CONVERSION_ERROR_MS);
-    const changes = { ...NO_CHANGES, rateUsage: { atMs, starts, reserved, ...(freed.length > 0 && { freed }) } };
+    const rateUsage = { atMs, starts, reserved, ...(freed.length > 0 && { freed }) };
+    const changes = {
+      ...NO_CHANGES,
+      ...(tenant === undefined ? { rateUsage } : { tenantUsage: [tenant, rateUsage] as const }),
+    };
     window.unsaved = 0;
     try {
       // Nobody waits for starts, so they can share the entry of their acknowledgements.

@@ -1,6 +1,6 @@
 import { BoundedQueue, type GroupRateLimit, LIMITS } from '../../../base/index.js';
 import type { Clock } from '../../../raft-group/index.js';
-import { type ConsumerGroup, rateLimitOf } from '../../../state-machines/stream/index.js';
+import type { RateUsage } from '../../../state-machines/stream/index.js';
 
 /** The starts within one such fraction of the period share an entry, which limits the number of entries. */
 const ENTRIES_PER_PERIOD = 1024;
@@ -32,15 +32,14 @@ export class RateWindow {
   opensMs = Number.NEGATIVE_INFINITY;
 
   /** Returns the window that earlier leaders have recorded. Their reservations count as starts. */
-  static restored(group: ConsumerGroup, clock: Clock): RateWindow {
-    const [{ rateUsage, settings }, limit] = [group, rateLimitOf(group)];
+  static restored(usage: RateUsage | undefined, perMs: number, ackTimeoutMs: number, clock: Clock): RateWindow {
     const window = new RateWindow();
-    if (rateUsage === undefined || limit === undefined) return window;
-    const [{ starts, reserved, atMs }, { perMs }] = [rateUsage, limit];
+    if (usage === undefined) return window;
+    const { starts, reserved, atMs } = usage;
     // The clock of an earlier leader may have been ahead.
     const localMs = (utcMs: number): number => clock.nowMs() + Math.min(0, utcMs - clock.utcMs());
     for (const [lastMs, count] of starts) window.add(count, perMs, localMs(lastMs));
-    if (reserved > 0) window.add(reserved, perMs, localMs(atMs + LIMITS.rateReservationMs + settings.ackTimeoutMs));
+    if (reserved > 0) window.add(reserved, perMs, localMs(atMs + LIMITS.rateReservationMs + ackTimeoutMs));
     window.unsaved = reserved;
     window.reserved = reserved;
     return window;
@@ -48,6 +47,11 @@ export class RateWindow {
 
   get lastStartMs(): number {
     return this.newest?.lastMs ?? 0;
+  }
+
+  /** Whether the window could be replaced by a new one. */
+  isUnused(limit: GroupRateLimit, nowMs: number): boolean {
+    return this.room(limit, nowMs) === limit.max;
   }
 
   /** The number of deliveries that may start now. It is negative for a while after the limit was lowered. */

@@ -66,6 +66,7 @@ export async function findJob(
   { name, settings }: ConsumerGroup,
   id: EventId,
   statusInMemory: () => Status | undefined,
+  isTenantLimited: (job: Event) => boolean,
 ): Promise<FoundJob | undefined> {
   const { log, events, singles, clock } = source;
   const { group } = log;
@@ -89,7 +90,9 @@ export async function findJob(
   const event = original ?? places.copies.at(-1)?.event ?? (places.own && { ...places.own, id });
   if (event === undefined) return undefined;
   const { status, ...counters } = classify(places, stateAt, known, clock);
-  return { info: infoOf(event, status), ...counters };
+  const isReady = (status.state === 'waiting' || status.state === 'retrying') && status.reason === undefined;
+  const isLimited = isReady && state.isPaused !== true && isTenantLimited(event);
+  return { info: infoOf(event, isLimited ? { ...status, reason: 'tenant-limit' } : status), ...counters };
 }
 
 async function placesOf(source: JobSource, state: ConsumerGroup, id: EventId, original?: Event): Promise<Places> {

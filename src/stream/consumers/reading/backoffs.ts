@@ -17,9 +17,14 @@ export class Backoffs {
   private readonly unloaded = new Map<OpenEvent, number>();
   /** Unloaded events whose delay has ended. They stay here until they are loaded. */
   readonly due = new Set<OpenEvent>();
-  private readonly onLoadNeeded: () => void;
+  private readonly onLoadNeeded: (open: OpenEvent) => void;
 
-  constructor(clock: Clock, memory: GroupShare, onDue: (open: OpenEvent) => void, onLoadNeeded: () => void) {
+  constructor(
+    clock: Clock,
+    memory: GroupShare,
+    onDue: (open: OpenEvent) => void,
+    onLoadNeeded: (open: OpenEvent) => void,
+  ) {
     this.clock = clock;
     this.memory = memory;
     this.onDue = onDue;
@@ -51,7 +56,7 @@ export class Backoffs {
   end(open: OpenEvent): void {
     if (open.isUnloaded) {
       this.due.add(open);
-      this.onLoadNeeded();
+      this.onLoadNeeded(open);
     } else {
       this.remove(open);
       this.onDue(open);

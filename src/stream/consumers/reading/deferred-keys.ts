@@ -5,6 +5,7 @@ import {
   type ConsumerGroup,
   hashedName,
   isHashed,
+  isQueueName,
   type NamespaceCursor,
 } from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
@@ -41,17 +42,20 @@ export class DeferredKeys {
   private readonly log: ScannedLog;
   private readonly lanes: Lanes;
   private readonly group: ConsumerGroup;
+  private readonly isInDeferredQueue: (event: Event) => boolean;
   private readonly all = new Map<string, Deferred>();
   /** Deferred keys that may have run out of loaded events. */
   private readonly candidates = new Set<Deferred>();
   /** Deferred keys that are so far known only by their hashes. */
   private readonly unnamed = new Set<Deferred>();
 
-  constructor(log: ScannedLog, lanes: Lanes, group: ConsumerGroup) {
+  /** `isInDeferredQueue` tells whether the cursor of an event's queue covers it. */
+  constructor(log: ScannedLog, lanes: Lanes, group: ConsumerGroup, isInDeferredQueue: (event: Event) => boolean) {
+    this.isInDeferredQueue = isInDeferredQueue;
     this.log = log;
     this.lanes = lanes;
     this.group = group;
-    for (const [key, next] of group.deferred ?? []) this.candidates.add(this.add(key, next));
+    for (const [key, next] of group.deferred ?? []) if (!isQueueName(key)) this.candidates.add(this.add(key, next));
   }
 
   get size(): number {
@@ -71,10 +75,13 @@ export class DeferredKeys {
    * Evicts about `bytes` of events from the longest lanes (per-key queues) and defers their keys. The new cursors must
    * be committed before the feed continues.
    */
-  evict(bytes: number): { readonly events: OpenEvent[]; readonly cursors: NamespaceCursor[] } {
+  evict(
+    bytes: number,
+    among = this.lanes.all(),
+  ): { readonly events: OpenEvent[]; readonly cursors: NamespaceCursor[] } {
     const evicted: OpenEvent[][] = [];
     const cursors: NamespaceCursor[] = [];
-    const longest = [...this.lanes.all()].map((lane) => ({
+    const longest = [...among].map((lane) => ({
       lane,
       weight: weightFrom(this.lanes.stopped.has(lane) ? lane.first : lane.first?.behind),
     }));
@@ -137,6 +144,8 @@ export class DeferredKeys {
         return [];
       }
       for (const event of events) {
+        // The cursor of the queue covers the rest of the key.
+        if (this.isInDeferredQueue(event)) return loaded.length > 0 ? loaded : this.remove(deferred);
         const open = copier.copy(event);
         open.reloadedFor = deferred.key;
         deferred.next = open.counter + 1;
@@ -146,14 +155,16 @@ export class DeferredKeys {
       }
       if (loaded.length > 0) return loaded;
     }
-    if (isCatchingUp) {
-      deferred.next = through + 1;
-      this.candidates.add(deferred);
-    } else {
-      this.all.delete(deferred.key);
-      this.unnamed.delete(deferred);
-    }
-    return loaded;
+    if (!isCatchingUp) return this.remove(deferred);
+    deferred.next = through + 1;
+    this.candidates.add(deferred);
+    return [];
+  }
+
+  private remove(deferred: Deferred): [] {
+    this.all.delete(deferred.key);
+    this.unnamed.delete(deferred);
+    return [];
   }
 
   private isOvertaken({ next }: Deferred, firstCounter: number): boolean {

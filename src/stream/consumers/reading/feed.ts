@@ -1,5 +1,5 @@
 import { runSliced } from '../../../async/index.js';
-import { advanced, type LogIndex, logIndex } from '../../../base/index.js';
+import { advanced, firstWhere, type LogIndex, logIndex } from '../../../base/index.js';
 import type { Event } from '../../../event/index.js';
 import { type ConsumerGroup, type CounterRange, isIn } from '../../../state-machines/stream/index.js';
 import { firstOf, indexFrom, isOvertaken } from '../../base/stream-group.js';
@@ -20,6 +20,8 @@ export interface GroupFeedOptions {
    */
   quota(): number;
   isDeferred(event: Event): boolean;
+  /** Replaces the copying of an event. See `Admission`. */
+  readonly admit?: ((event: Event) => OpenEvent | 'later' | undefined) | undefined;
   /** Called for matching events that were settled before this feed started. */
   onSettled(event: Event): void;
 }
@@ -99,6 +101,14 @@ export class GroupFeed {
     return this.through < (this.settled.at(-1)?.[1] ?? 0);
   }
 
+  /** Continues with the next event that was unsettled when the feed started. `onSettled` misses the others. */
+  skipSettled(): void {
+    const [first = 0, last = 0] = this.settled[firstWhere(this.settled, (range) => range[1] > this.through)] ?? [];
+    if (last === 0 || first > this.through + 1) return;
+    this.through = last;
+    this.isLocated = false;
+  }
+
   /** Continues with the first retained event. */
   skipRemoved(): void {
     this.through = Math.max(this.through, firstOf(this.log.group).firstCounter - 1);
@@ -137,9 +147,12 @@ export class GroupFeed {
       if (isIn(this.settled, event.id.counter)) terms.onSettled(event);
       else if (bytes >= terms.quota()) firstLeft = event.id.counter;
       else {
-        const open = this.copier.copy(event);
-        bytes += open.weight;
-        events.push(open);
+        const open = terms.admit === undefined ? this.copier.copy(event) : terms.admit(event);
+        if (open === 'later') firstLeft = event.id.counter;
+        else if (open !== undefined) {
+          bytes += open.weight;
+          events.push(open);
+        }
       }
     };
     const step = from === this.subscription.next ? this.subscription.peek() : undefined;

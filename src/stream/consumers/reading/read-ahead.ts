@@ -1,5 +1,6 @@
 import { Wakeup } from '../../../async/index.js';
 import { FlotillaError, LIMITS } from '../../../base/index.js';
+import type { Event } from '../../../event/index.js';
 import type { Clock, Timer } from '../../../raft-group/index.js';
 import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
@@ -13,6 +14,7 @@ import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
 import type { Lanes } from '../dispatch/lanes.js';
 import type { Backoffs } from './backoffs.js';
 import { DeferredKeys } from './deferred-keys.js';
+import type { Admission } from './deferred-queues.js';
 import { type FeedWaking, GroupFeed } from './feed.js';
 import { Replays } from './replays.js';
 import { loadEvents, nextToLoad } from './unloaded-events.js';
@@ -28,7 +30,7 @@ export interface GroupReadAheadOptions {
   readonly lanes: Lanes;
   readonly backoffs: Backoffs;
   readonly progress: ProgressCommitter;
-  readonly dispatcher: Pick<DeliveryDispatcher, 'members' | 'readyCount' | 'hasRetries' | 'isStarved'>;
+  readonly dispatcher: Pick<DeliveryDispatcher, 'members' | 'readyCount' | 'hasRetries' | 'isStarved' | 'tenantRates'>;
   /** The counter of the newest event that was in flight when reading started, or 0. */
   readonly carriedThrough: () => number;
   /** Nothing is read until all workers have claimed their jobs, which must block their keys first. */
@@ -50,14 +52,14 @@ export interface GroupReadAheadOptions {
 const FEW_EVENTS = 16;
 const RELOADS_AT_ONCE = 64;
 /** Blocked events can fill the memory, so the replays and retries that they await may use this multiple of it. */
-const REPLAY_ALLOWANCE = 4;
+export const REPLAY_ALLOWANCE = 4;
 
 /** Decides which events of a consumer group are in memory. One loop serializes reads, evictions and retention. */
 export class GroupReadAhead {
-  private readonly options: GroupReadAheadOptions;
-  private readonly feed: GroupFeed;
-  private readonly replays: Replays;
-  private readonly deferred: DeferredKeys;
+  protected readonly options: GroupReadAheadOptions;
+  protected readonly feed: GroupFeed;
+  protected readonly replays: Replays;
+  protected readonly deferred: DeferredKeys;
   /** The next event's range (see `OpenEvent.first`) starts after this counter. */
   private covered: number;
   /** The first retained counter when removed events were last counted. */
@@ -83,7 +85,7 @@ export class GroupReadAhead {
     const isAwaited: FeedWaking['isAwaited'] = (event) => lanes.get(lanes.keyOf(event))?.first !== undefined;
     this.feed = new GroupFeed(log, group, { matcher, onWake: this.wake, isAwaited });
     this.replays = new Replays(log, group.name);
-    this.deferred = new DeferredKeys(log, lanes, group);
+    this.deferred = new DeferredKeys(log, lanes, group, (event) => event.id.counter >= this.queueCursorOf(event));
     this.covered = group.position;
     this.lastFailed = group.failed.at(-1)?.[0] ?? 0;
   }
@@ -122,17 +124,22 @@ export class GroupReadAhead {
     return (this.wantsEvents || this.wantsDue) && !this.hasRoom;
   }
 
+  /** Whether the jobs of further tenants wait in the log. */
+  get hasTooManyTenants(): boolean {
+    return false;
+  }
+
   /** Whether later events of an ordering key were left in the log. */
   isDeferred(key: string): boolean {
     return this.deferred.size > 0 && this.deferred.nextOf(key) !== undefined;
   }
 
-  /** The counter ranges that may contain unsettled events of an ordering key that are not in memory. */
-  unreadOf(key: string): readonly CounterRange[] {
-    const { log, group } = this.options;
-    const [cursor, end] = [this.deferred.nextOf(key), log.group.state.machine.lastCounter];
-    const unread = without(rangeOf(this.feed.through + 1, end), group.settled);
-    return cursor === undefined ? unread : mergeRanges([...unread, ...rangeOf(cursor, end)]);
+  /** The counter ranges that may contain unsettled events of a job's ordering key that are not in memory. */
+  unreadOf(job: Event): readonly CounterRange[] {
+    const { log, group, lanes } = this.options;
+    const end = log.group.state.machine.lastCounter;
+    const cursor = Math.min(this.deferred.nextOf(lanes.keyOf(job)) ?? end + 1, this.queueCursorOf(job));
+    return mergeRanges([...without(rangeOf(this.feed.through + 1, end), group.settled), ...rangeOf(cursor, end)]);
   }
 
   /** Passes the events that did not match. Returns false during a read, which does that itself. */
@@ -172,32 +179,57 @@ export class GroupReadAhead {
     const { signal, log, lanes } = this.options;
     while (!signal.aborted) {
       this.skipRemoved();
-      if (this.mayUnload && this.lacksRoom) this.options.backoffs.unload();
-      const { wantsEvents } = this;
-      const mayRead = wantsEvents && (this.hasRoom || this.needsReplays);
       if (lanes.parkedHolds?.wantsRead === true) {
         await lanes.parkedHolds.read(signal);
         this.options.onHoldsRead();
-      } else if (this.mayLoadDue && !(mayRead && this.hasJustLoaded)) {
-        this.hasJustLoaded = true;
-        await this.loadDue();
-      } else if (mayRead) {
-        this.hasJustLoaded = false;
-        this.endStarving();
-        this.endFull();
-        await this.read();
-        if (log.slices.isDue) await log.slices.next();
-      } else if (!wantsEvents || !this.makeRoom()) {
-        if (wantsEvents) this.options.progress.unblock();
-        if (this.isBlocked) this.watchFull();
+        continue;
+      }
+      const step = this.nextStep();
+      if (step === undefined) {
         if (this.followsAlone) this.feed.stopFollowing();
         this.filled();
         await this.sleep.wait();
-      } else await this.commit();
+      } else {
+        await step;
+        if (log.slices.isDue) await log.slices.next();
+      }
     }
   }
 
-  private get mayUnload(): boolean {
+  /** Starts the next read or eviction. Returns undefined if there is nothing to do, so that no wakeup is missed. */
+  protected nextStep(): Promise<void> | undefined {
+    if (this.mayUnload && this.lacksRoom) this.options.backoffs.unload();
+    const { wantsEvents } = this;
+    const mayRead = wantsEvents && (this.hasRoom || this.needsReplays);
+    const loads = this.mayLoadDue && !(mayRead && this.hasJustLoaded);
+    if (loads || mayRead) this.hasJustLoaded = loads;
+    if (loads) return this.loadDue();
+    if (mayRead) {
+      this.endStarving();
+      this.endFull();
+      return this.read();
+    }
+    if (wantsEvents && this.makeRoom()) return this.commit();
+    if (wantsEvents) this.options.progress.unblock();
+    if (this.isBlocked) this.watchFull();
+    return undefined;
+  }
+
+  /** The cursor of an event's queue, or infinity. */
+  protected queueCursorOf(_: Event): number {
+    return Number.POSITIVE_INFINITY;
+  }
+
+  /** The counter from which the events of a deferred key or queue are not in memory. */
+  protected cursorOf(name: string): number | undefined {
+    return this.deferred.nextOf(name);
+  }
+
+  protected get hasCursors(): boolean {
+    return this.deferred.size > 0;
+  }
+
+  protected get mayUnload(): boolean {
     const { backoffs, group } = this.options;
     if (backoffs.size === backoffs.unloadedCount) return false;
     return group.settings.order !== 'all';
@@ -253,19 +285,31 @@ export class GroupReadAhead {
     const { signal, log } = this.options;
     if (this.followsAlone) return true;
     if (this.filling.length > 0 || firstOf(log.group).firstCounter !== this.firstCounter) return true;
-    return signal.aborted || this.wantsEvents || this.wantsDue || this.options.lanes.parkedHolds?.wantsRead === true;
+    return signal.aborted || this.wantsRead || this.options.lanes.parkedHolds?.wantsRead === true;
+  }
+
+  protected get wantsRead(): boolean {
+    return this.wantsEvents || this.wantsDue;
+  }
+
+  /** Whether anybody waits for events. */
+  protected get isWanted(): boolean {
+    return this.options.dispatcher.members.size + this.filling.length > 0 && !this.options.workers.isIncomplete;
+  }
+
+  protected get hasUnread(): boolean {
+    const { members } = this.options.dispatcher;
+    // A feed that has stopped following is always awake, so `fill` compares its position instead.
+    return (members.size > 0 && this.feed.hasMore) || (this.filling.length > 0 && !this.feed.isAtEnd);
   }
 
   private get wantsEvents(): boolean {
-    const { members, readyCount } = this.options.dispatcher;
-    if (members.size + this.filling.length === 0 || this.options.workers.isIncomplete) return false;
-    if (readyCount >= LIMITS.groupReadyEvents && !this.seeksFailed) return false;
-    // A feed that has stopped following is always awake, so `fill` compares its position instead.
-    const hasUnread = (members.size > 0 && this.feed.hasMore) || (this.filling.length > 0 && !this.feed.isAtEnd);
-    return hasUnread || this.replays.hasMore || this.deferred.due(this.feed) !== undefined;
+    if (!this.isWanted) return false;
+    if (this.options.dispatcher.readyCount >= LIMITS.groupReadyEvents && !this.seeksFailed) return false;
+    return this.hasUnread || this.replays.hasMore || this.deferred.due(this.feed) !== undefined;
   }
 
-  private get demand(): Demand {
+  protected get demand(): Demand {
     const { group, dispatcher } = this.options;
     if (group.settings.order === 'all') return 'reserve';
     if (!dispatcher.isStarved) return group.webhook === undefined ? 'ahead' : 'reserve';
@@ -280,11 +324,11 @@ export class GroupReadAhead {
     return this.options.progress.openCount - this.options.backoffs.unloadedCount;
   }
 
-  private get hasRoom(): boolean {
+  protected get hasRoom(): boolean {
     return this.loadedCount < LIMITS.groupEvents && this.options.memory.allows(this.demand, this.wake);
   }
 
-  private get needsReplays(): boolean {
+  protected get needsReplays(): boolean {
     const { lanes, dispatcher, memory } = this.options;
     if (lanes.stopped.size === 0 || !dispatcher.isStarved) return false;
     return this.replays.hasMore && memory.bytes < REPLAY_ALLOWANCE * LIMITS.groupBytes;
@@ -299,7 +343,7 @@ export class GroupReadAhead {
     }
   }
 
-  private async readReplays(): Promise<void> {
+  protected async readReplays(): Promise<void> {
     const copier = new EventCopier();
     const read = async (): Promise<OpenEvent[]> =>
       (await this.replays.next()).map(({ event, range, parkedMs }) =>
@@ -312,7 +356,7 @@ export class GroupReadAhead {
     await this.commit();
   }
 
-  private async readFeed(): Promise<void> {
+  protected async readFeed(admission?: Admission): Promise<void> {
     const { memory, lanes } = this.options;
     const { demand, feed, deferred } = this;
     const settled = new Map<string, number>();
@@ -320,9 +364,11 @@ export class GroupReadAhead {
       feed.read({
         quota: () => memory.quota(demand),
         isDeferred: (event) => deferred.includes(event),
+        admit: admission?.admit,
         onSettled: (event) => void settled.set(lanes.ordering.keyOf(event), event.id.counter),
       }),
     );
+    if (admission !== undefined) this.options.progress.pass(admission.finish());
     this.cover(events);
     this.add(events);
     for (const [key, counter] of settled) lanes.overtaken(key, counter);
@@ -330,8 +376,8 @@ export class GroupReadAhead {
 
   /** Assigns the counters that the feed has passed to the ranges of its events, or to gaps. */
   private cover(events: readonly OpenEvent[]): void {
-    const { feed, deferred } = this;
-    if (deferred.size === 0)
+    const { feed } = this;
+    if (!this.hasCursors)
       for (const event of events) {
         event.first = this.covered + 1;
         this.covered = event.counter;
@@ -345,7 +391,7 @@ export class GroupReadAhead {
     }
   }
 
-  private async reload(): Promise<void> {
+  protected async reload(): Promise<void> {
     const { memory, progress, signal } = this.options;
     const read = { through: this.feed.through, isCatchingUp: this.feed.isCatchingUp };
     await this.commit();
@@ -360,7 +406,7 @@ export class GroupReadAhead {
     await this.commit();
   }
 
-  private add(events: readonly OpenEvent[]): void {
+  protected add(events: readonly OpenEvent[]): void {
     const { progress, signal, onRead } = this.options;
     progress.read(events, this.feed.through, 0);
     if (!signal.aborted) onRead(events);
@@ -392,7 +438,7 @@ export class GroupReadAhead {
   }
 
   /** Waits until gaps and cursors are committed. Consumers keep their leases while the log rejects writes. */
-  private async commit(): Promise<void> {
+  protected async commit(): Promise<void> {
     const { progress, signal, clock } = this.options;
     while (progress.hasUncommittedPasses && !signal.aborted)
       try {
@@ -409,7 +455,7 @@ export class GroupReadAhead {
     if (firstCounter === this.firstCounter) return;
     this.firstCounter = firstCounter;
     this.feed.skipUnmatched();
-    const skipped = skips.take(this.feed.through, (key) => this.deferred.nextOf(key));
+    const skipped = skips.take(this.feed.through, (name) => this.cursorOf(name));
     // Settle the removed range in the same entry as its count of skipped events, so that the next leader does not count
     // it again.
     if (this.feed.through < firstCounter - 1) {

@@ -1,9 +1,11 @@
 import { withTimeout } from '../../../async/index.js';
 import { CounterSet, ignoreFailure, LIMITS } from '../../../base/index.js';
+import type { Event } from '../../../event/index.js';
 import {
   type ConsumerGroup,
   type CounterRange,
   firstUncountedOf,
+  hasQueues,
   isIn,
   jobExpiryMsOf,
   mergeRanges,
@@ -18,8 +20,11 @@ import type { WorkerRecords } from '../base/worker-records.js';
 import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
 import { Lanes } from '../dispatch/lanes.js';
 import { ParkedHolds } from '../dispatch/parked-holds.js';
+import { isRunning } from '../dispatch/queue.js';
+import { Turns } from '../dispatch/turns.js';
 import { Backoffs } from './backoffs.js';
 import { CarriedEvents } from './carried-events.js';
+import { QueueReadAhead } from './queue-read-ahead.js';
 import { GroupReadAhead, type GroupReadAheadOptions } from './read-ahead.js';
 
 export type SourceOptions = Pick<
@@ -86,7 +91,7 @@ export class WorkingSet {
       this.source.clock,
       this.source.memory,
       (open) => this.requeue(open),
-      () => this.wake(),
+      (open) => this.becameDue(open),
     );
     this.readPass = this.newReadPass(options.source.group);
   }
@@ -97,6 +102,10 @@ export class WorkingSet {
 
   get isFull(): boolean {
     return this.readAhead.isFull;
+  }
+
+  get hasTooManyTenants(): boolean {
+    return this.readAhead.hasTooManyTenants;
   }
 
   private get state(): ConsumerGroup {
@@ -138,8 +147,8 @@ export class WorkingSet {
     return lane !== undefined && this.readAhead.isDeferred(lane.name);
   }
 
-  unreadOf(key: string): readonly CounterRange[] {
-    return this.readAhead.unreadOf(key);
+  unreadOf(job: Event): readonly CounterRange[] {
+    return this.readAhead.unreadOf(job);
   }
 
   /** Carries the `held` events and drops all others. Resolves when all progress so far is committed. */
@@ -170,6 +179,10 @@ export class WorkingSet {
     for (const open of this.carried.all()) this.lanes.hold(open);
     this.progress.rewind(group.position);
     this.readPass = this.newReadPass(group);
+    for (const open of this.carried.all()) {
+      open.queue = undefined;
+      this.dispatcher.turns?.enter(open, isRunning(open.state));
+    }
     for (const [copy, open] of this.parkedMeanwhile) this.parked(open, copy);
     this.parkedMeanwhile.clear();
     this.start();
@@ -186,6 +199,7 @@ export class WorkingSet {
     open.history = history;
     this.carried.add(open);
     this.jobs.add([open]);
+    this.dispatcher.turns?.enter(open, true);
     this.lanes.hold(open);
     open.moveTo('queued');
     return true;
@@ -315,7 +329,7 @@ export class WorkingSet {
     if (group.settings.holdOnPark)
       lanes.parkedHolds = new ParkedHolds(source.log, group, (event) => lanes.keyOf(event));
     const ending = new AbortController();
-    const readAhead = new GroupReadAhead({
+    const options: GroupReadAheadOptions = {
       ...source,
       ...{ group, lanes, progress, dispatcher, signal: ending.signal },
       carriedThrough: () => this.carried.lastKey,
@@ -332,8 +346,31 @@ export class WorkingSet {
         if (lanes.parkedHolds?.remove((copy) => copy < firstCounter) === true) this.releaseUnheld();
       },
       onHoldsRead: () => this.releaseUnheld(),
+    };
+    return { readAhead: this.newReadAhead(options), ending, ended: Promise.resolve() };
+  }
+
+  private newReadAhead(options: GroupReadAheadOptions): GroupReadAhead {
+    const { dispatcher } = this;
+    const { settings } = options.group;
+    const turns = hasQueues(settings) ? new Turns(settings, dispatcher.tenantRates) : undefined;
+    dispatcher.turns = turns;
+    this.lanes.turns = turns;
+    if (turns === undefined) return new GroupReadAhead(options);
+    return new QueueReadAhead({
+      ...options,
+      turns,
+      plan: this.options.plan,
+      inMemory: () => this.inMemory(),
+      onEvicted: (events) => this.drop((open) => events.has(open), false),
     });
-    return { readAhead, ending, ended: Promise.resolve() };
+  }
+
+  private becameDue(open: OpenEvent): void {
+    const { turns } = this.dispatcher;
+    turns?.pushDue(open);
+    if (turns !== undefined) this.options.plan();
+    this.wake();
   }
 
   private endReadPass(): void {

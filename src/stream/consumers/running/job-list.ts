@@ -10,6 +10,7 @@ import { parkedNamespaces } from '../base/parked.js';
 import { type CountedLog, scanToCount } from '../base/tally.js';
 import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
 import type { DeliveryLeases } from '../dispatch/leases.js';
+import { queueOf } from '../dispatch/queue.js';
 import type { WorkingSet } from '../reading/working-set.js';
 
 export interface JobQuery {
@@ -66,13 +67,19 @@ async function parkedEntries(source: JobSource): Promise<Entry[]> {
 function openEntries(source: JobSource, limit: number): Entry[] {
   const { dispatcher, leases, workingSet, isVisible } = source;
   const isThrottled = dispatcher.throttledCount > 0;
-  const queued = isThrottled ? dispatcher.ready() : dispatcher.queued().filter(needsAttention);
+  const isListed = (open: OpenEvent): boolean => needsAttention(open) || isTenantLimited(dispatcher, open);
+  const hasLimits = isThrottled || dispatcher.turns?.hasLimits === true;
+  const queued = (hasLimits ? dispatcher.ready() : dispatcher.queued()).filter((open) => isThrottled || isListed(open));
   const rankOf = (open: OpenEvent): number => (needsAttention(open) ? 0 : open.lease === undefined ? 2 : 1);
   return [...leases.all(), ...workingSet.backoffs.all(), ...queued]
     .filter((open) => !open.isErased && isVisible(open))
     .sort((one, other) => rankOf(one) - rankOf(other) || one.counter - other.counter)
     .slice(0, limit)
     .map((open) => entryOf(source, open.event, statusOf(source, open, isThrottled), open));
+}
+
+export function isTenantLimited({ turns }: DeliveryDispatcher, open: OpenEvent): boolean {
+  return turns !== undefined && open.queue !== undefined && turns.reachedLimit(queueOf(open).tenant) !== undefined;
 }
 
 function needsAttention({ history, lease, state }: OpenEvent): boolean {
@@ -99,7 +106,11 @@ export function statusOf(
     const nextTryMs = Math.round(clock.utcMs() + history.retryAtMs - clock.nowMs());
     return { state, reason: history.isPostponed ? 'postponed' : 'backoff', ...common, nextTryMs };
   }
-  const reason: JobReason = isThrottled ? 'rate-limit' : 'consumer';
+  const reason: JobReason = isTenantLimited(dispatcher, open)
+    ? 'tenant-limit'
+    : isThrottled
+      ? 'rate-limit'
+      : 'consumer';
   return { state, reason: group.isPaused === true ? 'paused' : reason, ...common };
 }
 
@@ -112,7 +123,7 @@ function entryOf({ dispatcher, workingSet, group }: JobSource, event: Event, sta
   let behind = 0;
   for (let open = dispatcher.lanes.get(key)?.first; open !== undefined; open = open.behind)
     if (open.state === 'waiting' && open.key !== own?.key && !open.isCancelled) behind++;
-  return { job, key, behind, unread: workingSet.unreadOf(key) };
+  return { job, key, behind, unread: workingSet.unreadOf(event) };
 }
 
 /** Adds the events that are only in the log, as far as time allows and the log can be read. */

@@ -11,14 +11,16 @@ import {
 import type { DeferredProgress } from '../../base/deferred-progress.js';
 import { firstOf } from '../../base/stream-group.js';
 import type { StreamOptions } from '../../context/stream-options.js';
-import { Backlog } from '../backlog/backlog.js';
+import { Backlog, type CountedStats } from '../backlog/backlog.js';
 import { SkipCount } from '../backlog/skip-count.js';
 import type { FailureReport } from '../base/failure-report.js';
 import { GroupShare } from '../base/group-share.js';
+import { haveSameQueues } from '../base/job-queues.js';
 import type { AppendProgress } from '../base/progress-committer.js';
 import type { CountedLog } from '../base/tally.js';
 import { WorkerRecords } from '../base/worker-records.js';
 import { RateWindow } from '../dispatch/rate-window.js';
+import { TenantWindows } from '../dispatch/tenant-rates.js';
 import { PullConsumer, type PullConsumerOptions } from './pull-consumer.js';
 import { changedGroup, Runner, type RunnerOptions, type RunnerStats } from './runner.js';
 import type { Cancelling } from './settlements.js';
@@ -70,6 +72,7 @@ export class LocalGroup {
   private readonly writing = new Set<Promise<unknown>>();
   private counts: Counts | undefined;
   private rate: { readonly term: Term; readonly window: RateWindow } | undefined;
+  private tenantRates: { readonly term: Term; readonly windows: TenantWindows } | undefined;
   /** The runners that stopped after the last erasure, cancellation or rewind. A stopped runner would miss those. */
   private stoppedWriters = new WeakSet<Runner>();
   private cancelling: Cancelling | undefined;
@@ -115,13 +118,17 @@ export class LocalGroup {
     };
   }
 
+  withTenants(stats: CountedStats): CountedStats {
+    return this.runner?.withTenants(stats) ?? stats;
+  }
+
   skipsOf(state: ConsumerGroup): SkipCount {
     return this.countsOf(state).skips;
   }
 
   backlogOf(state: ConsumerGroup): Backlog {
     const counts = this.countsOf(state);
-    if (counts.backlog?.filter !== state.settings.filter || counts.backlog.ledger !== state.ledger)
+    if (counts.backlog?.isValidFor(state) !== true)
       counts.backlog = new Backlog(this.options.log, this.options.clock, state);
     return counts.backlog;
   }
@@ -137,6 +144,7 @@ export class LocalGroup {
     const isDeleted = this.state === undefined;
     if (isDeleted || this.options.group.role !== 'leader') this.counts = undefined;
     if (isDeleted) this.rate = undefined;
+    if (isDeleted) this.tenantRates = undefined;
     const isUnused = isDeleted && this.running === undefined && !this.isWriting;
     if (isUnused) this.workers.stop();
     return isUnused;
@@ -257,6 +265,7 @@ export class LocalGroup {
       outcomes: this.options.outcomes,
       onFailed: (failure) => this.options.onFailed(state, failure),
       rateWindow: (current) => this.rateWindowOf(current),
+      tenantWindows: (current) => this.tenantWindowsOf(current),
       onStopped: () => {
         this.running = undefined;
         this.stoppedWriters.add(runner);
@@ -273,14 +282,22 @@ export class LocalGroup {
   /** Call when this leader has created the consumer group, so that no earlier one can have delivered its events. */
   created(): void {
     this.rate ??= { term: this.options.group.term, window: new RateWindow() };
+    this.tenantRates ??= { term: this.options.group.term, windows: new TenantWindows() };
+  }
+
+  private tenantWindowsOf(state: ConsumerGroup): TenantWindows {
+    const { group, clock, electedMs } = this.options;
+    if (this.tenantRates?.term !== group.term)
+      this.tenantRates = { term: group.term, windows: TenantWindows.restored(state, clock, electedMs()) };
+    return this.tenantRates.windows;
   }
 
   private rateWindowOf(state: ConsumerGroup): RateWindow {
     const { group, clock, electedMs } = this.options;
     if (this.rate?.term === group.term) return this.rate.window;
     const own = state.rateUsage === undefined ? this.rate?.window : undefined;
-    const window = own ?? RateWindow.restored(state, clock);
     const { perMs = 0 } = rateLimitOf(state) ?? {};
+    const window = own ?? RateWindow.restored(state.rateUsage, perMs, state.settings.ackTimeoutMs, clock);
     if (perMs <= LIMITS.shortRatePeriodMs) window.opensMs = electedMs() + perMs;
     this.rate = { term: group.term, window };
     return window;
@@ -328,10 +345,11 @@ export class LocalGroup {
   }
 }
 
+/** The order includes the queues, but not their limits. */
 export function haveSameFilterAndOrder(one: GroupSettings, other: GroupSettings): boolean {
   if (one.order !== other.order || one.holdOnPark !== other.holdOnPark || !areSameRules(one.orderBy, other.orderBy))
     return false;
-  return JSON.stringify(one.filter) === JSON.stringify(other.filter);
+  return haveSameQueues(one, other) && JSON.stringify(one.filter) === JSON.stringify(other.filter);
 }
 
 export function unknownGroup(name: string): FlotillaError {

@@ -8,7 +8,7 @@ import {
   type Term,
   toFlotillaError,
 } from '../../../base/index.js';
-import type { EventId } from '../../../event/index.js';
+import type { Event, EventId } from '../../../event/index.js';
 import type { Timer } from '../../../raft-group/index.js';
 import {
   type ConsumerGroup,
@@ -18,6 +18,7 @@ import {
   rateLimitOf,
 } from '../../../state-machines/stream/index.js';
 import type { DeferredProgress } from '../../base/deferred-progress.js';
+import type { CountedStats } from '../backlog/backlog.js';
 import {
   type ConsumerHandle,
   type ConsumerPort,
@@ -37,9 +38,11 @@ import { DeliveryLeases } from '../dispatch/leases.js';
 import { LossNotices } from '../dispatch/loss-notices.js';
 import { RateLimiter } from '../dispatch/rate-limiter.js';
 import type { RateWindow } from '../dispatch/rate-window.js';
+import { TenantRates, type TenantWindows } from '../dispatch/tenant-rates.js';
 import { loadEvents, nextToLoad } from '../reading/unloaded-events.js';
 import { type SourceOptions, WorkingSet } from '../reading/working-set.js';
-import { type JobQuery, listJobs, type Status, statusOf } from './job-list.js';
+import { isTenantLimited, type JobQuery, listJobs, type Status, statusOf } from './job-list.js';
+import { throttledCountOf, unexcused, withDeliveries } from './queue-stats.js';
 import { Settlements, type SettlementsOptions } from './settlements.js';
 import { type Claimed, WorkerLeases } from './worker-leases.js';
 
@@ -57,6 +60,7 @@ export interface RunnerOptions extends SourceOptions {
   readonly onFailed: SettlementsOptions['onFailed'];
   /** The window outlives the runner, so that a reset or a time without consumers allows no extra deliveries. */
   readonly rateWindow: (group: ConsumerGroup) => RateWindow;
+  readonly tenantWindows: (group: ConsumerGroup) => TenantWindows;
   /** Called once when the runner stops for any reason. A consumer that joins later needs a new runner. */
   readonly onStopped: () => void;
 }
@@ -83,6 +87,8 @@ export interface RunnerStats {
 export interface Waits {
   /** The events that are running, queued or in a backoff. */
   readonly heads: readonly OpenEvent[];
+  /** With priorities or fairness, those of `heads` whose wait the settings do not explain. */
+  readonly unexcused: (() => readonly OpenEvent[]) | undefined;
   readonly workingSet: Pick<WorkingSet, 'hasDeferred' | 'expiresInBackoff'>;
   /** On the monotonic clock. */
   readonly throttledUntilMs: number;
@@ -183,7 +189,8 @@ export class Runner {
       ...(name && { name }),
       inFlight,
     }));
-    const throttled = this.dispatcher.throttledCount;
+    const { throttledCount, turns } = this.dispatcher;
+    const throttled = throttledCount || (turns === undefined ? 0 : throttledCountOf(turns));
     const postponed = this.workingSet.backoffs.all().filter(({ history }) => history?.isPostponed).length;
     const heldKeys = this.dispatcher.lanes.parkedHolds?.keyCount ?? 0;
     return {
@@ -198,12 +205,32 @@ export class Runner {
 
   get waits(): Waits {
     const { leases, dispatcher, workingSet } = this;
+    const { turns, settings } = dispatcher;
+    const heads = leases.all().concat(dispatcher.ready(), workingSet.backoffs.all());
     return {
-      heads: leases.all().concat(dispatcher.ready(), workingSet.backoffs.all()),
+      heads,
+      unexcused: turns && (() => unexcused(turns, heads, this.options.clock.nowMs() - settings.ackTimeoutMs)),
       workingSet,
       throttledUntilMs: dispatcher.limiter?.throttledUntilMs ?? Number.NEGATIVE_INFINITY,
       skippedMs: this.losses.skippedMs,
     };
+  }
+
+  /** Adds the tenants' deliveries and limits to the counted backlog. */
+  withTenants(stats: CountedStats): CountedStats {
+    const { turns } = this.dispatcher;
+    if (turns === undefined) return stats;
+    const tenants = stats.tenants?.map((each) => withDeliveries(turns, each));
+    return {
+      ...stats,
+      ...(tenants && { tenants }),
+      ...(this.workingSet.hasTooManyTenants && { hasTooManyTenants: true }),
+    };
+  }
+
+  /** Whether the tenant of a job is at one of its limits. */
+  isTenantLimited(job: Event): boolean {
+    return this.dispatcher.turns?.limitOf(job) !== undefined;
   }
 
   /** Whether a consumer holds an event that it has not finished. */
@@ -322,8 +349,9 @@ export class Runner {
     const { dispatcher, settlements } = this;
     const matches = (open: OpenEvent): boolean =>
       isVisible(open) && isSelected(open) && !settlements.isBeingCancelled(open);
-    // Only a rate limit makes a job of an event that was never delivered.
-    const isParkable = (open: OpenEvent): boolean => open.history !== undefined || dispatcher.limiter !== undefined;
+    // Only a limit makes a job of an event that was never delivered.
+    const isParkable = (open: OpenEvent): boolean =>
+      open.history !== undefined || dispatcher.limiter !== undefined || isTenantLimited(dispatcher, open);
     const { backoffs, jobs } = this.workingSet;
     const among = jobs.find(ids.map(({ counter }) => counter));
     const taken = new Set(among.filter((open) => isQueued(open) && isParkable(open) && matches(open)));
@@ -372,6 +400,22 @@ export class Runner {
     this.workingSet.retryNow(({ jobCounter }) => jobCounters.has(jobCounter));
   }
 
+  private reserving(): Promise<void> | undefined {
+    const { limiter, turns } = this.dispatcher;
+    if (limiter?.reservations === undefined && turns === undefined) return undefined;
+    this.dispatch();
+    if (turns === undefined) return limiter?.reservations?.served();
+    const served = async (): Promise<void> => {
+      await limiter?.reservations?.served();
+      if (turns.isReading) await this.workingSet.loadFailed();
+      this.dispatch();
+      await limiter?.reservations?.served();
+      await turns.served();
+      this.dispatch();
+    };
+    return served();
+  }
+
   private admit(member: ConsumerState): ConsumerHandle {
     this.dispatcher.members.add(member);
     this.losses.joined();
@@ -383,11 +427,7 @@ export class Runner {
         this.plan();
       },
       settle: (settlement) => this.settlements.settle(member, settlement),
-      reserving: () => {
-        const reservations = this.dispatcher.limiter?.reservations;
-        if (reservations !== undefined) this.dispatch();
-        return reservations?.served();
-      },
+      reserving: () => this.reserving(),
       eventIdOf: (delivery) => {
         const open = this.leases.get(delivery);
         return open?.isErased === false && open.lease?.member === member ? open.event.id : undefined;
@@ -441,6 +481,7 @@ export class Runner {
     this.space.stop();
     this.dispatcher.stopDraining();
     this.dispatcher.limiter?.stop();
+    this.dispatcher.tenantRates?.stop();
     this.workingSet.stop();
     for (const { port } of this.dispatcher.members) port.ended(reason);
     this.dispatcher.members.clear();
@@ -448,6 +489,7 @@ export class Runner {
 
   private limitRate(group: ConsumerGroup): void {
     const { dispatcher, options } = this;
+    this.limitTenants(group);
     const limit = rateLimitOf(group);
     if (limit === undefined) {
       dispatcher.limiter?.stop();
@@ -463,6 +505,26 @@ export class Runner {
       });
   }
 
+  private limitTenants(group: ConsumerGroup): void {
+    const { dispatcher, options, progress } = this;
+    const limit = group.settings.fairness?.rateLimit;
+    if (limit === undefined) {
+      dispatcher.tenantRates?.stop();
+      dispatcher.tenantRates = undefined;
+    } else if (dispatcher.tenantRates !== undefined) dispatcher.tenantRates.setLimit(limit);
+    else
+      dispatcher.tenantRates = new TenantRates(limit, {
+        ...{ clock: options.clock, progress, windows: options.tenantWindows(group), plan: () => this.plan() },
+        isActive: (hash) => dispatcher.turns?.tenants.hashed(hash) !== undefined,
+        onRoom: (hash) => {
+          const tenant = dispatcher.turns?.tenants.hashed(hash);
+          if (tenant !== undefined) dispatcher.turns?.release(tenant);
+          this.plan();
+        },
+      });
+    dispatcher.turns?.setLimits(group.settings, dispatcher.tenantRates);
+  }
+
   /** Schedules a dispatch. */
   plan(): void {
     if (this.dispatcher.isEmpty) this.workingSet.wake();
@@ -471,7 +533,7 @@ export class Runner {
 
   private dispatch(): void {
     const isPaused = this.isPaused || this.space.reason !== undefined || this.options.handover.isActive;
-    if (isPaused) this.dispatcher.limiter?.reservations?.want(0);
+    if (isPaused) this.dispatcher.pause();
     if (this.isSuspended || isPaused) return;
     this.dispatcher.dispatch();
     if (this.dispatcher.wantsCommits) this.progress.unblock();

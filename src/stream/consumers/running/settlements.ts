@@ -92,7 +92,7 @@ export class Settlements {
     const refusing =
       refused.length === 0 ? undefined : Promise.all(refused.map((each) => this.refuse(member, each, settlement)));
     for (const open of settled) open.moveTo('settling');
-    if (settled.length > 0) this.dispatcher.limiter?.started(settled);
+    if (settled.length > 0) this.dispatcher.started(settled);
     const isEmpty = batch === undefined && settled.length === 0;
     const acknowledging = isEmpty ? undefined : this.commitAcknowledged(member, settled, settlement, refusing);
     if (refusing !== undefined) await Promise.all([acknowledging, refusing]);
@@ -116,7 +116,7 @@ export class Settlements {
     const [{ member }, id] = [leaseOf(open), this.leases.idOf(open)];
     open.isCancelled = true;
     this.leases.end(open);
-    this.dispatcher.limiter?.started([open]);
+    this.dispatcher.started([open]);
     member.port.cancelled?.(id);
     this.workingSet.redeliverAfter(0, open);
     this.options.plan();
@@ -216,7 +216,7 @@ export class Settlements {
     const held = new Set(settlement.held);
     const [started, waiting] = [this.dispatcher.newLease(member, true), this.dispatcher.newLease(member, false)];
     for (const open of events) this.leases.extend(open, held.has(this.leases.idOf(open)) ? waiting : started);
-    this.dispatcher.limiter?.started(events.filter(({ lease }) => lease === started));
+    this.dispatcher.started(events.filter(({ lease }) => lease === started));
     this.scheduleExpiry();
   }
 
@@ -273,7 +273,7 @@ export class Settlements {
   private refuse(member: ConsumerState, refusal: Nack, { report }: Settlement): Promise<void> | undefined {
     const open = this.leases.heldBy(member, refusal.id);
     if (open === undefined) return undefined;
-    if (refusal.isReleased === true) this.dispatcher.limiter?.returned(open, refusal.isDeclined === true);
+    if (refusal.isReleased === true) this.dispatcher.released(open, refusal.isDeclined === true);
     return this.nack(open, refusal, report);
   }
 
@@ -282,7 +282,7 @@ export class Settlements {
     const { backoffMs, maxDeliveries, ackTimeoutMs } = this.dispatcher.settings;
     const { member } = leaseOf(open);
     this.leases.end(open);
-    this.dispatcher.limiter?.started([open]);
+    this.dispatcher.started([open]);
     this.options.plan();
     const history = open.requireHistory();
     history.lastMember = member;
@@ -335,7 +335,7 @@ export class Settlements {
     const charged = endLostLeases(this.leases, lost, cause);
     for (const [open, attempt] of attempts)
       if (charged.has(open) && !open.isErased) this.options.onFailed({ ...attempt, message: LOSS_ERRORS[cause] });
-    this.dispatcher.limiter?.started(lost);
+    this.dispatcher.started(lost);
     for (const open of lost) {
       const { failures, parkingReason } = open.requireHistory();
       const isLast = charged.has(open) && failures >= this.dispatcher.settings.maxDeliveries;

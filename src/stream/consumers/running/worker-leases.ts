@@ -1,5 +1,5 @@
 import { GROUP_SETTINGS } from '../../../base/index.js';
-import type { ConsumerGroup, RecordedWorker } from '../../../state-machines/stream/index.js';
+import { type ConsumerGroup, Cursors, type RecordedWorker } from '../../../state-machines/stream/index.js';
 import type { ConsumerHandle, ConsumerState, Lease, WorkerJoin } from '../base/consumer.js';
 import type { OpenEvent } from '../base/open-event.js';
 import type { LostLease } from '../base/worker-records.js';
@@ -114,7 +114,7 @@ export class WorkerLeases {
       if (open.history?.isIsolated === true) member.isolated++;
       return leases.grant(open, lease);
     });
-    dispatcher.limiter?.started(leases.all().filter((open) => open.lease === lease));
+    dispatcher.started(leases.all().filter((open) => open.lease === lease));
     settlements.scheduleExpiry();
     return ids;
   }
@@ -151,7 +151,7 @@ export class WorkerLeases {
     const state = this.options.stateAt(claim.key);
     if (open === undefined || state === undefined || !isUnfinished(state, open)) return undefined;
     // The job may be that of a deferred key, and only the ledger can settle it without moving the key's cursor.
-    open.isDetached = state.deferred !== undefined;
+    open.isDetached = Cursors.of(state).keyCount > 0;
     if (!this.options.workingSet.adopt(open, claim.failures)) return undefined;
     this.adopted.set(open, claim);
     return open;

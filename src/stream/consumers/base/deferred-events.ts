@@ -1,0 +1,64 @@
+import { LIMITS } from '../../../base/index.js';
+import { sha256Hex } from '../../../codecs/index.js';
+import { type Event, Ordering } from '../../../event/index.js';
+import {
+  type ConsumerGroup,
+  Cursors,
+  type GroupSettings,
+  hashedName,
+  type QueueSettings,
+  queueName,
+  tenantHash,
+} from '../../../state-machines/stream/index.js';
+import { QueueClassifier } from './job-queues.js';
+
+/** The events that are unsettled because the cursor of their ordering key or of their queue covers them. */
+export class DeferredEvents {
+  static readonly NONE = new DeferredEvents(Cursors.NONE, {});
+  readonly cursors: Cursors;
+  private readonly rules: QueueSettings & Pick<GroupSettings, 'orderBy'>;
+  private ordering: Ordering | undefined;
+  private classifier: QueueClassifier | undefined;
+  private readonly hashes = new Map<string, string>();
+
+  constructor(cursors: Cursors, rules: DeferredEvents['rules']) {
+    this.cursors = cursors;
+    this.rules = rules;
+  }
+
+  static of(group: ConsumerGroup): DeferredEvents {
+    return new DeferredEvents(Cursors.of(group), group.settings);
+  }
+
+  has(event: Event): boolean {
+    const { cursors } = this;
+    if (event.id.counter < cursors.first) return false;
+    if (this.keyOf(event) !== undefined) return true;
+    return cursors.queueCount > 0 && this.covers(this.queueNameOf(event), event);
+  }
+
+  /** Returns the event's ordering key if that key's cursor covers it. */
+  keyOf(event: Event): string | undefined {
+    const { cursors } = this;
+    if (cursors.keyCount === 0) return undefined;
+    this.ordering ??= new Ordering(this.rules.orderBy);
+    const key = this.ordering.keyOf(event);
+    return this.covers(cursors.hasHashes ? hashedName(key, sha256Hex) : key, event) ? key : undefined;
+  }
+
+  queueNameOf(event: Event): string {
+    this.classifier ??= new QueueClassifier(this.rules);
+    const { priority, tenant } = this.classifier.queueOf(event);
+    let hash = this.hashes.get(tenant);
+    if (hash === undefined) {
+      if (this.hashes.size > LIMITS.groupTenants) this.hashes.clear();
+      hash = tenantHash(tenant, sha256Hex);
+      this.hashes.set(tenant, hash);
+    }
+    return queueName(priority, hash);
+  }
+
+  private covers(name: string, { id }: Event): boolean {
+    return id.counter >= (this.cursors.get(name) ?? Number.POSITIVE_INFINITY);
+  }
+}

@@ -1,0 +1,81 @@
+import { sha256Hex } from '../../../codecs/index.js';
+import { tenantHash } from '../../../state-machines/stream/index.js';
+import type { Queue } from './queue.js';
+import type { RateLimiter } from './rate-limiter.js';
+
+/** A tenant that has jobs in memory or a deferred queue. */
+export class Tenant {
+  /** The replicated state has only the hash, so a new runner learns the name from the tenant's first event. */
+  name: string | undefined = undefined;
+  /** Computed when it is first needed. */
+  hash: string | undefined = undefined;
+  /** By priority. */
+  readonly queues: (Queue | undefined)[] = [];
+  /** The number of its jobs that consumers hold. */
+  running = 0;
+  /** The number of its jobs whose turn has come, but that have not been sent yet. */
+  chosen = 0;
+  limiter: RateLimiter | undefined = undefined;
+  /** Set while its queues miss their turns because of this limit. */
+  limitedBy: 'maxInFlight' | 'rateLimit' | undefined = undefined;
+}
+
+/** Finds the tenants of a consumer group by name or by hash. */
+export class Tenants {
+  private readonly byName = new Map<string, Tenant>();
+  private readonly byHash = new Map<string, Tenant>();
+  private unnamed = 0;
+
+  get size(): number {
+    return this.byName.size + this.unnamed;
+  }
+
+  all(): Tenant[] {
+    return [...this.byName.values(), ...[...this.byHash.values()].filter(({ name }) => name === undefined)];
+  }
+
+  named(name: string): Tenant | undefined {
+    const known = this.byName.get(name);
+    if (known !== undefined || this.unnamed === 0) return known;
+    const tenant = this.byHash.get(tenantHash(name, sha256Hex));
+    if (tenant === undefined) return undefined;
+    this.unnamed--;
+    return this.setName(tenant, name);
+  }
+
+  hashed(hash: string): Tenant | undefined {
+    return this.byHash.get(hash);
+  }
+
+  add(name: string): Tenant {
+    return this.setName(new Tenant(), name);
+  }
+
+  addUnnamed(hash: string): Tenant {
+    const tenant = new Tenant();
+    tenant.hash = hash;
+    this.byHash.set(hash, tenant);
+    this.unnamed++;
+    return tenant;
+  }
+
+  hashOf(tenant: Tenant): string {
+    if (tenant.hash === undefined) {
+      tenant.hash = tenantHash(tenant.name ?? '', sha256Hex);
+      this.byHash.set(tenant.hash, tenant);
+    }
+    return tenant.hash;
+  }
+
+  remove({ name, hash }: Tenant): void {
+    if (name === undefined) this.unnamed--;
+    else this.byName.delete(name);
+    if (hash !== undefined) this.byHash.delete(hash);
+  }
+
+  private setName(tenant: Tenant, name: string): Tenant {
+    tenant.name = name;
+    this.byName.set(name, tenant);
+    return tenant;
+  }
+}

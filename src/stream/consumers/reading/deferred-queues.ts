@@ -1,0 +1,286 @@
+import { LIMITS } from '../../../base/index.js';
+import type { Event } from '../../../event/index.js';
+import type { Clock, Timer } from '../../../raft-group/index.js';
+import {
+  type ConsumerGroup,
+  type CounterRange,
+  isQueueName,
+  type NamespaceCursor,
+} from '../../../state-machines/stream/index.js';
+import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
+import type { ScannedLog } from '../../lookup/log-scan.js';
+import { openFilter } from '../base/group-filters.js';
+import type { GroupShare } from '../base/group-share.js';
+import { EventCopier, type OpenEvent } from '../base/open-event.js';
+import type { Pass } from '../base/progress-committer.js';
+import { type Queue, queueOf } from '../dispatch/queue.js';
+import type { Level, Turns } from '../dispatch/turns.js';
+import { QueueWindows } from './queue-windows.js';
+import { Recall, type RecallOptions } from './recall.js';
+
+export interface DeferredQueuesOptions extends Pick<RecallOptions, 'hasDeferredKey'> {
+  readonly log: ScannedLog;
+  readonly group: ConsumerGroup;
+  readonly turns: Turns;
+  readonly memory: GroupShare;
+  readonly clock: Clock;
+  /** No queue can be deferred up to this counter, because later events of it may be settled or in flight. */
+  readonly pinnedThrough: () => number;
+  /** Whether the rate limits have room for a further tenant. */
+  readonly hasRateRoom: () => boolean;
+  readonly wake: () => void;
+}
+
+/** Decides about the events of one read of the feed. */
+export interface Admission {
+  /** Returns `later` if the feed must stop before the event, and undefined if its queue is deferred. */
+  readonly admit: (event: QueuedEvent) => OpenEvent | 'later' | undefined;
+  /** Returns the progress to pass together with the read's gaps. */
+  readonly finish: () => Pass;
+}
+
+/** At the limit on tenants, the feed continues when this share is free, so that it reads a record only a few times. */
+const RESUMING_SHARE = 1 / 64;
+const RECHECK_MS = 1000;
+
+/**
+ * Leaves the backlog of large queues in the log, behind cursors like those of deferred keys. The events of a queue
+ * settle in any order, so its cursor moves when they are *recalled* to memory. They are ordinary unsettled events from
+ * then on.
+ */
+export class DeferredQueues {
+  /** The number of deferred queues. */
+  size = 0;
+  /** Set while the feed has stopped before the job of one tenant too many. */
+  isAtTenantLimit = false;
+  private readonly options: DeferredQueuesOptions;
+  private readonly filter: GroupFilter;
+  private readonly copier = new EventCopier();
+  private readonly failed: ReadonlySet<number>;
+  /** By priority, the hungry queues that have yet to be served, with the lowest cursor last. */
+  private readonly waves = new Map<Level, Queue[]>();
+  private trimmedMs = Number.NEGATIVE_INFINITY;
+  private timer: Timer | undefined;
+
+  constructor(options: DeferredQueuesOptions) {
+    const { group, turns } = options;
+    this.options = options;
+    this.filter = openFilter(group);
+    this.failed = new Set(group.failed.map(([counter]) => counter));
+    for (const [name, next] of group.deferred ?? []) {
+      if (!isQueueName(name)) continue;
+      turns.restore(name, next);
+      this.size++;
+    }
+  }
+
+  nextOf(name: string): number | undefined {
+    return this.options.turns.findByName(name)?.next;
+  }
+
+  /** The cursor of an event's queue, or infinity. */
+  nextFor(event: Event): number {
+    const { turns } = this.options;
+    return (
+      (this.size === 0 ? undefined : turns.find(turns.classifier.queueOf(event))?.next) ?? Number.POSITIVE_INFINITY
+    );
+  }
+
+  /** Whether the feed may continue. `isStarved` is set if a consumer is idle. */
+  letsFeedRead(isStarved: boolean): boolean {
+    if (!this.isAtTenantLimit) return true;
+    const { turns, hasRateRoom } = this.options;
+    const free = LIMITS.groupTenants - turns.tenants.size;
+    if (!hasRateRoom()) this.wakeAfter(RECHECK_MS);
+    else if (free > (isStarved ? 0 : LIMITS.groupTenants * RESUMING_SHARE)) return true;
+    return false;
+  }
+
+  admission(): Admission {
+    const { turns, hasRateRoom } = this.options;
+    const windows = this.windows();
+    const pinnedThrough = this.options.pinnedThrough();
+    const deferred: Queue[] = [];
+    const deferredFailed: CounterRange[] = [];
+    this.isAtTenantLimit = false;
+    const admit: Admission['admit'] = (event) => {
+      const { counter } = event.id;
+      const place = turns.classifier.queueOf(event);
+      let queue = turns.find(place);
+      if (queue === undefined && counter > pinnedThrough && turns.tenants.named(place.tenant) === undefined) {
+        this.isAtTenantLimit = turns.tenants.size >= LIMITS.groupTenants || !hasRateRoom();
+        if (this.isAtTenantLimit) return 'later';
+      }
+      queue ??= turns.require(place);
+      if (queue.next === undefined && counter > pinnedThrough && !windows.admits(queue)) {
+        this.defer(queue, counter);
+        deferred.push(queue);
+      }
+      if (queue.next !== undefined && counter >= queue.next) {
+        if (this.failed.size > 0 && this.failed.has(counter)) deferredFailed.push([counter, counter]);
+        return undefined;
+      }
+      const open = this.copier.copy(event);
+      turns.enterAhead(open, queue);
+      if (counter <= pinnedThrough) queue.pin(open);
+      windows.admitted(open.weight);
+      return open;
+    };
+    const finish = (): Pass => {
+      for (const queue of deferred) turns.offer(queue);
+      return { cursors: this.cursorsOf(deferred), deferredFailed };
+    };
+    return { admit, finish };
+  }
+
+  windows(): QueueWindows {
+    return new QueueWindows(this.options.turns, this.options.memory);
+  }
+
+  /** Whether {@link recall} has something to do. */
+  get wantsRecall(): boolean {
+    const { turns, memory, wake } = this.options;
+    const priority = turns.levels.findIndex(({ hungry }) => hungry.size > 0);
+    if (priority === -1) return false;
+    // This also asks to be woken when other consumer groups free memory.
+    return memory.allows('ahead', wake) || this.windows().admitsFirst(priority);
+  }
+
+  /** The queues that have missed a turn because their windows are full of events that wait for their keys. */
+  blocked(): Queue[] {
+    const windows = this.windows();
+    const dry = this.options.turns.levels.flatMap(({ hungry }) => [...hungry].filter((each) => each.hasMissedTurn));
+    return dry.filter((queue) => queue.aheadCount > 0 && !windows.admits(queue) && !windows.isSaturated(queue));
+  }
+
+  /** The result must be committed, then added to the lanes, and then passed to {@link recalled}. */
+  async recall(windows: QueueWindows, read: Pick<RecallOptions, 'through' | 'firstCounter'>): Promise<Recall> {
+    const recall = new Recall({ ...this.options, ...read, filter: this.filter, windows });
+    while (!recall.isOver) {
+      const queue = this.nextHungry(windows);
+      if (queue === undefined) break;
+      await recall.read(queue);
+    }
+    for (const queue of recall.moved) {
+      this.options.turns.levelOf(queue).hungry.delete(queue);
+      queue.refillAt = Math.floor(queue.aheadCount / 2);
+      if (queue.next === undefined) this.size--;
+      // The queue must not be removed while its events are on their way.
+      queue.openCount++;
+    }
+    return recall;
+  }
+
+  recalled({ moved }: Recall): void {
+    const { turns } = this.options;
+    for (const queue of moved) {
+      queue.isSearching = queue.next !== undefined && queue.readyCount === 0;
+      queue.hasMissedTurn = false;
+      turns.levelOf(queue).dry.delete(queue);
+      queue.openCount--;
+      turns.shrank(queue);
+    }
+  }
+
+  cursorsOf(queues: Iterable<Queue>): NamespaceCursor[] {
+    return Array.from(queues, (queue) => [this.options.turns.nameOf(queue), queue.next ?? 0]);
+  }
+
+  /** Whether the memory is crowded while a queue needs events. */
+  get wantsTrim(): boolean {
+    const { turns, clock } = this.options;
+    if (turns.levels.every(({ hungry }) => hungry.size === 0) || !this.windows().isCrowded) return false;
+    const leftMs = this.trimmedMs + LIMITS.groupDeferMs - clock.nowMs();
+    if (leftMs > 0) this.wakeAfter(leftMs);
+    return leftMs <= 0;
+  }
+
+  /**
+   * Moves back the cursors of the queues that exceed an equal share, deferring them if necessary. `drop` must pass the
+   * cursors, and then close the events.
+   */
+  trim(
+    inMemory: Iterable<OpenEvent>,
+    drop: (events: ReadonlySet<OpenEvent>, cursors: NamespaceCursor[]) => void,
+  ): void {
+    const { turns, clock } = this.options;
+    this.trimmedMs = clock.nowMs();
+    const share = this.windows().total / turns.levels.reduce((sum, { queues }) => sum + queues.size, 0);
+    const urgent = turns.levels.findIndex(({ hungry }) => hungry.size > 0);
+    const evicted = new Set<OpenEvent>();
+    const pins = new Map<Queue, number>();
+    for (const [queue, events] of unpinnedByQueue(inMemory)) {
+      const isThrottled = queue.tenant.limitedBy === 'rateLimit';
+      // A queue that could start a job keeps one, unless a more urgent queue needs the memory.
+      const keptMin = isThrottled || queue.priority > urgent ? 0 : 1;
+      let [count, bytes] = [queue.aheadCount, queue.aheadBytes];
+      for (const open of events) {
+        if (count <= keptMin || bytes <= (isThrottled ? 0 : share)) break;
+        [count, bytes] = [count - 1, bytes - open.weight];
+        evicted.add(open);
+        pins.set(queue, queue.pinned);
+        this.defer(queue, open.counter);
+        queue.refillAt = Math.floor(count / 2);
+      }
+    }
+    if (evicted.size > 0) drop(evicted, this.cursorsOf(pins.keys()));
+    // Closing pins an event, but these are not settled.
+    for (const [queue, pinned] of pins) queue.pinned = pinned;
+  }
+
+  stop(): void {
+    this.timer?.cancel();
+  }
+
+  private defer(queue: Queue, next: number): void {
+    if (queue.next === undefined) this.size++;
+    queue.next = next;
+    queue.refillAt = Math.floor(queue.aheadCount / 2);
+  }
+
+  /** A wave serves each hungry queue once, in the order of the log, so none can be starved by another. */
+  private nextHungry(windows: QueueWindows): Queue | undefined {
+    for (const [priority, level] of this.options.turns.levels.entries()) {
+      const { hungry, dry } = level;
+      while (hungry.size > 0) {
+        if (!windows.admitsFirst(priority)) return undefined;
+        let wave = this.waves.get(level) ?? [];
+        if (wave.length === 0) wave = [...hungry].sort((one, other) => (other.next ?? 0) - (one.next ?? 0));
+        this.waves.set(level, wave);
+        const queue = wave.pop();
+        if (queue === undefined || !hungry.delete(queue)) continue;
+        const isLow = queue.hasMissedTurn || queue.aheadCount <= queue.refillAt;
+        const isThrottled = queue.tenant.limitedBy === 'rateLimit';
+        if (queue.next !== undefined && isLow && !isThrottled && windows.admits(queue)) return queue;
+        if (queue.due.length === 0) dry.delete(queue);
+      }
+    }
+    return undefined;
+  }
+
+  private wakeAfter(delayMs: number): void {
+    this.timer ??= this.options.clock.after(delayMs, () => {
+      this.timer = undefined;
+      this.options.wake();
+    });
+  }
+}
+
+/** Returns the events behind which each queue's cursor can move back, newest first. */
+function unpinnedByQueue(inMemory: Iterable<OpenEvent>): Map<Queue, OpenEvent[]> {
+  const byQueue = new Map<Queue, OpenEvent[]>();
+  for (const open of new Set(inMemory)) {
+    const queue = queueOf(open);
+    if (open.history !== undefined) queue.pin(open);
+    else if (open.isAhead && open.copies === undefined && byQueue.get(queue)?.push(open) === undefined)
+      byQueue.set(queue, [open]);
+  }
+  for (const [queue, events] of byQueue) {
+    const unpinned = events.filter(({ counter }) => counter > queue.pinned);
+    byQueue.set(
+      queue,
+      unpinned.sort((one, other) => other.counter - one.counter),
+    );
+  }
+  return byQueue;
+}

@@ -1,0 +1,236 @@
+import { ignoreFailure, LIMITS } from '../../../base/index.js';
+import type { Event } from '../../../event/index.js';
+import type { Timer } from '../../../raft-group/index.js';
+import { isQueueName, type NamespaceCursor } from '../../../state-machines/stream/index.js';
+import { type Lane, type OpenEvent, UNLOADED_BYTES, weightOf } from '../base/open-event.js';
+import { rangesOf } from '../base/progress-committer.js';
+import { type Queue, queueOf } from '../dispatch/queue.js';
+import type { Turns } from '../dispatch/turns.js';
+import { DeferredQueues } from './deferred-queues.js';
+import { GroupReadAhead, type GroupReadAheadOptions, REPLAY_ALLOWANCE } from './read-ahead.js';
+import { loadEvents, nextToLoad } from './unloaded-events.js';
+
+export interface QueueReadAheadOptions extends GroupReadAheadOptions {
+  readonly turns: Turns;
+  readonly inMemory: () => Iterable<OpenEvent>;
+  /** Must close these waiting and queued events. */
+  readonly onEvicted: (events: ReadonlySet<OpenEvent>) => void;
+  /** Schedules a dispatch. */
+  readonly plan: () => void;
+}
+
+/** A new leader reads no more than about this many events of deferred queues again. */
+const UNCOMMITTED_EVENTS = 16_384;
+const DUE_QUEUES_AT_ONCE = 64;
+
+/**
+ * The read-ahead of a consumer group with priorities or fairness. Any job may be the next to start, so its feed always
+ * reads to the end of the log, and defers the queues whose windows are full.
+ */
+export class QueueReadAhead extends GroupReadAhead {
+  protected override readonly options: QueueReadAheadOptions;
+  private readonly queues: DeferredQueues;
+  /** The last counter that was settled when reading started. */
+  private readonly settledThrough: number;
+  private flushedThrough: number;
+  private firstTurn: Timer | undefined;
+
+  constructor(options: QueueReadAheadOptions) {
+    super(options);
+    const { turns, group, dispatcher } = options;
+    this.options = options;
+    this.settledThrough = group.settled.at(-1)?.[1] ?? group.position;
+    this.flushedThrough = group.position;
+    this.queues = new DeferredQueues({
+      ...options,
+      hasDeferredKey: (event) => this.deferred.includes(event),
+      pinnedThrough: () => this.pinnedThrough,
+      hasRateRoom: () => dispatcher.tenantRates?.hasRoom() ?? true,
+      wake: this.wake,
+    });
+    turns.awaitsFeed = true;
+    turns.canRead = () => this.mayRecall && options.memory.room('urgent') > 0;
+  }
+
+  override get isAtEnd(): boolean {
+    return super.isAtEnd && this.queues.size === 0;
+  }
+
+  override get lacksRoom(): boolean {
+    return this.queues.windows().isCrowded;
+  }
+
+  override get hasTooManyTenants(): boolean {
+    return this.queues.isAtTenantLimit;
+  }
+
+  override async run(): Promise<void> {
+    try {
+      await super.run();
+    } finally {
+      this.firstTurn?.cancel();
+      this.queues.stop();
+    }
+  }
+
+  protected override get hasCursors(): boolean {
+    return super.hasCursors || this.queues.size > 0;
+  }
+
+  protected override queueCursorOf(event: Event): number {
+    return this.queues.nextFor(event);
+  }
+
+  protected override cursorOf(name: string): number | undefined {
+    return isQueueName(name) ? this.queues.nextOf(name) : super.cursorOf(name);
+  }
+
+  protected override get wantsRead(): boolean {
+    if (!this.isWanted) return false;
+    if (this.options.turns.awaitsFeed || this.wantsFeed || this.wantsRetries || this.wantsReplays) return true;
+    return this.wantsKeys || (this.mayRecall && (this.queues.wantsRecall || this.queues.wantsTrim));
+  }
+
+  protected override nextStep(): Promise<void> | undefined {
+    if (this.mayUnload && this.lacksRoom) this.options.backoffs.unload();
+    return this.wantsRead ? this.readEach() : undefined;
+  }
+
+  /** Does one read of each kind that is wanted, so that none starves. */
+  private async readEach(): Promise<void> {
+    const { queues, options } = this;
+    const { turns, signal } = options;
+    if (queues.wantsTrim) queues.trim(options.inMemory(), (...evicted) => this.evict(...evicted));
+    const { wantsFeed } = this;
+    if (turns.awaitsFeed) this.awaitFeed(wantsFeed);
+    if (wantsFeed) await this.readQueues();
+    if (!signal.aborted && this.wantsRetries) await this.loadRetries();
+    if (!signal.aborted && this.wantsReplays) await this.readReplays();
+    if (!signal.aborted && this.wantsKeys) await this.reload();
+    if (!signal.aborted && this.mayRecall && queues.wantsRecall) await this.recall();
+    if (!signal.aborted) options.plan();
+  }
+
+  protected override add(events: readonly OpenEvent[]): void {
+    for (const open of events) if (open.queue === undefined) this.options.turns.enter(open);
+    super.add(events);
+  }
+
+  protected override get demand(): 'urgent' | 'ahead' {
+    return this.options.dispatcher.isStarved || !this.mayRecall ? 'urgent' : 'ahead';
+  }
+
+  private get pinnedThrough(): number {
+    return Math.max(this.settledThrough, this.options.carriedThrough());
+  }
+
+  /** A queue's earlier events must be in memory first. */
+  private get mayRecall(): boolean {
+    return this.feed.through >= this.pinnedThrough || this.feed.isAtEnd;
+  }
+
+  private get wantsFeed(): boolean {
+    if (!this.mayRecall) return this.hasRoom;
+    return this.hasUnread && this.queues.letsFeedRead(this.options.dispatcher.isStarved);
+  }
+
+  private get wantsKeys(): boolean {
+    return this.deferred.due(this.feed) !== undefined && this.hasRoom;
+  }
+
+  /** Replays are read in the order of their copies, whatever their queues, so they get only a part of the memory. */
+  private get wantsReplays(): boolean {
+    if (!this.replays.hasMore) return false;
+    const { replayBytes } = this.options.turns;
+    return this.needsReplays || (replayBytes < this.queues.windows().total / 2 && this.hasRoom);
+  }
+
+  private get wantsRetries(): boolean {
+    const { turns, memory } = this.options;
+    return turns.withDue.size > 0 && memory.bytes < REPLAY_ALLOWANCE * LIMITS.groupBytes;
+  }
+
+  private awaitFeed(isReading: boolean): void {
+    const { turns, clock, plan } = this.options;
+    const end = (): void => {
+      this.firstTurn?.cancel();
+      turns.awaitsFeed = false;
+      plan();
+    };
+    if (isReading) this.firstTurn ??= clock.after(LIMITS.firstTurnMs, end);
+    else end();
+  }
+
+  private async readQueues(): Promise<void> {
+    const { feed, options } = this;
+    feed.skipSettled();
+    await this.readFeed(this.queues.admission());
+    if (feed.isAtEnd && options.turns.awaitsFeed) this.awaitFeed(false);
+    const isFar = feed.through - this.flushedThrough >= UNCOMMITTED_EVENTS;
+    if (!isFar || !options.progress.hasUncommittedPasses) return;
+    this.flushedThrough = feed.through;
+    options.progress.flush().catch(ignoreFailure);
+  }
+
+  private async loadRetries(): Promise<void> {
+    const { turns, log, backoffs, onLoaded } = this.options;
+    const windows = this.queues.windows();
+    const served: Queue[] = [];
+    const events: OpenEvent[] = [];
+    let bytesLeft: number = LIMITS.readChunkBytes;
+    for (const queue of turns.withDue) {
+      turns.withDue.delete(queue);
+      if (queue.tenant.limitedBy === 'rateLimit') continue;
+      const maxCount = events.length + windows.eventsOf(queue);
+      const least = bytesLeft - Math.min(bytesLeft, windows.bytesOf(queue));
+      while (queue.due.length > 0 && events.length < maxCount && bytesLeft > least) {
+        const open = queue.due.shift();
+        if (open === undefined || !backoffs.due.has(open)) continue;
+        events.push(open);
+        bytesLeft -= open.size + UNLOADED_BYTES;
+      }
+      if (served.push(queue) === DUE_QUEUES_AT_ONCE || bytesLeft <= 0) break;
+    }
+    while (events.length > 0) await loadEvents(log, backoffs, events.splice(0, nextToLoad(events).length), onLoaded);
+    for (const queue of served) if (turns.levelOf(queue).dry.delete(queue) && queue.wantsTurn) turns.offer(queue);
+  }
+
+  private async recall(): Promise<void> {
+    const { queues, feed, options } = this;
+    const { memory, progress, signal, onRead } = options;
+    this.deferBlockingKeys();
+    // The read itself is charged to the memory.
+    const windows = queues.windows();
+    const recalling = queues.recall(windows, { through: feed.through, firstCounter: this.firstCounter });
+    const events = await memory.reading(async () => (await recalling).events);
+    const recall = await recalling;
+    if (recall.moved.size === 0) return;
+    progress.read(events, feed.through, 0);
+    progress.pass({ recalled: rangesOf(events), cursors: queues.cursorsOf(recall.moved) });
+    await this.commit();
+    if (signal.aborted) return;
+    onRead(events);
+    queues.recalled(recall);
+  }
+
+  /** Makes room in the windows of queues whose other keys could start a job. */
+  private deferBlockingKeys(): void {
+    const { group, lanes, memory, progress } = this.options;
+    const blocked = group.settings.order === 'namespace' ? this.queues.blocked() : [];
+    if (blocked.length === 0) return;
+    const byQueue = new Map(blocked.map((queue): [Queue, Lane[]] => [queue, []]));
+    for (const lane of lanes.all()) if (lane.first !== undefined) byQueue.get(queueOf(lane.first))?.push(lane);
+    for (const [queue, among] of byQueue) {
+      const bytes = this.lacksRoom ? Number.POSITIVE_INFINITY : queue.aheadBytes / 2;
+      const { events, cursors } = this.deferred.evict(bytes, among);
+      for (const open of events) open.moveTo('closed');
+      progress.pass({ events, cursors });
+      memory.changed(-weightOf(events));
+    }
+  }
+
+  private evict(events: ReadonlySet<OpenEvent>, cursors: NamespaceCursor[]): void {
+    this.options.progress.pass({ cursors });
+    this.options.onEvicted(events);
+  }
+}

@@ -1,0 +1,142 @@
+import { present } from '../../../base/index.js';
+import type { Event } from '../../../event/index.js';
+import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
+import { firstOf, isOvertaken } from '../../base/stream-group.js';
+import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
+import { type ScannedLog, scanLog } from '../../lookup/log-scan.js';
+import { queueFilter } from '../base/group-filters.js';
+import { EventCopier, type OpenEvent } from '../base/open-event.js';
+import type { Queue } from '../dispatch/queue.js';
+import type { Turns } from '../dispatch/turns.js';
+import type { QueueWindows } from './queue-windows.js';
+import { RecordScan } from './record-scan.js';
+
+export interface RecallOptions {
+  readonly log: ScannedLog;
+  readonly group: ConsumerGroup;
+  readonly filter: GroupFilter;
+  readonly turns: Turns;
+  readonly windows: QueueWindows;
+  /** Whether the cursor of an event's ordering key covers it. */
+  readonly hasDeferredKey: (event: Event) => boolean;
+  /** The first retained counter when removed events were last counted. */
+  readonly firstCounter: number;
+  /** How far the feed has read. */
+  readonly through: number;
+}
+
+/** The feed waits during a recall, and with it any new urgent job. These limits keep that to some milliseconds. */
+const SCANNED_EVENTS = 16_384;
+const SEARCHES = 64;
+const INDEX_STEPS = 8;
+/** A search of the index costs less than a scan that passes this many events for each one that it keeps. */
+const SPARSE = 64;
+const INDEXED_RECALLS = 8;
+
+/**
+ * Reads the next events of some deferred queues. The scan for one queue also serves all others whose cursors it
+ * passes, so interleaved queues share one read of the log.
+ */
+export class Recall {
+  readonly events: OpenEvent[] = [];
+  /** The queues whose cursors must be committed. That of a queue that has caught up is undefined. */
+  readonly moved = new Set<Queue>();
+  private readonly options: RecallOptions;
+  private readonly scan: RecordScan;
+  private readonly copier = new EventCopier();
+  private searches = 0;
+
+  constructor(options: RecallOptions) {
+    this.options = options;
+    this.scan = new RecordScan(options.log, options.filter);
+  }
+
+  get isOver(): boolean {
+    return this.searches >= SEARCHES || this.scan.passed >= SCANNED_EVENTS || this.isOvertaken;
+  }
+
+  /** The loss must be counted before a cursor passes it. */
+  private get isOvertaken(): boolean {
+    return firstOf(this.options.log.group).firstCounter > this.options.firstCounter;
+  }
+
+  async read(queue: Queue): Promise<void> {
+    const { log, firstCounter, windows } = this.options;
+    this.searches++;
+    this.moved.add(queue);
+    try {
+      if (queue.indexedRecalls > 0) queue.indexedRecalls--;
+      else {
+        const [passed, kept] = [this.scan.passed, this.events.length];
+        await this.scanFor(queue);
+        const yielded = Math.max(1, this.events.length - kept);
+        if (this.scan.passed - passed < Math.max(SPARSE * yielded, SCANNED_EVENTS / 8)) return;
+        if (this.filterOf(queue) !== undefined) queue.indexedRecalls = INDEXED_RECALLS;
+      }
+      const filter = queue.next !== undefined && windows.admits(queue) ? this.filterOf(queue) : undefined;
+      if (filter !== undefined) await this.searchFor(queue, filter);
+    } catch (error) {
+      if (!isOvertaken(error, log.group, firstCounter)) throw error;
+    }
+  }
+
+  private filterOf({ priority, tenant: { name } }: Queue): GroupFilter | undefined {
+    return name === undefined ? undefined : queueFilter(this.options.group, { priority, tenant: name });
+  }
+
+  private startOf({ next }: Queue): number {
+    return Math.max(present(next, 'the queue is not deferred'), this.options.firstCounter);
+  }
+
+  private async scanFor(wanted: Queue): Promise<void> {
+    const { turns, windows, through } = this.options;
+    const start = this.startOf(wanted);
+    /** Whether each queue that the scan has met still takes events. */
+    const met = new Map([[wanted, true]]);
+    const reached = await this.scan.run([start, through], SCANNED_EVENTS, (event) => {
+      const queue = turns.find(turns.classifier.queueOf(event));
+      if (queue?.next === undefined || event.id.counter < queue.next || this.startOf(queue) < start) return true;
+      if (met.get(queue) === false) return true;
+      const isTaken = this.take(queue, event);
+      met.set(queue, isTaken);
+      return queue !== wanted || (isTaken && windows.admits(wanted));
+    });
+    for (const [queue, isOpen] of met) if (isOpen) this.pass(queue, reached);
+  }
+
+  private async searchFor(queue: Queue, filter: GroupFilter): Promise<void> {
+    const { log, turns, windows, through } = this.options;
+    const limit = Math.ceil(windows.eventsOf(queue));
+    let steps = 0;
+    for await (const step of scanLog({ ...log, limit }, filter, [this.startOf(queue), through])) {
+      if (this.isOvertaken) return;
+      for (const event of step.events)
+        if (turns.find(turns.classifier.queueOf(event)) === queue && !this.take(queue, event)) return;
+      this.pass(queue, step.through);
+      if (++steps === INDEX_STEPS || queue.next === undefined || !windows.admits(queue)) return;
+    }
+    this.pass(queue, through);
+  }
+
+  /** Moves a queue's cursor to its next event, and past that event unless it returns false. */
+  private take(queue: Queue, event: QueuedEvent): boolean {
+    const { turns, windows, hasDeferredKey } = this.options;
+    queue.next = event.id.counter;
+    if (!hasDeferredKey(event)) {
+      if (!windows.admits(queue)) return false;
+      const open = this.copier.copy(event);
+      turns.enterAhead(open, queue);
+      windows.admitted(open.weight);
+      this.events.push(open);
+    }
+    queue.next++;
+    this.moved.add(queue);
+    return true;
+  }
+
+  /** Call if a queue has no further event up to a counter. */
+  private pass(queue: Queue, counter: number): void {
+    if (this.isOvertaken || queue.next === undefined) return;
+    queue.next = counter >= this.options.through ? undefined : Math.max(queue.next, counter + 1);
+  }
+}

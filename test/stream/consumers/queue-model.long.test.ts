@@ -1,0 +1,26 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { scaled } from '../../support/scale.js';
+import { QueueModel } from './queue-model.js';
+import { limit } from './queue-settings.js';
+
+test('every job runs once, in the order of its key and within the limits, and no slot idles', async (context) => {
+  const seen = new Set<string>();
+  for (let seed = 1; seed <= scaled(12, 400); seed++)
+    await context.test(`seed ${seed}`, async (inner) => {
+      const groupBytes = [24_000, 60_000, 200_000][seed % 3] ?? 0;
+      limit(inner, { groupBytes, groupReserveBytes: groupBytes / 4 });
+      const model = new QueueModel(seed);
+      await model.run(200);
+      for (const each of model.seen) seen.add(each);
+    });
+  assert.deepEqual([...seen].sort(), [
+    'change with cursors',
+    'deferred failure',
+    'deferred key',
+    'deferred key and queue',
+    'deferred queue',
+    'election with cursors',
+    'probe',
+  ]);
+});
