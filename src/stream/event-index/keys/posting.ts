@@ -54,6 +54,8 @@ export interface PostingSink {
 /** Receives the postings of events. */
 export interface EventSink extends PostingSink {
   readonly tagNames: TagNames;
+  /** Whether a large batch may only list its events under their tags for now. True obliges the sink to copy them. */
+  deferCopies(): boolean;
   /** Gives a key the posting that was written last. */
   repeat(key: string, second?: string, third?: string): void;
   /** Must be called for each event with tags. */
@@ -114,10 +116,12 @@ function writeStart(
  * Writes a posting that lists its events, so that a purge can remove some without reading the log. Each event between
  * the first and the last is encoded as twice its counter's distance from the previous event, plus 1 if a new actor
  * follows. The list is left out if those events are consecutive and have the same actor as the first event.
+ *
+ * If the posting stands in for copies that are yet to be made, a zero follows the whole list. No list ends with one.
  */
 export function writeIdsPosting(
   sink: ByteSink,
-  { index, form }: Pick<Posting, 'index' | 'form'>,
+  { index, form, awaitsCopies = false }: Pick<Posting, 'index' | 'form'> & { readonly awaitsCopies?: boolean },
   counters: readonly number[],
   actors: number | ((counter: number) => number),
 ): void {
@@ -126,8 +130,8 @@ export function writeIdsPosting(
   const last = counters.at(-1) ?? 0;
   const isOneActor = typeof actors === 'number';
   const firstActor = isOneActor ? actors : actors(first);
-  const end = isOneActor && last - first < count ? 0 : count - 1;
-  let isImplied = true;
+  const end = isOneActor && last - first < count && !awaitsCopies ? 0 : count - 1;
+  let isImplied = !awaitsCopies;
   idList.clear();
   for (let at = 1, actor = firstActor; at < end; at++) {
     const counter = counters[at] ?? 0;
@@ -138,8 +142,13 @@ export function writeIdsPosting(
     isImplied &&= step === 2;
     actor = next;
   }
+  if (awaitsCopies) idList.varint(0);
   const bounds = { index, count, first, last, firstActor, lastActor: isOneActor ? actors : actors(last) };
   writePosting(sink, bounds, form, isImplied ? NO_BYTES : idList);
+}
+
+export function awaitsCopies({ form, bytes, start, end }: Posting): boolean {
+  return form === FORMS.ids && end > start && bytes[end - 1] === 0;
 }
 
 /** The actors of the events that {@link writeIdsPosting} listed, by counter in ascending order. */

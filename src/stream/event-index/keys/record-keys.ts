@@ -4,7 +4,7 @@ import type { StoredBatch } from '../../../event/index.js';
 import { componentKeysOf, isKindKey, UNLISTED_COMPONENTS } from './component-keys.js';
 import { PAGE_EVENTS, writePage } from './id-pages.js';
 import { counterKey, KEY_KINDS, keyOf, TAG_END, TAG_PREFIX, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';
-import { type EventSink, FORMS, writeIdsPosting } from './posting.js';
+import { type EventSink, FORMS, type Form, writeIdsPosting } from './posting.js';
 import { RecordCopies } from './record-copies.js';
 import { idPositionIn, nameTestOf, templateKeyOf } from './template-keys.js';
 
@@ -27,6 +27,8 @@ const ROW_OVERHEAD_BYTES = 12;
  */
 export const COPIED_TAGS = 4;
 const TAG_COPY_BYTES = COPIED_TAGS * LIMITS.entryBytes;
+/** Smaller batches come from commands, whose other work far exceeds that for their copies. */
+const DEFERRED_BATCH_EVENTS = 32;
 /** The maximum number of tag keys for one record, which limits memory use. See {@link UNLISTED_TAGS}. */
 const TAG_KEYS_MAX = COPIED_TAGS * LIMITS.eventsPerBatch;
 /** The same for component keys. See {@link UNLISTED_COMPONENTS}. */
@@ -299,10 +301,12 @@ export class RecordKeys {
       this.list(this.tagged, 0);
       return;
     }
+    const mayDefer = this.batches.some(({ body }) => body.count >= DEFERRED_BATCH_EVENTS) && this.hasCopiedAll;
     let copiedBytes = 0;
     for (const events of this.tags) {
       if (events.bytes < copiedBelow && copiedBytes < TAG_COPY_BYTES) {
-        this.copy(events, true);
+        if (mayDefer && this.sink.deferCopies()) this.writeIds(events, FORMS.ids, true);
+        else this.copy(events, true);
         copiedBytes += events.bytes;
       } else this.list(events, idsMax);
       if (this.isDue(events.counters.length)) yield;
@@ -342,11 +346,15 @@ export class RecordKeys {
    * Writes a posting with the ids of a key's events. If there are at most `idsMax` and all have copies, queries read
    * the copies. Otherwise they read the log record. Returns the number of events.
    */
-  private list({ key, second, third, counters }: KeyEvents, idsMax: number): number {
-    const form = counters.length <= idsMax && counters.every(this.hasCopy) ? FORMS.ids : FORMS.log;
-    const output = this.sink.open(key, second, third);
-    writeIdsPosting(output, { index: this.record.index, form }, counters, this.actor ?? this.actorOf);
+  private list(events: KeyEvents, idsMax: number): number {
+    const { counters } = events;
+    this.writeIds(events, counters.length <= idsMax && counters.every(this.hasCopy) ? FORMS.ids : FORMS.log, false);
     return counters.length;
+  }
+
+  private writeIds({ key, second, third, counters }: KeyEvents, form: Form, awaitsCopies: boolean): void {
+    const output = this.sink.open(key, second, third);
+    writeIdsPosting(output, { index: this.record.index, form, awaitsCopies }, counters, this.actor ?? this.actorOf);
   }
 
   private readonly hasCopy = (counter: number): boolean => this.namespaceOf(counter).isCopied;

@@ -1,7 +1,14 @@
+import { type ByteSink, finish, type Work } from '../../../base/index.js';
+
 /*
  * An entry is a key's length (2 bytes), the key, and a value. Blocks and memory tables both hold entries in one buffer
  * and refer to them by offset. Sorting strings instead would miss the CPU cache on nearly every comparison.
  */
+
+/** A sink's memory as a buffer. That is still `known`, unless the sink was full and has moved. */
+export function memoryOf({ memory }: ByteSink, known: Buffer): Buffer {
+  return known.length === memory.length ? known : Buffer.from(memory.buffer);
+}
 
 export function keyEnd(bytes: Uint8Array, entry: number): number {
   return entry + 2 + ((bytes[entry] ?? 0) | ((bytes[entry + 1] ?? 0) << 8));
@@ -90,6 +97,7 @@ export function lowerBound(sorted: SortedEntries, key: string, index: number, gu
 }
 
 const INSERTION_SORT_MAX = 16;
+const SORTED_AT_ONCE = 4096;
 /** Longer than any key. */
 const ALL_EQUAL = 2 ** 16;
 /** A digit of the radix sort is a byte plus 1, or 0 at the end of a key. */
@@ -102,16 +110,31 @@ interface SortRange {
   readonly depth: number;
 }
 
-/**
- * Sorts entries by key with a stable radix sort, most significant byte first. Its loops are separate functions, because
- * it is called too rarely for V8 to optimize it well.
- */
+/** Sorts entries by key with a stable radix sort, most significant byte first. */
 export function sortEntries(bytes: Uint8Array, entries: Uint32Array): void {
+  finish(sortingEntries(bytes, entries));
+}
+
+export function* sortingEntries(bytes: Uint8Array, entries: Uint32Array): Work<void> {
   const unsorted = new Uint32Array(entries.length);
   const digits = new Uint16Array(entries.length);
   const ranges: SortRange[] = [{ start: 0, end: entries.length, depth: 0 }];
-  for (let range = ranges.pop(); range !== undefined; range = ranges.pop()) {
+  for (; ranges.length > 0; yield) sortSome(bytes, entries, ranges, unsorted, digits);
+}
+
+/** Its loops are separate functions, because it is called too rarely for V8 to optimize it well. */
+function sortSome(
+  bytes: Uint8Array,
+  entries: Uint32Array,
+  ranges: SortRange[],
+  unsorted: Uint32Array,
+  digits: Uint16Array,
+): void {
+  for (let work = 0; work < SORTED_AT_ONCE; ) {
+    const range = ranges.pop();
+    if (range === undefined) return;
     const { start, end } = range;
+    work += end - start;
     const depth = commonLength(bytes, entries, range);
     if (depth === ALL_EQUAL) continue;
     if (end - start <= INSERTION_SORT_MAX) insertionSort(bytes, entries, start, end, depth);

@@ -1,4 +1,5 @@
-import { insertEntry, lowerBound, mergeEntries, type SortedEntries, sortEntries } from './entries.js';
+import type { Work } from '../../../base/index.js';
+import { insertEntry, lowerBound, mergeEntries, type SortedEntries, sortEntries, sortingEntries } from './entries.js';
 
 /** Each sorted group of entries is at least this many times as long as the next. */
 const GROUP_RATIO = 32;
@@ -63,16 +64,27 @@ export class EntryLists {
   sorted(): readonly EntryList[] {
     const { unsorted, recent } = this;
     if (unsorted.length === 0) return this.lists;
-    if (unsorted.length + recent.starts.length > RECENT_ENTRIES) this.group(GROUP_RATIO);
-    else for (const entry of unsorted.splice(0)) insertEntry(this.memory.bytes, recent.starts, entry);
+    if (unsorted.length + recent.starts.length > RECENT_ENTRIES) {
+      const group = new Uint32Array(unsorted.splice(0));
+      sortEntries(this.memory.bytes, group);
+      this.addGroup(group, GROUP_RATIO);
+    } else for (const entry of unsorted.splice(0)) insertEntry(this.memory.bytes, recent.starts, entry);
     return this.lists;
   }
 
-  /** Sorts the entries that are in no group, and merges them with the groups less than `ratio` times as long. */
-  group(ratio: number): Uint32Array {
+  /** All entries in one list. None may be added meanwhile. */
+  *sortingAll(): Work<Uint32Array> {
+    const group = new Uint32Array(this.unsorted);
+    yield* sortingEntries(this.memory.bytes, group);
+    // A query may have sorted them in the meantime.
+    const isMissing = this.unsorted.splice(0).length > 0;
+    return this.addGroup(isMissing ? group : new Uint32Array(0), Number.POSITIVE_INFINITY);
+  }
+
+  /** Merges the newest entries with the recent ones, and with the groups less than `ratio` times as long. */
+  private addGroup(newest: Uint32Array, ratio: number): Uint32Array {
     const { groups, recent, memory } = this;
-    let group: Uint32Array = new Uint32Array(this.unsorted.splice(0));
-    sortEntries(memory.bytes, group);
+    let group = newest;
     if (recent.rows > 0) group = mergeEntries(memory.bytes, new Uint32Array(recent.starts.splice(0)), group);
     for (let older = groups.at(-1); older && older.rows < ratio * (group.length + 1); older = groups.at(-1)) {
       group = mergeEntries(memory.bytes, older.starts, group);

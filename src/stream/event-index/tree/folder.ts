@@ -39,6 +39,8 @@ export interface RunCoverage extends Coverage {
   readonly incarnation: string;
   /** Whether some keys lack their tag names because a table had too many. Indexing again may yield other keys. */
   readonly omitsTagNames?: boolean | undefined;
+  /** Whether some tags only list events that they are to hold copies of. See tag-copies.ts. */
+  readonly awaitsCopies?: boolean | undefined;
 }
 
 /** What a reader must know about the B-tree in a file. */
@@ -104,6 +106,8 @@ export interface MergeJob extends RunTarget {
   readonly share?: number;
   /** Erased data to remove during the merge. If set, `inputs` must contain a single file. */
   readonly purge?: Purge | undefined;
+  /** The files with the namespaces of the only input, if the job is to copy their events under its tags. */
+  readonly namespaceFiles?: readonly FileEntry[];
 }
 
 /** The data that erasures have removed from a log. */

@@ -2,7 +2,8 @@ import type { Semaphore, TimeSlices } from '../../../async/index.js';
 import { LIMITS, present } from '../../../base/index.js';
 import type { LogTail } from '../../../codecs/index.js';
 import type { IndexPart } from '../keys/posting.js';
-import type { IndexBudget } from './budget.js';
+import { COPIED_TAGS } from '../keys/record-keys.js';
+import { type IndexBudget, tableBytesOf } from './budget.js';
 import { writeSliced } from './flush.js';
 import { type FileEntry, IndexFault, type IndexFolder, type MergeJob, type Purge, type RunTarget } from './folder.js';
 import { MemoryTable } from './memory-table.js';
@@ -13,6 +14,7 @@ import { PurgePlan } from './purge-plan.js';
 import { coverageOf, type Run, type RunHeader } from './run.js';
 import type { RunFile } from './run-file.js';
 import { RunStore } from './run-store.js';
+import { filesForCopies } from './tag-copies.js';
 
 export interface TreeOptions {
   readonly folder: IndexFolder;
@@ -141,6 +143,8 @@ export class IndexTree {
     // The tables of a build or an import are all alike, and growing one would copy it several times.
     const like = isBuilding || this.frozen.memoryBytes >= LIMITS.indexTableBytes ? this.frozen : undefined;
     this.active = new MemoryTable(this.frozen.tail, this.options.logPurgedThrough(), like);
+    const wasFull = this.frozen.memoryBytes >= tableBytesOf(this.options.folder);
+    this.active.defersCopies = wasFull && !isBuilding && !this.frozen.hasServedLoads;
   }
 
   /** Replaces the frozen table with a run. With `inThread`, the next table can be filled on another core meanwhile. */
@@ -215,13 +219,16 @@ export class IndexTree {
   planMerge(terms: MergeTerms): Run[] {
     const isTaken = (run: Run): boolean =>
       this.locks.has(run) || run.corrupt.size > 0 || run.purgedThrough < (this.purging?.through ?? 0);
-    return runsToMerge(this.runs.slice(this.runs.findLastIndex(isTaken) + 1), terms);
+    const isImporting = this.active.defersCopies && this.runs.at(-1)?.awaitsCopies === true;
+    return runsToMerge(this.runs.slice(this.runs.findLastIndex(isTaken) + 1), { ...terms, isImporting });
   }
 
   /** Replaces consecutive runs with one. If they are staged and cover the run `rebuilt`, the result replaces it too. */
   merge(inputs: readonly Run[], rewrite: Rewrite, rebuilt?: Run): Promise<void> {
     const replaced = rebuilt === undefined ? inputs : [rebuilt, ...inputs];
     const oldest = present(inputs.at(0), 'no runs to merge');
+    if (oldest.awaitsCopies)
+      return this.locking([oldest], () => rewrite.queue.run(() => this.addCopies(oldest, rewrite)));
     const { tail } = present(inputs.at(-1), 'no runs to merge');
     const removedThrough = Math.min(rewrite.removedThrough, tail.index);
     const purgedThrough = Math.min(...inputs.map((run) => run.purgedThrough));
@@ -296,6 +303,19 @@ export class IndexTree {
   close(): void {
     for (const { files } of [...this.runs, ...this.staged]) for (const file of files) file.release();
     this.options.folder.closeFiles();
+  }
+
+  private async addCopies(run: Run, rewrite: Rewrite): Promise<void> {
+    const { tags, namespaces } = filesForCopies(run);
+    const header = { ...coverageOf({ ...run, awaitsCopies: false }), awaitsCompression: run.awaitsCompression };
+    const job = { inputs: [tags.map(({ entry }) => entry)], namespaceFiles: namespaces, removedThrough: 0 };
+    const write = async (target: RunTarget): Promise<(FileEntry | RunFile)[]> => {
+      const written = await this.runJob({ ...target, ...job }, rewrite, run.plainBytes);
+      return run.files.flatMap((file): (FileEntry | RunFile)[] =>
+        file === tags[0] ? written : tags.includes(file) ? [] : [file],
+      );
+    };
+    await this.replace([run], await this.store.create(header, COPIED_TAGS * run.plainBytes, write));
   }
 
   private async purgeRun(run: Run, whole: Purge, { queue, signal }: Rewrite, begin: LogTail): Promise<void> {

@@ -2,7 +2,7 @@ import { assert, ByteSink, ByteSource, uint32At, type Work } from '../../../base
 import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../../codecs/index.js';
 import { addFailureKeys } from '../keys/failure-keys.js';
 import { addIdempotencyKeys } from '../keys/idempotency-keys.js';
-import { NAMESPACE_KIND, UNLISTED_TAGS } from '../keys/keys.js';
+import { KEY_KINDS, NAMESPACE_KIND, UNLISTED_TAGS } from '../keys/keys.js';
 import { addingLinkKeys, type LinkedEvents } from '../keys/link-keys.js';
 import {
   type EventSink,
@@ -21,7 +21,7 @@ import { addSingleEvent } from '../keys/single-event-keys.js';
 import { addSnapshotKey } from '../keys/snapshot-keys.js';
 import { TagNames } from '../keys/tag-names.js';
 import { addBackReference } from './back-references.js';
-import { compareKeyAt, keyAt, keyEnd } from './entries.js';
+import { compareKeyAt, keyAt, keyEnd, memoryOf } from './entries.js';
 import { EntryLists, type EntryMemory } from './entry-lists.js';
 import { writingEntries } from './flush.js';
 import type { TableContent } from './folder.js';
@@ -51,6 +51,12 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory
   logBytes = 0;
   hasUnlistedTags = false;
   hasLinks = false;
+  /** See `RunCoverage`. */
+  awaitsCopies = false;
+  /** Whether further batches may add to that. A load ends it, because following ids costs more than reading copies. */
+  defersCopies = false;
+  /** Whether a query has looked for a namespace or a tag. */
+  hasServedLoads = false;
   private readonly ownShapes = new Shapes();
   /** One entry per posting, in log order. Its value is the posting's offset, so that sorting touches little memory. */
   private readonly entries: ByteSink;
@@ -61,7 +67,7 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory
   private readonly kinds: (EntryLists | undefined)[] = [];
   private listedCount = 0;
   /** The entries and the postings as of the last query. */
-  bytes = Buffer.alloc(0);
+  bytes: Buffer = Buffer.alloc(0);
   private postingBytes = this.bytes;
 
   /** Starts a table for the records after `tail`. It reserves a little more memory than the table `like` uses. */
@@ -145,6 +151,11 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory
     entries.uint32(this.lastPosting);
   }
 
+  deferCopies(): boolean {
+    this.awaitsCopies ||= this.defersCopies;
+    return this.defersCopies;
+  }
+
   noteTagged(typeHash: string, namespace: string): void {
     this.ownShapes.add(typeHash, namespace);
   }
@@ -160,7 +171,7 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory
 
   *writing(writer: RunWriter): Work<void> {
     for (const kind of this.byKind())
-      if (kind !== undefined) yield* writingEntries(this.content, kind.group(Number.POSITIVE_INFINITY), writer);
+      if (kind !== undefined) yield* writingEntries(this.content, yield* kind.sortingAll(), writer);
   }
 
   cursor(): KeyCursor {
@@ -170,7 +181,7 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory
   seek(key: string): string | undefined {
     const kinds = this.byKind();
     let least: string | undefined;
-    for (let kind = kindOf(key.charCodeAt(0) || 0); least === undefined && kind < kinds.length; kind++)
+    for (let kind = this.soughtKindOf(key); least === undefined && kind < kinds.length; kind++)
       for (const list of kinds[kind]?.sorted() ?? []) {
         const at = list.moveTo(key, 0);
         const entry = at < list.rows ? list.startOf(at) : undefined;
@@ -181,7 +192,7 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory
   }
 
   visit(key: string, span: Span, backwards: boolean, visitor: PostingVisitor): void {
-    const lists = this.byKind()[kindOf(key.charCodeAt(0) || 0)]?.sorted() ?? [];
+    const lists = this.byKind()[this.soughtKindOf(key)]?.sorted() ?? [];
     for (const list of backwards ? lists.toReversed() : lists) {
       let at = backwards ? list.moveTo(key, span.to + 1) - 1 : list.moveTo(key, span.from);
       for (; at >= 0 && at < list.rows; at += backwards ? -1 : 1) {
@@ -201,6 +212,15 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory
       return true;
     });
     return summary;
+  }
+
+  private soughtKindOf(key: string): number {
+    const kind = kindOf(key.charCodeAt(0) || 0);
+    if (kind === NAMESPACE_KIND || kind === KEY_KINDS.tag) {
+      this.hasServedLoads = true;
+      this.defersCopies = false;
+    }
+    return kind;
   }
 
   private postingStart(entry: number): number {
@@ -223,10 +243,8 @@ export class MemoryTable implements IndexPart, KeyCursor, EventSink, EntryMemory
     return kinds;
   }
 
-  /** A sink moves to a larger buffer when it is full. */
   private refreshViews(): void {
-    const { entries, postings } = this;
-    if (entries.memory.length !== this.bytes.length) this.bytes = Buffer.from(entries.bytes.buffer);
-    if (postings.memory.length !== this.postingBytes.length) this.postingBytes = Buffer.from(postings.bytes.buffer);
+    this.bytes = memoryOf(this.entries, this.bytes);
+    this.postingBytes = memoryOf(this.postings, this.postingBytes);
   }
 }

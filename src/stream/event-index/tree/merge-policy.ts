@@ -16,6 +16,9 @@ const PAIR_BYTES = 64 * MiB;
 /** Compression only saves disk space, and competes with requests. Up to this much waits for a merge or a pause. */
 const UNCOMPRESSED_BYTES = 32 * MiB;
 
+/** During an import, this many runs may wait for their copies. Loads have to follow their ids once they resume. */
+const DEFERRED_RUNS = 24;
+
 export interface MergeTerms {
   /** Retention has removed the records up to this log index. */
   readonly removedThrough: number;
@@ -23,6 +26,8 @@ export interface MergeTerms {
   readonly isQuiet: boolean;
   /** Whether many more runs are about to follow, because existing records are being indexed. */
   readonly isBuilding?: boolean;
+  /** Whether large batches arrive, and nothing is loaded. */
+  readonly isImporting?: boolean;
   /** Whether the index was recently queried or updated. */
   readonly isInUse?: boolean;
   /** Fewer runs are merged if all that are due would exceed this size. */
@@ -31,11 +36,22 @@ export interface MergeTerms {
   readonly isAllowed: (inputs: readonly Run[]) => boolean;
 }
 
-/** Chooses the consecutive runs to merge next, if any. */
+/** Chooses the consecutive runs to merge next, if any. A run that awaits copies is chosen alone, to receive them. */
 export function runsToMerge(all: readonly Run[], terms: MergeTerms): Run[] {
+  const runs = all.filter(({ tail }) => tail.index > terms.removedThrough);
+  const first = runs.findIndex((run) => run.awaitsCopies);
+  if (first === -1) return completeRunsToMerge(runs, terms);
+  // A thorough merge would have to be repeated once the other runs have their copies.
+  const older = completeRunsToMerge(runs.slice(0, first), { ...terms, isQuiet: false });
+  if (older.length > 0 && !terms.isQuiet) return older;
+  const mayWait = terms.isImporting === true && !terms.isQuiet && runs.length - first <= DEFERRED_RUNS;
+  const next = runs.slice(first, first + 1);
+  return mayWait || !terms.isAllowed(next) ? older : next;
+}
+
+function completeRunsToMerge(runs: readonly Run[], terms: MergeTerms): Run[] {
   const { removedThrough, isBuilding = false, isInUse = false, bytesMax = Number.POSITIVE_INFINITY, isAllowed } = terms;
   const isQuiet = terms.isQuiet && !isBuilding;
-  const runs = all.filter(({ tail }) => tail.index > removedThrough);
   for (const [at, { plainBytes }] of runs.slice(0, -1).entries()) {
     const due = runs.slice(at);
     while (due.length > 1 && plainBytesOf(due) > bytesMax) due.pop();

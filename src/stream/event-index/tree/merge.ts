@@ -7,8 +7,9 @@ import { compareEntries } from './entries.js';
 import type { FileEntry, IndexFolder, MergeJob } from './folder.js';
 import { KeyedPostings } from './keyed-postings.js';
 import { purged } from './purge.js';
-import { RunFile, type RunSource } from './run-file.js';
+import { chunksOf, RunFile, type RunSource } from './run-file.js';
 import { type RunWriter, writeRun } from './run-writer.js';
+import { copyUnderTags } from './tag-copies.js';
 
 /** The leaves from one read. */
 type Chunk = Iterator<Block, void>;
@@ -30,11 +31,12 @@ export function mergeRuns(
   job: MergeJob,
   slices: TimeSlices = UNSLICED,
 ): Promise<FileEntry[]> {
-  return writeRun(folder, job, (writer) =>
-    job.purge === undefined
+  return writeRun(folder, job, (writer) => {
+    if (job.namespaceFiles !== undefined) return copyUnderTags(folder, writer, job, slices);
+    return job.purge === undefined
       ? mergeLeaves(folder, writer, job, slices)
-      : purgeLeaves(new RunFile(folder, present(job.inputs[0]?.[0], 'no file to purge')), writer, job, slices),
-  );
+      : purgeLeaves(new RunFile(folder, present(job.inputs[0]?.[0], 'no file to purge')), writer, job, slices);
+  });
 }
 
 async function mergeLeaves(folder: RunSource, writer: RunWriter, job: MergeJob, slices: TimeSlices): Promise<void> {
@@ -72,16 +74,6 @@ function enqueue(inputs: Input[], input: Input | undefined): void {
 /** For equal keys the older run wins, which keeps postings in log order. */
 function precedes({ row, rank }: Input, other: Input): boolean {
   return (compareEntries(row.keys, row.entry, other.row.keys, other.row.entry) || rank - other.rank) < 0;
-}
-
-async function* chunksOf(folder: RunSource, files: readonly FileEntry[]): AsyncGenerator<Chunk, void> {
-  for (const entry of files) {
-    const file = new RunFile(folder, entry);
-    for await (const chunk of file.leafChunks()) {
-      yield file.leavesIn(chunk);
-      file.freeChunks();
-    }
-  }
 }
 
 /**

@@ -3,7 +3,15 @@ import { joinRows } from '../../../codecs/index.js';
 import { type CounterRange, isIn } from '../../../state-machines/stream/index.js';
 import { namespaceKeyIn, writePage } from '../keys/id-pages.js';
 import { isNamespaceKey, KEY_KINDS, textOf } from '../keys/keys.js';
-import { FORMS, type IndexPart, idsOf, type Posting, writeIdsPosting, writeRowsPosting } from '../keys/posting.js';
+import {
+  awaitsCopies,
+  FORMS,
+  type IndexPart,
+  idsOf,
+  type Posting,
+  writeIdsPosting,
+  writeRowsPosting,
+} from '../keys/posting.js';
 import { hasSnapshots } from '../keys/snapshot-keys.js';
 import type { Purge } from './folder.js';
 import { rowsIn } from './point-lookup.js';
@@ -49,7 +57,8 @@ export function purged(posting: Posting, { through, counters }: Purge): Uint8Arr
   } else {
     const ids = idsOf(posting);
     const kept = [...ids.keys()].filter(isKept);
-    if (kept.length > 0) writeIdsPosting(sink, posting, kept, (counter) => ids.get(counter) ?? 0);
+    const header = { index, form, awaitsCopies: awaitsCopies(posting) };
+    if (kept.length > 0) writeIdsPosting(sink, header, kept, (counter) => ids.get(counter) ?? 0);
   }
   return sink.bytes;
 }

@@ -128,3 +128,17 @@ export class RunFile {
     return block;
   }
 }
+
+/** The leaves of consecutive files, one read at a time. Those of a chunk become unusable with the next chunk. */
+export async function* chunksOf(
+  folder: RunSource,
+  files: readonly FileEntry[],
+): AsyncGenerator<Generator<Block, void, undefined>, void> {
+  for (const entry of files) {
+    const file = new RunFile(folder, entry);
+    for await (const chunk of file.leafChunks()) {
+      yield file.leavesIn(chunk);
+      file.freeChunks();
+    }
+  }
+}

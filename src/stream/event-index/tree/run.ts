@@ -51,8 +51,9 @@ export function compareRuns(left: RunCoverage, right: RunCoverage): number {
 
 /** Copies only these fields, so that the result can be stored or sent to a thread. */
 export function coverageOf(run: RunCoverage): RunCoverage {
-  const { incarnation, after, tail, firstCounter, purgedThrough, omitsTagNames } = run;
-  return { incarnation, after, tail, firstCounter, purgedThrough, ...(omitsTagNames && { omitsTagNames }) };
+  const { incarnation, after, tail, firstCounter, purgedThrough, omitsTagNames, awaitsCopies } = run;
+  const flags = { ...(omitsTagNames && { omitsTagNames }), ...(awaitsCopies && { awaitsCopies }) };
+  return { incarnation, after, tail, firstCounter, purgedThrough, ...flags };
 }
 
 export function encodeManifest(header: RunHeader, files: readonly FileEntry[]): Uint8Array {
@@ -93,6 +94,7 @@ export class Run implements IndexPart, RunHeader {
   readonly isStaged: boolean;
   readonly awaitsCompression: boolean;
   readonly omitsTagNames: boolean;
+  readonly awaitsCopies: boolean;
   readonly files: readonly RunFile[];
   readonly bytes: number;
   readonly plainBytes: number;
@@ -112,6 +114,7 @@ export class Run implements IndexPart, RunHeader {
     this.isStaged = header.isStaged === true;
     this.awaitsCompression = header.awaitsCompression === true;
     this.omitsTagNames = header.omitsTagNames === true;
+    this.awaitsCopies = header.awaitsCopies === true;
     this.files = files;
     this.bytes = files.reduce((sum, { entry }) => sum + entry.bytes, 0);
     this.plainBytes = files.reduce((sum, { entry }) => sum + entry.plainBytes, 0);

@@ -50,6 +50,7 @@ export class FileRepair {
     const { run, source, span } = this;
     while (this.isConsistent && this.indexedThrough < span.to) {
       const table = new MemoryTable(await tailAt(source.log, this.indexedThrough), run.purgedThrough);
+      table.defersCopies = run.awaitsCopies;
       let taken = 0;
       await fillTable(table, span.to, source, (record) => {
         const others = this.take(table, taken, mayHaveChanged(record));
