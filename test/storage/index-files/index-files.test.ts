@@ -12,6 +12,7 @@ import { type FileEntry, mergeRuns } from '../../../src/stream/event-index/index
 import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.js';
 import { coverageOf } from '../../../src/stream/event-index/tree/run.js';
 import { writeRun } from '../../../src/stream/event-index/tree/run-writer.js';
+import { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
 import { recordsOf } from '../event-records.js';
 import { afterwards, scratchDirectory } from '../fixture.js';
 
@@ -63,7 +64,7 @@ test('a merge on a thread writes the same run, and reports a corrupt input', asy
   await assert.rejects(writeInThread(directory, job, signal), { kind: 'corrupt', file: name });
 });
 
-test('a flush on a thread writes the same run, and leaves the table usable', async (t) => {
+test('a flush on a thread writes the same run, and leaves the table usable unless it may take it', async (t) => {
   const { writeInThread } = await import(BUILT);
   const { directory, folder, job, contentOf } = await withRuns(t);
   const table = new MemoryTable(EMPTY_LOG_TAIL, 0);
@@ -76,6 +77,37 @@ test('a flush on a thread writes the same run, and leaves the table usable', asy
     await contentOf(await writeRun(folder, target, async (each) => finish(table.writing(each)))),
     threaded,
   );
+  const taking = { ...target, table: table.content, mayTakeTable: true };
+  assert.deepEqual(await contentOf(await writeInThread(directory, taking, new AbortController().signal)), threaded);
+  assert.equal(taking.table.postings.byteLength, 0);
+});
+
+test('a file that cannot be written to its end is closed, and the error is that of the folder', async () => {
+  const table = new MemoryTable(EMPTY_LOG_TAIL, 0);
+  for (const record of recordsOf(['/a/1', '/b/1'], 5000)) finish(table.adding(record));
+  const files = new MemoryIndexFiles();
+  const disk = files.attach();
+  const settings = { disk, openFiles: new OpenFiles(disk, 2), segmentBytes: 0, hasSpaceFor: () => true };
+  const target = { coverage: coverageOf({ incarnation: '', ...table }), output: '1-', fileBytes: 2 ** 30 };
+  const writeUntil = (interrupt: () => void) =>
+    writeRun(new StoredIndexFolder('/index', settings), { ...target, compresses: false }, async (writer) => {
+      for (const _ of table.writing(writer)) {
+        if (!writer.mustDrain) continue;
+        await writer.drain();
+        assert.equal(files.openFiles, 1);
+        interrupt();
+      }
+    });
+  await assert.rejects(
+    writeUntil(() => assert.fail('stopped')),
+    { message: 'stopped' },
+  );
+  assert.equal(files.openFiles, 0);
+  await assert.rejects(
+    writeUntil(() => Object.assign(files, { isFull: true })),
+    { kind: 'unavailable' },
+  );
+  assert.equal(files.openFiles, 0);
 });
 
 test('a purge and merges share a thread, and stopping one leaves the others running', async (t) => {
