@@ -6,15 +6,33 @@ import type { Campaigns } from './host/campaigns.js';
 import { Inbox } from './inbox.js';
 import { AppliedState } from './log/applied-state.js';
 import { CachedLog } from './log/cached-log.js';
-import type { LogCopying } from './log/log-copier.js';
 import type { CacheBudget } from './log/record-cache.js';
-import type { Clock, CommandTransport, GroupLog, GroupObserver, PeerTransport, Storage } from './ports.js';
+import type {
+  Clock,
+  CommandTransport,
+  GroupLog,
+  GroupObserver,
+  GroupsTransport,
+  PeerTransport,
+  Storage,
+} from './ports.js';
 import { ReplicaIds } from './replica-ids.js';
 import { ReadIndexes } from './requests/read-indexes.js';
 import { IndexWaiters, RoleWaiters } from './requests/waiters.js';
 import type { Deadlines } from './time/deadlines.js';
 import { GroupTime } from './time/group-time.js';
 import type { ClockReadings } from './time/peer-clocks.js';
+
+/** How the Raft groups of a node copy logs from its peers. */
+export interface LogCopying {
+  /** The least backlog that is worth a copy. */
+  readonly backlogBytes: number;
+  /** The Raft groups that are copying. Each holds two segments in memory, so their number is limited. */
+  readonly running: Set<GroupId>;
+  /** The nodes to which a link is open. */
+  peers(): ActorId[];
+  fetch: NonNullable<GroupsTransport['copyLog']>;
+}
 
 /** The options shared by all Raft groups of a node. */
 export interface SharedOptions {

@@ -12,7 +12,7 @@ export interface StagingOptions {
   readonly isDiskOk: () => boolean;
   /** The replica's final directory. */
   readonly path: string;
-  readonly open: (groupsPath: string) => Promise<StreamStorage & GroupDirectory>;
+  readonly open: (groupsPath: string) => Promise<StreamStorage & GroupDirectory & { closeIntact(): Promise<void> }>;
   /** Runs `move`, and then adds the replica to the node's storage. */
   readonly publish: (move: () => Promise<void>) => Promise<void>;
 }
@@ -50,7 +50,7 @@ export async function stageGroup(created: NewGroup, options: StagingOptions): Pr
         if (indexWriter !== undefined) await proof?.finish(indexWriter);
         await indexWriter?.close();
         own.group(group).recordCommitIndex(lastIndex);
-        await own.close();
+        await own.closeIntact();
         await disk.rename(join(groupsPath, String(group)), path);
         await disk.syncDirectory(dirname(path));
         await disk.remove(groupsPath);

@@ -15,7 +15,7 @@ import { DEFAULT_GROUP, type StreamLog, type StreamStorage } from '../stream/ind
 import { ExpectedFiles, groupEntriesAmong, groupIdsAmong, type NodeDirectory } from './directory/index.js';
 import { type Disk, guardedVersionOf, isDataLoss, removeDirectories, systemCodeOf } from './disk/index.js';
 import { OpenFiles, writeInThread } from './index-files/index.js';
-import { nodeDisk } from './level/index.js';
+import { nodeDisk, unsyncedDisk } from './level/index.js';
 import {
   cleanGroupsDirectory,
   createGroupFiles,
@@ -307,12 +307,13 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     const { directory, settings, isDiskOk } = this;
     const { disk, clock, machines, segmentBytes } = settings;
     const { path, identity } = directory;
+    const unsynced = unsyncedDisk(disk);
     return stageGroup(created, {
       disk,
       isDiskOk,
       path: this.pathOf(created.group),
       open: (groupsPath) =>
-        openStorage({ directory: { path, groupsPath, identity }, clock, machines, disk, segmentBytes }),
+        openStorage({ directory: { path, groupsPath, identity }, clock, machines, disk: unsynced, segmentBytes }),
       publish: async (move) => {
         if (this.closed) throw closedStorage();
         await this.trackChange(move().then(() => this.adopt(created.group, directory.identity)));
@@ -388,6 +389,12 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     const { failure } = this;
     await this.abandon();
     if (this.failure !== undefined && this.failure !== failure) throw this.failure;
+  }
+
+  /** Like {@link close}, but also rejects after an earlier failure, which may have lost writes to an unsynced disk. */
+  async closeIntact(): Promise<void> {
+    await this.close();
+    if (this.failure !== undefined) throw this.failure;
   }
 
   /** Closes without waiting for writes. */

@@ -68,6 +68,11 @@ export class StreamRestore {
     return this.reader.log.summary.lastTerm;
   }
 
+  /** The size of the backed-up records that {@link records} has not passed yet. */
+  get remainingBytes(): number {
+    return this.reader.log.summary.bytes - (this.run.progress.bytes - this.earlierBytes);
+  }
+
   get checkpoint(): Checkpoint {
     return this.inheritance.checkpoint;
   }

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { join, resolve } from 'node:path';
 import {
   actorId,
+  defaultSegmentBytes,
   FlotillaError,
   type GroupId,
   groupId,
@@ -32,7 +33,7 @@ import {
 } from '../../storage/directory/index.js';
 import { type Disk, NEWEST_GUARD_FORMAT } from '../../storage/disk/index.js';
 import type { LevelStorage } from '../../storage/index.js';
-import { nodeDisk, pathExists } from '../../storage/level/index.js';
+import { nodeDisk, pathExists, unsyncedDisk } from '../../storage/level/index.js';
 import { IndexWriter } from '../../stream/event-index/index.js';
 import { DEFAULT_GROUP, incarnationOf, PurgeProof } from '../../stream/index.js';
 import {
@@ -158,13 +159,13 @@ async function fill(folder: NewNode, plan: RestorePlan, options: RestoreOptions)
   const { path, identity, disk } = folder;
   await disk.remove(groupsPathOf(path));
   await disk.makeDirectory(groupsPathOf(path));
-  const storage = await openFolder(folder, options.segmentBytes);
+  const storage = await openFolder({ ...folder, disk: unsyncedDisk(disk) }, options.segmentBytes);
   const streams: NewStream[] = [];
   const write = async (log: SourceLog, restore: StreamRestore | undefined): Promise<void> => {
     if (restore === undefined) return;
     const last = Math.max(DEFAULT_GROUP, ...streams.slice(-2).map(({ entry }) => entry.group));
     const entry = entryOf(log, plan, identity, groupId(last + 1));
-    streams.push({ entry, ...(await writeStream(storage, entry, restore)) });
+    streams.push({ entry, ...(await writeStream(storage, entry, restore, options.segmentBytes)) });
   };
   try {
     for (const log of plan.logs) await write(log, await prepareStream(log, plan));
@@ -173,9 +174,11 @@ async function fill(folder: NewNode, plan: RestorePlan, options: RestoreOptions)
       await write(log, await StreamRestore.prepare(log, plan));
     }
     await createClusterGroup(storage, identity, streams, plan);
-  } finally {
-    await storage.close();
+  } catch (error) {
+    await storage.close().catch(ignoreFailure);
+    throw error;
   }
+  await storage.closeIntact();
   await beginNewCluster(folder, { clusterId: identity.clusterId, incarnations: new Map() });
   await writeRestoreNotes(folder, notesOf(plan));
   if (wasSecured(plan)) await disk.writeFile(securedMarkerPath(path), new Uint8Array(0));
@@ -235,16 +238,16 @@ function entryOf(
   return { ...entry, placement: { wanted, replicas: [actor], leader: actor, founders: [], later: [] } };
 }
 
-/**
- * The least distance between two checkpoints, in multiples of their size. The log would delete closer ones again, and
- * it rebuilds the newest ones when it is next opened.
- */
+/** The least distance between two checkpoints, in multiples of their size. The log would delete closer ones again. */
 const CHECKPOINT_SPACING = LIMITS.checkpointSpacing / 8;
+/** These get a checkpoint in any case, which the log would otherwise have to rebuild when it is next opened. */
+const LAST_SEGMENTS = 2.25;
 
 async function writeStream(
   storage: LevelStorage,
   { group, incarnation }: CatalogueEntry,
   restore: StreamRestore,
+  segmentBytes = defaultSegmentBytes(),
 ): Promise<StreamOutcome> {
   const checkpoint = { ...restore.checkpoint, incarnation };
   const { before, membership } = checkpoint;
@@ -263,7 +266,8 @@ async function writeStream(
       await writing;
       // A segment starts only between two writes.
       const index = state.appliedIndex;
-      if (bytesUntilCheckpoint <= 0 && log.checkpointDue(index) === index) {
+      const isWanted = bytesUntilCheckpoint <= 0 || restore.remainingBytes <= LAST_SEGMENTS * segmentBytes;
+      if (isWanted && log.checkpointDue(index) === index) {
         const encoded = state.encode();
         await storage.persist([{ group, records: [], checkpoint: { index, state: encoded } }]);
         bytesUntilCheckpoint = CHECKPOINT_SPACING * encoded.byteLength;

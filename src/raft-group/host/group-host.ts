@@ -2,8 +2,7 @@ import { type ActorId, type GroupId, LIMITS, type LogIndex, type NodeInstance } 
 import type { ClockMessage, LogRecord } from '../../codecs/index.js';
 import type { DiskPressure, Message } from '../../raft/index.js';
 import type { Command, StateMachine } from '../../state-machines/index.js';
-import type { MachineOptions, OwnOptions, SharedOptions } from '../group-parts.js';
-import type { LogCopying } from '../log/log-copier.js';
+import type { LogCopying, MachineOptions, OwnOptions, SharedOptions } from '../group-parts.js';
 import { CacheBudget } from '../log/record-cache.js';
 import type { Members } from '../members.js';
 import type { GroupsEvents, GroupsTransport, LinkState, Logger, LogPart, RoundRequest } from '../ports.js';

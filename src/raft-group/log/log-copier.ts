@@ -3,23 +3,13 @@ import { decodeCheckpoint, type LogRecord } from '../../codecs/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Append } from '../../raft/index.js';
 import type { GroupParts } from '../group-parts.js';
-import type { CheckpointPart, GroupsTransport, LogCopy, LogPart, RoundEnd, Timer } from '../ports.js';
+import type { CheckpointPart, LogCopy, LogPart, RoundEnd, Timer } from '../ports.js';
 import { snapshotDigest } from './snapshot-transfers.js';
 
-/** In election timeouts: how long a peer may send nothing, and how long appends take over if no peer can serve. */
+/** In election timeouts: how long a peer may send nothing. */
 const SILENT_TIMEOUTS = 3;
-const RETRY_TIMEOUTS = 2;
-
-/** How the Raft groups of a node copy logs from its peers. */
-export interface LogCopying {
-  /** The least backlog that is worth a copy. */
-  readonly backlogBytes: number;
-  /** The Raft groups that are copying. Each holds two segments in memory, so their number is limited. */
-  readonly running: Set<LogCopier>;
-  /** The nodes to which a link is open. */
-  peers(): ActorId[];
-  fetch: NonNullable<GroupsTransport['copyLog']>;
-}
+/** If no peer can serve a copy, appends take over for one election timeout, and each time twice as long, up to this. */
+const RETRY_TIMEOUTS_MAX = 64;
 
 /**
  * Lets a replica that is far behind copy committed records from a peer, and adopt the peer's checkpoint instead of
@@ -31,6 +21,7 @@ export class LogCopier {
   private target: LogIndex | undefined;
   private hasStarted = false;
   private retryMs = Number.NEGATIVE_INFINITY;
+  private retryTimeouts = 1;
   private round: AbortController | undefined;
 
   constructor(parts: GroupParts) {
@@ -52,7 +43,7 @@ export class LogCopier {
     if (term !== core.term || core.commitIndex < core.lastIndex || core.diskPressure !== 'ok') return;
     if (stored.copies === undefined || !activeVersion.has(FEATURES.logCopies)) return;
     if (clock.nowMs() < this.retryMs || copying.running.size >= LIMITS.logCopiesAtOnce) return;
-    copying.running.add(this);
+    copying.running.add(this.parts.group);
     this.target = commitIndex;
   }
 
@@ -70,7 +61,7 @@ export class LogCopier {
   }
 
   private end(): void {
-    this.parts.copying?.running.delete(this);
+    this.parts.copying?.running.delete(this.parts.group);
     this.target = undefined;
     this.hasStarted = false;
   }
@@ -91,7 +82,8 @@ export class LogCopier {
       }
     }
     // Appends take over. The leader sends them again when it misses their acknowledgement.
-    this.retryMs = clock.nowMs() + RETRY_TIMEOUTS * settings.electionTimeoutMs;
+    this.retryMs = clock.nowMs() + this.retryTimeouts * settings.electionTimeoutMs;
+    this.retryTimeouts = Math.min(RETRY_TIMEOUTS_MAX, 2 * this.retryTimeouts);
     inbox.post(() => this.end());
   }
 
@@ -126,6 +118,7 @@ export class LogCopier {
     const { termStarts, tail, bytes } = copy;
     const configurations = copy.memberships.map(({ index, membership }) => ({ index, configuration: membership }));
     core.appendCommitted({ termStarts, configurations, lastIndex: tail.index }, clock.nowMs());
+    this.retryTimeouts = 1;
     log.skipTo(tail);
     state.replaceWith(machine);
     state.appliedBytes += bytes;

@@ -7,3 +7,4 @@ export { nodeDisk } from './node-disk.js';
 export { type DatabasePiece, piecesOfDatabase } from './raw-scan.js';
 export { blocksOf, openReceivedBlocks, type ReceivedBlock } from './table-blocks.js';
 export { type DatabaseWriter, databaseWriterFor } from './table-writer.js';
+export { unsyncedDisk } from './unsynced-disk.js';

@@ -62,26 +62,50 @@ export function writeKey(sink: ByteSink, index: number, sequence: number): void 
   sink.append(KEY, 0, RECORD_KEY_BYTES);
 }
 
+/** A block with one value for each index from `first` to `last`. */
+export interface TableBlock {
+  /** Includes the trailer. */
+  readonly stored: Uint8Array;
+  readonly first: number;
+  readonly last: number;
+  readonly highestSequence: number;
+}
+
 /** Packs consecutive entries into blocks. */
-export function blocksOf(entries: readonly DatabaseEntry[]): StoredBlocks {
-  const builder = new BlockBuilder();
-  const blocks: Buffer[] = [];
-  for (const { index, bytes } of entries) {
-    builder.add(index, 1, bytes);
-    if (builder.bytes >= BLOCK_BYTES) blocks.push(builder.take());
+export class BlockPacker {
+  private readonly builder = new BlockBuilder();
+  private readonly onBlock: (block: TableBlock) => void;
+  private first = 0;
+  private last = 0;
+
+  constructor(onBlock: BlockPacker['onBlock']) {
+    this.onBlock = onBlock;
   }
-  if (builder.bytes > 0) blocks.push(builder.take());
+
+  add({ index, bytes }: DatabaseEntry): void {
+    if (this.builder.bytes === 0) this.first = index;
+    this.last = index;
+    this.builder.add(index, 1, bytes);
+    if (this.builder.bytes >= BLOCK_BYTES) this.flush();
+  }
+
+  flush(): void {
+    const { builder, first, last } = this;
+    if (builder.bytes > 0) this.onBlock({ stored: builder.take(), first, last, highestSequence: 1 });
+  }
+}
+
+export function blocksOf(entries: readonly DatabaseEntry[]): StoredBlocks {
+  const blocks: Uint8Array[] = [];
+  const packer = new BlockPacker(({ stored }) => blocks.push(stored));
+  for (const entry of entries) packer.add(entry);
+  packer.flush();
   return { data: Buffer.concat(blocks), sizes: blocks.map(({ byteLength }) => byteLength) };
 }
 
 /** A block from another node, whose checksum and keys are verified. */
-export interface ReceivedBlock {
-  /** Includes the trailer. */
-  readonly stored: Uint8Array;
-  readonly first: number;
-  /** The values of `first` and the following indexes. There is at least one. */
+export interface ReceivedBlock extends TableBlock {
   readonly values: readonly Uint8Array[];
-  readonly highestSequence: number;
 }
 
 /**
@@ -95,10 +119,10 @@ export async function openReceivedBlocks({ data, sizes }: StoredBlocks, first: n
     let [offset, next] = [0, first];
     return opened.map((block, at) => {
       const stored = data.subarray(offset, offset + (sizes[at] ?? 0));
-      const received = { stored, first: next, ...valuesOf(block, next) };
+      const { values, highestSequence } = valuesOf(block, next);
       offset += stored.byteLength;
-      next += received.values.length;
-      return received;
+      next += values.length;
+      return { stored, first: next - values.length, last: next - 1, highestSequence, values };
     });
   } catch (cause) {
     throw new FlotillaError('DATA_LOSS', `the blocks from record ${first} on are corrupt: ${messageOf(cause)}`, {

@@ -3,7 +3,7 @@ import { ByteSink } from '../../base/index.js';
 import type { DatabaseEntry, Disk } from '../disk/index.js';
 import { RECORD_KEY_BYTES } from './block-cursor.js';
 import { logFileOf } from './log-format.js';
-import { BlockBuilder, type ReceivedBlock, writeKey } from './table-blocks.js';
+import { BlockBuilder, type ReceivedBlock, type TableBlock, writeKey } from './table-blocks.js';
 import { FOOTER_BYTES, MAGIC, TRAILER_BYTES } from './table-check.js';
 
 /** Collects adjacent blocks in memory, and stores them as a closed database. */
@@ -38,7 +38,7 @@ const [MANIFEST, TABLE, TABLE_NUMBER] = ['MANIFEST-000001', '000002.ldb', 2];
 const TABLE_LEVEL = 2;
 
 /** Writes the files of a LevelDB with one table. The blocks stay as they are, so nothing is compressed again. */
-class TableWriter implements DatabaseWriter {
+export class TableWriter implements DatabaseWriter {
   private readonly disk: Disk;
   private readonly pieces: Uint8Array[] = [];
   private readonly index = new BlockBuilder();
@@ -51,9 +51,9 @@ class TableWriter implements DatabaseWriter {
     this.disk = disk;
   }
 
-  add({ stored, first, values, highestSequence }: ReceivedBlock): void {
+  add({ stored, first, last, highestSequence }: TableBlock): void {
     this.first ??= first;
-    this.last = first + values.length - 1;
+    this.last = last;
     this.highestSequence = Math.max(this.highestSequence, highestSequence);
     this.index.add(this.last, 0, this.append(stored));
   }
