@@ -60,7 +60,8 @@ export class JsonSocket {
   private readonly messages: ResponseSender<string>;
   /** Set if the connection ended without a close frame, which includes a revoked credential. */
   private isCut = false;
-  private isHandling = false;
+  /** The messages that have been read and lack their reply. */
+  private unanswered = 0;
   private isLeaving = false;
   private lastReceivedMs = performance.now();
   private silenceMs: number = LIMITS.httpIdleMs;
@@ -117,14 +118,22 @@ export class JsonSocket {
       for await (const message of this.stream as AsyncIterable<string | Buffer>) {
         if (this.isCut) return;
         this.lastReceivedMs = performance.now();
-        this.isHandling = true;
+        const settle = this.oweReply();
         yield typeof message === 'string' ? message : undefined;
-        this.isHandling = false;
-        if (this.isLeaving) this.leaveWhenIdle();
+        settle();
       }
     } catch {
       // The connection failed or violated the protocol. `ws` has already notified the caller.
     }
+  }
+
+  /** Delays {@link leaveWhenIdle} until the result is called. */
+  oweReply(): () => void {
+    this.unanswered++;
+    return () => {
+      this.unanswered--;
+      if (this.isLeaving) this.leaveWhenIdle();
+    };
   }
 
   /** Returns a promise for backpressure. After a close, it drops the message, so that later requests still run. */
@@ -149,7 +158,7 @@ export class JsonSocket {
   /** Closes the connection for a shutdown, once the messages that have arrived have their replies. */
   leaveWhenIdle(): void {
     this.isLeaving = true;
-    if (!this.isHandling && this.stream.readableLength === 0) this.leave();
+    if (this.unanswered === 0 && this.stream.readableLength === 0) this.leave();
   }
 
   /** Tells the caller to connect to another node. */

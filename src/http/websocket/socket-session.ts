@@ -18,6 +18,7 @@ import { checkValue } from '../openapi/validation.js';
 import { ANSWERS, responseOf, settlementOf } from '../routes/deliveries.js';
 import type { CallName } from '../routes/route.js';
 import { isReportable } from '../server/problem.js';
+import { AppendQueue, type QueuedAppend } from './append-queue.js';
 import type { JsonSocket } from './json-socket.js';
 import { GroupSubscription, type Subscription, TailSubscription } from './subscriptions.js';
 
@@ -60,6 +61,9 @@ export const MESSAGES = {
 
 type Message<Op extends keyof typeof MESSAGES> = ValueOf<(typeof MESSAGES)[Op]>;
 
+/** The fields that identify a message in its reply. */
+type About = Readonly<Record<string, string>>;
+
 export interface SocketSessionOptions {
   readonly service: Pick<Service, 'events' | 'groups' | 'definitions'>;
   readonly socket: JsonSocket;
@@ -74,10 +78,11 @@ export interface SocketSessionOptions {
   readonly onAnswered: (call: CallName, code: ErrorCode | 'OK') => void;
 }
 
-/** Publishes to and subscribes to a stream over one WebSocket. Messages are handled sequentially. */
+/** Publishes to and subscribes to a stream over one WebSocket. Messages take effect in order. */
 export class SocketSession {
   private readonly options: SocketSessionOptions;
   private readonly subscriptions = new Map<string, { readonly of: Subscription; readonly ending: AbortController }>();
+  private readonly appends: AppendQueue;
   private caller: Caller;
   private failWith: (defect: unknown) => void = () => undefined;
   private readonly failed = new Promise<never>((_, reject) => {
@@ -87,6 +92,7 @@ export class SocketSession {
   constructor(options: SocketSessionOptions) {
     this.options = options;
     this.caller = options.caller;
+    this.appends = new AppendQueue(options.service.events);
     // Avoids an unhandled rejection after the connection has ended.
     this.failed.catch(ignoreFailure);
   }
@@ -107,19 +113,30 @@ export class SocketSession {
   private async receive(late: NodeJS.Timeout): Promise<void> {
     const { socket } = this.options;
     for await (const text of socket.texts()) {
-      let about: Readonly<Record<string, string>> = {};
+      let about: About = {};
       try {
         if (text === undefined) throw invalidArgument('message: send JSON as text, not as bytes');
         const outline = new JsonOutline(text, 'events');
         const message = Object.fromEntries(outline.parseRecord('message'));
         about = Object.fromEntries(['id', 'ref'].flatMap((name) => textAt(message, name)));
-        await this.handleMessage(message['op'], message, outline.unparsed);
+        if (message['op'] === 'publish' && this.caller !== UNAUTHENTICATED_CALLER)
+          await this.publish(message, outline.unparsed, about, text.length);
+        else {
+          await this.appends.drained;
+          await this.handleMessage(message['op'], message, outline.unparsed);
+        }
         if (this.caller !== UNAUTHENTICATED_CALLER) clearTimeout(late);
       } catch (error) {
-        if (!isReportable(error)) throw error;
-        await socket.fail(error, about);
+        await this.appends.drained;
+        await this.report(error, about);
       }
     }
+    await this.appends.drained;
+  }
+
+  private async report(error: unknown, about: About): Promise<void> {
+    if (!isReportable(error)) throw error;
+    await this.options.socket.fail(error, about);
   }
 
   private async handleMessage(op: unknown, message: unknown, events: string | undefined): Promise<void> {
@@ -140,8 +157,6 @@ export class SocketSession {
         return this.options.socket.isOpen ? this.subscribe(check(op)) : undefined;
       case 'unsubscribe':
         return this.find(check(op).id).ending.abort();
-      case 'publish':
-        return await this.publish(check(op), eventsOf(events));
       case 'ack': {
         const { id, ref = '', count = 0, stop = false, ...answers } = check(op);
         const response = responseOf(answers, eventsOf(events, LIMITS.httpBatchEvents));
@@ -153,16 +168,29 @@ export class SocketSession {
     }
   }
 
-  private async publish({ ref }: Message<'publish'>, sent: readonly SentEvent[]): Promise<void> {
+  /** Does not wait for the receipt of durable events, so that the next ones can share their commit. */
+  private async publish(message: unknown, events: string | undefined, about: About, length: number): Promise<void> {
     const { service, stream, socket } = this.options;
+    const { ref } = checkValue(MESSAGES.publish, message, 'publish');
+    const sent = eventsOf(events);
     const { content, isDurable } = contentOf(sent);
-    const outcome = await this.audited(isDurable ? 'EventService/Append' : 'EventService/Publish', async () => {
-      if (!isDurable) return { nodes: await service.events.publish(this.caller, { stream, content }) };
-      const checks = labelChecksOf(sent.map(({ event }) => event));
-      const receipt = await service.events.append(this.caller, { stream, content, ...checks });
-      return receiptToJson(receipt);
-    });
-    await socket.send({ op: 'published', ref, ...outcome });
+    if (!isDurable) {
+      await this.appends.drained;
+      const publishing = () => service.events.publish(this.caller, { stream, content });
+      return await socket.send({ op: 'published', ref, nodes: await this.audited('EventService/Publish', publishing) });
+    }
+    const batch = { stream, content, ...labelChecksOf(sent.map(({ event }) => event)) };
+    const settle = socket.oweReply();
+    const reply: QueuedAppend['reply'] = (outcome) =>
+      this.audited('EventService/Append', async () =>
+        outcome.status === 'fulfilled' ? outcome.value : Promise.reject(outcome.reason),
+      )
+        .then(
+          (receipt) => socket.send({ op: 'published', ref, ...receiptToJson(receipt) }),
+          (error: unknown) => this.report(error, about),
+        )
+        .then(settle, this.failWith);
+    await this.appends.add(this.caller, { batch, length, reply });
   }
 
   private subscribe({ op: _, id, group, consumerName, credit, ...query }: Message<'subscribe'>): void {
