@@ -49,44 +49,52 @@ export interface NonDurableEventJson extends Omit<EventJson, 'id'> {
 }
 
 export function eventToJson(event: Event): EventJson {
-  return { id: formatEventId(event.id), ...contentToJson(event) };
+  return withContent({ id: formatEventId(event.id) }, event);
 }
 
 export function nonDurableToJson(event: NonDurableEvent): NonDurableEventJson {
-  return { durable: false, ...contentToJson(event) };
+  return withContent({ durable: false as const }, event);
 }
 
 /** An event without an id or times, as a recurring schedule stores it. */
 export type UntimedEventJson = Omit<EventJson, 'id' | 'timestamp' | 'deliverAt' | 'occurredAt'>;
 
 export function untimedEventToJson(event: NewEvent): UntimedEventJson {
-  const { timestamp: _, ...content } = contentToJson(asUnstored(event));
+  const { timestamp: _, ...content } = withContent({}, asUnstored(event));
   return content;
 }
 
-function contentToJson(event: NonDurableEvent): Omit<EventJson, 'id'> {
+type Content = Omit<EventJson, 'id'>;
+
+/** Adds the keys one by one, because spreading optional ones costs more than encoding the result. */
+function withContent<Start extends object>(start: Start, event: NonDurableEvent): Start & Content {
+  const json = start as Start & { -readonly [Key in keyof Content]: Content[Key] };
+  const { parentId, deliverAt, type, tags, contentType, metadata, data } = event;
   const occurredMs = givenOccurrenceOf(event);
-  return {
-    ...(event.parentId === undefined ? {} : { parentId: formatEventId(event.parentId) }),
-    namespace: event.namespace,
-    timestamp: new Date(event.timestampMs).toISOString(),
-    ...(occurredMs === undefined ? undefined : { occurredAt: new Date(occurredMs).toISOString() }),
-    ...(event.deliverAt === undefined ? {} : { deliverAt: new Date(event.deliverAt).toISOString() }),
-    ...(event.type === undefined ? {} : { type: event.type }),
-    ...(event.tags === undefined ? {} : { tags: event.tags }),
-    ...(event.contentType === undefined ? {} : { contentType: event.contentType }),
-    // `Object.fromEntries` treats "__proto__" as an ordinary key.
-    ...(event.metadata === undefined ? {} : { metadata: Object.fromEntries(event.metadata) }),
-    ...dataToJson(event.data),
-  };
+  if (parentId !== undefined) json.parentId = formatEventId(parentId);
+  json.namespace = event.namespace;
+  json.timestamp = timestampText(event.timestampMs);
+  if (occurredMs !== undefined) json.occurredAt = new Date(occurredMs).toISOString();
+  if (deliverAt !== undefined) json.deliverAt = new Date(deliverAt).toISOString();
+  if (type !== undefined) json.type = type;
+  if (tags !== undefined) json.tags = tags;
+  if (contentType !== undefined) json.contentType = contentType;
+  // `Object.fromEntries` treats "__proto__" as an ordinary key.
+  if (metadata !== undefined) json.metadata = Object.fromEntries(metadata);
+  if (data.byteLength === 0) return json;
+  const bytes = Buffer.from(data.buffer, data.byteOffset, data.byteLength);
+  if (isUtf8(bytes) && !isShorterAsBase64(bytes)) json.data = bytes.toString('utf8');
+  else json.dataBase64 = bytes.toString('base64');
+  return json;
 }
 
-function dataToJson(data: Uint8Array): { data?: string; dataBase64?: string } {
-  if (data.byteLength === 0) return {};
-  const bytes = Buffer.from(data.buffer, data.byteOffset, data.byteLength);
-  return isUtf8(bytes) && !isShorterAsBase64(bytes)
-    ? { data: bytes.toString('utf8') }
-    : { dataBase64: bytes.toString('base64') };
+/** The events of a batch share their timestamp. */
+const lastTimestamp = { ms: Number.NaN, text: '' };
+
+function timestampText(ms: number): string {
+  if (ms !== lastTimestamp.ms) lastTimestamp.text = new Date(ms).toISOString();
+  lastTimestamp.ms = ms;
+  return lastTimestamp.text;
 }
 
 /** Text is easier to read and search, so Base64 is used for it only if that saves more than this. */

@@ -19,6 +19,9 @@ type Headers = Readonly<Record<string, string | number>>;
 /** Makes nginx forward each chunk immediately. */
 const UNBUFFERED: Headers = { 'X-Accel-Buffering': 'no' };
 
+/** Shared, because the default reason captures a stack trace for every request. */
+const CLOSED: unknown = AbortSignal.abort().reason;
+
 /** Writes the response to one request. */
 export class Reply {
   /** Aborted when the caller disconnects or the response is complete. */
@@ -31,7 +34,7 @@ export class Reply {
   /** `unsent` tracks the buffered bytes of all responses. */
   constructor(request: IncomingMessage, response: ServerResponse, unsent: UnsentResponses) {
     const ended = new AbortController();
-    response.once('close', () => ended.abort());
+    response.once('close', () => ended.abort(CLOSED));
     this.signal = ended.signal;
     this.request = request;
     this.response = response;

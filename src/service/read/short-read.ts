@@ -12,6 +12,8 @@ export function mayBeShort(plan: ReadPlan): boolean {
   const { namespaces, items } = plan.filter;
   if (items === undefined && namespaces.prefixes.some(({ length }) => length <= 1)) return false;
   if (plan.tail || plan.backwards || plan.hasWhere || plan.latest !== undefined || plan.end !== undefined) return false;
+  // A later page of a list is rarely its last one.
+  if (plan.filter.isReused && plan.start !== undefined && Number.isFinite(plan.limit)) return false;
   return plan.limit >= LIMIT_MIN && plan.sinceMs === 0 && !Number.isFinite(plan.untilMs) && !Number.isFinite(plan.last);
 }
 

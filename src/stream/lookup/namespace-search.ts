@@ -5,11 +5,10 @@ import type { NamespaceFilter } from '../../event/index.js';
 import type { LogMatches } from '../base/ports.js';
 import { type EventIndex, Search, type Span } from '../event-index/index.js';
 
-/** Finding an event costs about as much as skipping this many names in the index. */
-const NAMES_PER_EVENT = 4;
 /** Reading this much of the log costs about as much as skipping one name. */
 const BYTES_PER_NAME = 1024;
 const NAME_OVERHEAD_BYTES = 128;
+const NAMES_AT_ONCE = 16;
 
 /** The filter that matches exactly these names. */
 export function onlyNames(names: ReadonlySet<string>): NamespaceFilter {
@@ -27,12 +26,11 @@ export class NamespaceSearch {
   private readonly names = new Set<string>();
   private rest: Span;
   private bytes = 0;
-  /** In skipped names. */
+  /** In skipped names. Finding an event costs about as much as one. */
   private spent = 0;
 
   constructor(index: EventIndex, namespaces: NamespaceFilter, span: Span, slices: TimeSlices) {
-    const limit = LIMITS.skippedNamespaces / NAMES_PER_EVENT;
-    this.search = new Search(index, { namespaces }, { backwards: true, limit, slices });
+    this.search = new Search(index, { namespaces }, { backwards: true, limit: LIMITS.skippedNamespaces, slices });
     this.namespaces = namespaces;
     this.rest = span;
     this.slices = slices;
@@ -61,13 +59,14 @@ export class NamespaceSearch {
   }
 
   private *adding(names: readonly string[]): Work<void> {
-    for (const name of names) {
-      this.spent += NAMES_PER_EVENT;
+    for (const [at, name] of names.entries()) {
+      this.spent++;
       if (!this.names.has(name) && this.namespaces.matches(name)) {
         this.names.add(name);
         this.bytes += NAME_OVERHEAD_BYTES + 2 * name.length;
       }
-      yield;
+      if (at % NAMES_AT_ONCE === NAMES_AT_ONCE - 1) yield;
     }
+    yield;
   }
 }
