@@ -30,10 +30,12 @@ const OPTIONS = {
 };
 
 const TRIES = 5;
+const WARM_TRIES = 2000;
+const SHORT_EVENTS = 1000;
 const WRITERS = 4;
 const PAGE_EVENTS = 50;
 
-type Work = readonly [name: string, events: number, run: () => Promise<number>];
+type Work = readonly [name: string, events: number, run: () => Promise<number>, tries?: number];
 
 export const benchmark = defineBenchmark(
   'Lists and projection rebuilds against the PostgreSQL in POSTGRES_BIN',
@@ -53,7 +55,10 @@ async function compare(settings: Settings<typeof OPTIONS>): Promise<void> {
       const middle = await fill(store, settings);
       await store.optimize?.();
       await untilIdle(store, settings.pause);
-      for (const work of workOf(store, settings.orders, middle)) {
+      const all = workOf(store, settings.orders, middle);
+      const short = all.filter(([name, events]) => events <= SHORT_EVENTS && !name.startsWith('rebuild'));
+      const warm = short.map(([name, events, run]): Work => [`${name}, warm`, events, run, WARM_TRIES]);
+      for (const work of [...all, ...warm]) {
         const [name, events] = work;
         const figures = await measure(store, work, settings.seconds);
         round[side][`${name}: ms`] = figures.ms;
@@ -92,16 +97,17 @@ function workOf(store: OrderStore, orders: number, startAfter: string): Work[] {
   ];
 }
 
-/** Returns the medians of a few tries, each of which must find the expected number of events. */
-async function measure(store: OrderStore, [name, events, run]: Work, limitSeconds: number) {
-  const [elapsed, server, client]: [number[], number[], number[]] = [[], [], []];
+/** Returns the median time and the mean CPU times of some tries, each of which must find the expected events. */
+async function measure(store: OrderStore, [name, events, run, tries = TRIES]: Work, limitSeconds: number) {
+  const elapsed: number[] = [];
+  const [serverUs, clientUs] = [store.cpuTimeUs(), ownCpuTimeUs()];
   const endMs = performance.now() + 1000 * limitSeconds;
   do {
-    const [serverUs, clientUs, startMs] = [store.cpuTimeUs(), ownCpuTimeUs(), performance.now()];
+    const startMs = performance.now();
     assert.equal(await run(), events, name);
     elapsed.push(performance.now() - startMs);
-    client.push(ownCpuTimeUs() - clientUs);
-    server.push(store.cpuTimeUs() - serverUs);
-  } while (elapsed.length < TRIES && performance.now() < endMs);
-  return { ms: median(elapsed), serverCpuMs: median(server) / 1000, clientCpuMs: median(client) / 1000 };
+  } while (elapsed.length < tries && performance.now() < endMs);
+  const msPerTry = (timeUs: number): number => timeUs / 1000 / elapsed.length;
+  const clientCpuMs = msPerTry(ownCpuTimeUs() - clientUs);
+  return { ms: median(elapsed), serverCpuMs: msPerTry(store.cpuTimeUs() - serverUs), clientCpuMs };
 }

@@ -182,9 +182,9 @@ const CHECKS: Record<string, () => Promise<void>> = {
   async history() {
     const line = 'history --rounds 1 --orders 10000 --batch 200 --seconds 0.001 --pause 0.05';
     const rows = await rowsOf(line, { POSTGRES_BIN: programFolder() });
-    const events = [40_000, 40_000, 100, 1, 50, 50, 50, 40_000, 100, 40_000];
+    const events = [40_000, 40_000, 100, 1, 50, 50, 50, 40_000, 100, 40_000, 100, 1, 50, 50, 50];
     assert.deepEqual(column(rows, 'events'), [...events, ...events]);
-    assertFigures(rows, { ms: 20 });
+    assertFigures(rows, { ms: 30 });
   },
 
   async groups() {
