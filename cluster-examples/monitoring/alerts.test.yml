@@ -395,20 +395,6 @@ tests:
 
   - interval: 1m
     input_series:
-      - series: flotilla_scheduled_events_removed_total{job="flotilla",instance="a"}
-        values: 0x40 3x40
-    alert_rule_test:
-      - { alertname: FlotillaScheduledEventsDeleted, eval_time: 40m, exp_alerts: [] }
-      - alertname: FlotillaScheduledEventsDeleted
-        eval_time: 80m
-        exp_alerts:
-          - exp_labels: { severity: critical, job: flotilla, instance: a }
-            exp_annotations:
-              summary: Retention on node a deleted scheduled events before they were due.
-              runbook_url: docs/operations/runbook.md#scheduled-events-deleted
-
-  - interval: 1m
-    input_series:
       - series: flotilla_projection_state{job="flotilla",instance="a",stream="orders",projection="totals",state="running"}
         values: 1x40 0x40
       - series: flotilla_projection_state{job="flotilla",instance="a",stream="orders",projection="totals",state="failing"}

@@ -226,13 +226,6 @@ groups:
           summary: Unfinished jobs of stream {{ $labels.stream }} will soon reach its max-bytes or fill the disk.
           runbook_url: docs/operations/runbook.md#retention-held
 
-      - alert: FlotillaScheduledEventsDeleted
-        expr: increase(flotilla_scheduled_events_removed_total[1h]) > 0
-        labels: { severity: critical }
-        annotations:
-          summary: Retention on node {{ $labels.instance }} deleted scheduled events before they were due.
-          runbook_url: docs/operations/runbook.md#scheduled-events-deleted
-
       - alert: FlotillaProjectionFailing
         expr: max without (instance, pod, state) (flotilla_projection_state{state=~"failing|events-missing|mismatched"}) == 1
         for: 5m
