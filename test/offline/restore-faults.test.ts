@@ -57,6 +57,7 @@ test('without the list of streams, only the accounts are lost', async (t) => {
   const restored = await restoreFrom({ ...options, intactOnly: true });
   assert.deepEqual([endsOf(restored), restored.cluster.accounts], [['default 2', 'orders 1'], null]);
   assert.match(restored.warnings.join(), new RegExp(`${key}.*users and API keys`));
+  assert.ok(readdirSync(join(options.dataDir, `node-${options.actor}`)).includes('secured'));
 });
 
 test('if either list of streams around a restore point is lost, the streams of that time are restored', async (t) => {

@@ -320,7 +320,9 @@ test('one corrupt file of a cluster backup does not prevent restoring the other 
       ({ message }: Error) => message.includes(file) && /--intact-only/.test(message),
     );
     assert.ok((await restoreFrom({ ...options, intactOnly: true })).warnings.join().includes(file));
-    const restored = await runNode(t, dataDir);
+    // Without the list, nothing shows whether the cluster had accounts.
+    if (name === '../@streams') await assert.rejects(runNode(t, dataDir), /--insecure/);
+    const restored = await runNode(t, dataDir, name === '../@streams' ? { insecure: 'true' } : {});
     await write(restored.client(), 'new');
     assert.deepEqual(await textsOf(restored.client()), ['new']);
     assert.deepEqual(await textsOf(restored.client({ stream: 'orders' })), ['good']);

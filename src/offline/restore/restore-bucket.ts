@@ -86,7 +86,8 @@ export async function openBucket(
     missingStreams: missing.map(({ name }) => name),
   };
   const nodes = Math.max(1, ...catalogue.streams.map(({ actorIds }) => actorIds.length));
-  return { logs, history, cluster: { summary, accounts, nodes, hadAccounts: hasAny(catalogue.accounts as Accounts) } };
+  const mayHaveHadAccounts = damage !== undefined || hasAny(catalogue.accounts as Accounts);
+  return { logs, history, cluster: { summary, accounts, nodes, mayHaveHadAccounts } };
 }
 
 function hasAny({ apiKeys, users }: Accounts): boolean {

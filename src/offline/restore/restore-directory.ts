@@ -36,8 +36,10 @@ export async function openDirectory(
 ): Promise<RestoreSource> {
   const { sourceStream = into, point } = selection;
   const directory = resolve(selection.backupDirectory);
+  let isUnreadable = false;
   const list = await readBackupList(directory).catch(async (error: unknown): Promise<BackupList> => {
     warnings.tolerate(error, 'all streams in the directory are restored, also deleted ones, but no accounts');
+    isUnreadable = true;
     return { streams: newestByName(await unlisted(directory, { streams: [] })) };
   });
   if (list === undefined) {
@@ -65,7 +67,10 @@ export async function openDirectory(
     if (log !== undefined) logs.push(log);
   }
   const nodes = Math.max(1, ...list.streams.map(({ replicas }) => replicas));
-  return { logs, cluster: { summary: summaryOfList(list), accounts: list.accounts, nodes } };
+  return {
+    logs,
+    cluster: { summary: summaryOfList(list), accounts: list.accounts, nodes, mayHaveHadAccounts: isUnreadable },
+  };
 }
 
 /** A stream that was deleted between two runs of the backup. */

@@ -66,8 +66,8 @@ export interface RestoreSource {
   readonly cluster?: {
     readonly summary: ClusterBackupSummary;
     readonly accounts: CatalogueCopy['accounts'] | undefined;
-    /** Whether accounts existed at the restore point. They may all have been revoked since. */
-    readonly hadAccounts?: boolean;
+    /** Also true if the accounts of the restore point are unreadable, or have all been revoked since. */
+    readonly mayHaveHadAccounts: boolean;
     readonly nodes: number;
   };
   /** Present for a continuous backup. `replaceWith` makes a new cluster the history's successor. */

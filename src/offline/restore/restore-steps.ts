@@ -16,9 +16,9 @@ export function notesOf({ cluster }: RestorePlan): RestoreNotes {
   };
 }
 
-/** Only a secured cluster has accounts. Revoking them must not expose its events. */
+/** Only a secured cluster has accounts. Revoking or losing them must not expose its events. */
 export function wasSecured(plan: RestorePlan): boolean {
-  return plan.cluster?.hadAccounts === true || notesOf(plan).accounts !== undefined;
+  return plan.cluster?.mayHaveHadAccounts === true || notesOf(plan).accounts !== undefined;
 }
 
 type RestoredStreams = readonly (RestoredContents & { readonly stream: string })[];
@@ -37,7 +37,8 @@ export function* clusterSteps(plan: RestorePlan, node: NewCluster): Generator<st
   const key = plan.selection.backupKey === undefined ? '' : ' --backup-key FILE';
   const uploads = node.isSuccessor ? shellCommand` --backup-url ${url}` + key : '';
   const security = wasSecured(plan)
-    ? 'The backup has accounts, so pass a --cluster-key, or --insecure to give anyone full access.'
+    ? `The backup ${plan.cluster?.summary.accounts === null ? 'may have had' : 'has'} accounts, so pass a ` +
+      '--cluster-key, or --insecure to give anyone full access.'
     : 'If the cluster was secured, pass its --cluster-key. Without it, anyone has full access.';
   yield `Start the node: ${shellCommand`flotilla -d ${node.dataDir} -A ${node.actor}`}${uploads} …\n${security}`;
   if (nodes !== undefined || plan.cluster === undefined)
