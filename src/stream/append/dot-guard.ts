@@ -17,10 +17,12 @@ import { excerpt, formatEventId, type NamespaceFilter } from '../../event/index.
 import { FEATURES } from '../../operations/index.js';
 import type { EventSchema, StoredFilter } from '../../state-machines/stream/index.js';
 import type { NamespaceCount } from '../base/ports.js';
+import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
 import type { StreamOptions } from '../context/stream-options.js';
-import { type EventIndex, lacksIndex } from '../event-index/index.js';
+import { type EventIndex, lacksIndex, Search } from '../event-index/index.js';
 import { scanLog } from '../lookup/log-scan.js';
 import type { NamespaceListing } from '../lookup/namespace-list.js';
+import { selected } from '../lookup/selected.js';
 
 interface Lookups {
   readonly index: EventIndex;
@@ -48,7 +50,7 @@ export class DotGuard {
     this.lookups = lookups;
   }
 
-  /** The filters and schemas that were stored by an earlier release or without an index, and may overlook events. */
+  /** The filters and schemas that were stored by an earlier release, and may overlook events. */
   unguarded(): GlobOwner[] {
     return this.isActive ? this.owners().filter(({ stored }) => isUnguarded(stored)) : [];
   }
@@ -95,8 +97,8 @@ export class DotGuard {
     remedy: string,
   ): Promise<boolean> {
     if (!isUnguarded(wanted)) return false;
-    // A search would wait for the build, and so fail a worker's start. `doctor` lists an unguarded filter.
-    if (lacksIndex(this.lookups.index.state)) return unchanged?.guardsDots === true;
+    // What an earlier release stored is not worth a scan of the log. `doctor` lists it.
+    if (unchanged !== undefined && isUnguarded(unchanged) && lacksIndex(this.lookups.index.state)) return false;
     const id = unchanged?.guardsDots ? undefined : await this.findOverlooked(overlookedBy(termsOf(wanted)));
     // A program that passes what an earlier release stored must keep running.
     if (id === undefined || (unchanged !== undefined && isUnguarded(unchanged))) return id === undefined;
@@ -113,6 +115,19 @@ export class DotGuard {
         if (events[0] !== undefined) return formatEventId(events[0].id);
       return undefined;
     };
+    // A listing would wait for the build, and so fail a worker's start.
+    for (let from = 0; lacksIndex(log.index.state); ) {
+      const step = await retryIfOvertaken(group, async () => {
+        const { index, firstCounter } = firstOf(group);
+        const span = { from: Math.max(from, index + 1), to: group.state.appliedIndex };
+        if (span.from > span.to) return undefined;
+        const found = await new Search(log.index, filter, { slices: log.slices }).scan(span);
+        const [event] = await runSliced(log.slices, selected(found, filter, firstCounter - 1));
+        return { id: event?.id, through: found.through };
+      });
+      if (step === undefined || step.id !== undefined) return step?.id && formatEventId(step.id);
+      from = step.through + 1;
+    }
     const listed = group.state.machine.lastCounter;
     for await (const row of this.lookups.namespaces({ namespaces: filter.namespaces, after: '' }, budget.slices)) {
       const name = Buffer.from(row.name).toString();

@@ -2,6 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defineEvents, type FlotillaClient } from '../../../src/client/index.js';
+import { EventIndex } from '../../../src/stream/event-index/index.js';
+import { withTestCluster } from '../../support/in-memory.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
@@ -148,5 +150,18 @@ test(
       }
       await until('the job is parked', async () => (await group.info()).parked === 1);
     });
+  }),
+);
+
+test(
+  'a filter that is stored while the index is being built is checked and guarded',
+  withTestCluster({}, async ({ client }, context) => {
+    await client.produce({ namespace: '/notes/.bob' });
+    await client.produce({ namespace: '/mails/bob' });
+    const building = context.mock.getter(EventIndex.prototype, 'state', () => 'building');
+    await assert.rejects(client.channel('notes').create({ glob: '/notes/*' }), GLOB_REFUSED);
+    await client.channel('mails').create({ glob });
+    building.mock.restore();
+    await assert.rejects(client.produce(ANN), EVENT_REFUSED);
   }),
 );
