@@ -22,12 +22,19 @@ import { BATCH_HEADER_BYTES, KEY_FLAG } from './batch-header.js';
  *          1    16  hash of the account and the key
  *         17     4  number of events in the batch
  *         21     4  digest of the events
+ *
+ * A unique call that finds an unfinished job appends no batch. From version 9, its key is stored alone, with 0 events:
+ *
+ *         25     8  counter of that job
+ *         33     2  actor of that job
  */
 const KEY_FORMAT = 1;
 export const KEY_HASH_BYTES = 16;
 const COUNT_OFFSET = 1 + KEY_HASH_BYTES;
 const DIGEST_OFFSET = COUNT_OFFSET + 4;
 export const KEY_BODY_BYTES = DIGEST_OFFSET + 4;
+const JOB_ACTOR_OFFSET = KEY_BODY_BYTES + 8;
+export const JOB_KEY_BODY_BYTES = JOB_ACTOR_OFFSET + 2;
 
 /** The idempotency key of an append. */
 export interface HashedKey {
@@ -60,6 +67,8 @@ export interface KeyedBatch {
 
 export interface StoredKey extends KeyedBatch {
   readonly hash: Uint8Array;
+  /** Set if the key has no batch, and names the job of an earlier record. */
+  readonly isAlone?: true;
 }
 
 /** Throws INVALID_ARGUMENT. */
@@ -75,13 +84,19 @@ export function producerIdOf(hash: Uint8Array): number {
   return (uint32At(hash, 4) % 2 ** 21) * 2 ** 32 + uint32At(hash, 0) || 1;
 }
 
-export function encodeKeyBody({ hash, count, digest }: Pick<StoredKey, 'hash' | 'count' | 'digest'>): Uint8Array {
-  const body = new Uint8Array(KEY_BODY_BYTES);
+export function encodeKeyBody(
+  { hash, count, digest }: Pick<StoredKey, 'hash' | 'count' | 'digest'>,
+  job?: Pick<KeyedBatch, 'firstCounter' | 'actor'>,
+): Uint8Array {
+  const body = new Uint8Array(job === undefined ? KEY_BODY_BYTES : JOB_KEY_BODY_BYTES);
   const view = viewOf(body);
   body[0] = KEY_FORMAT;
   body.set(hash, 1);
   view.setUint32(COUNT_OFFSET, count, true);
   view.setUint32(DIGEST_OFFSET, digest, true);
+  if (job === undefined) return body;
+  view.setBigUint64(KEY_BODY_BYTES, BigInt(job.firstCounter), true);
+  view.setUint16(JOB_ACTOR_OFFSET, job.actor, true);
   return body;
 }
 
@@ -97,10 +112,16 @@ export function keysIn(payload: Uint8Array): StoredKey[] {
         actor: actorId(uint32At(payload, offset) >>> 16),
         count: uint32At(payload, bodyAt + COUNT_OFFSET),
         digest: uint32At(payload, bodyAt + DIGEST_OFFSET),
+        ...(uint32At(payload, offset + 44) === JOB_KEY_BODY_BYTES && jobAt(payload, bodyAt)),
       });
     offset = bodyAt + uint32At(payload, offset + 44);
   }
   return keys;
+}
+
+function jobAt(payload: Uint8Array, bodyAt: number): Omit<StoredKey, 'hash' | 'digest'> {
+  const actor = actorId(viewOf(payload).getUint16(bodyAt + JOB_ACTOR_OFFSET, true));
+  return { firstCounter: counter(uint64At(payload, bodyAt + KEY_BODY_BYTES)), actor, count: 1, isAlone: true };
 }
 
 /** The hashes of the idempotency keys in a record of any kind. */

@@ -11,6 +11,7 @@ import {
   type AppendCondition,
   BATCH_HEADER_BYTES,
   type HashedKey,
+  JOB_KEY_BODY_BYTES,
   KEY_BODY_BYTES,
   type LastEvent,
   NO_PRODUCER,
@@ -18,7 +19,7 @@ import {
   plainLengthOf,
 } from '../../event/index.js';
 import { decodeContent, encodeContent, unknownContent } from '../content.js';
-import type { Command } from '../state-machine.js';
+import type { Command, Proposed } from '../state-machine.js';
 import { type AggregateSnapshot, encodeAggregateSnapshot } from './aggregate-snapshots.js';
 import { type ChannelChange, encodeChannelChange } from './channels.js';
 import { encodeGroupChange, type GroupChange } from './consumers/group-records.js';
@@ -234,6 +235,8 @@ export interface AppendCommand extends Command {
   readonly claim: KeyClaim | undefined;
   /** Set if the events are enqueued for a consumer group. It is not stored. */
   readonly job?: JobClaim | undefined;
+  /** Set if only the key is stored, because the unique job that was `sent` exists. */
+  readonly existingJob?: Pick<Proposed, 'firstCounter' | 'actor'> & { readonly sent: BatchBody };
   /** The validation result. Undefined if the stream has no validation settings. */
   readonly check: BatchCheck | undefined;
   /** Consumer group progress, which takes effect atomically with the batch. */
@@ -381,6 +384,13 @@ export function appendCommand(actor: ActorId, append: NewAppend): AppendCommand 
     isOwn: append.isOwn ?? false,
     client,
   };
+}
+
+/** Stores the idempotency key of a unique call that has found a job. Only the leader can propose it. */
+export function jobKeyCommand(actor: ActorId, claim: KeyClaim, sent: BatchBody, job: Proposed): AppendCommand {
+  const command = appendCommand(actor, { body: NO_EVENTS, claim, lastEvents: [] });
+  const existingJob = { firstCounter: job.firstCounter, actor: job.actor, sent };
+  return { ...command, existingJob, payloadBytes: BATCH_HEADER_BYTES + JOB_KEY_BODY_BYTES };
 }
 
 /** Only the leader can propose the result. */

@@ -25,6 +25,7 @@ const ID = 0;
 /** Another 48 bits of the hash. */
 const CHECK = 1;
 const DIGEST = 2;
+/** A count of 0 marks a key that names one earlier job, whose counter may be lower than the previous row's. */
 const COUNT_AND_ACTOR = 3;
 const FIRST_COUNTER = 4;
 const INDEX = 5;
@@ -86,7 +87,7 @@ export class RecentKeys {
     const row = this.push(id);
     this.cells.set(row, CHECK, checkOf(key.hash));
     this.cells.set(row, DIGEST, key.digest);
-    this.cells.set(row, COUNT_AND_ACTOR, key.count * ACTORS + key.actor);
+    this.cells.set(row, COUNT_AND_ACTOR, (key.isAlone ? 0 : key.count) * ACTORS + key.actor);
     this.cells.set(row, FIRST_COUNTER, key.firstCounter);
     this.cells.set(row, INDEX, record.index);
     this.cells.set(row, TERM, record.term);
@@ -116,7 +117,7 @@ export class RecentKeys {
     for (let before = NO_ROW; !source.atEnd; ) {
       const row = table.push(source.varint());
       for (let column = CHECK; column <= USED_MS; column++)
-        cells.set(row, column, baseOf(cells, before, column) + source.varint());
+        cells.set(row, column, baseOf(cells, before, row, column) + source.varint());
       before = row;
     }
     return table;
@@ -142,7 +143,7 @@ export class RecentKeys {
     return {
       firstCounter: counter(this.cells.get(row, FIRST_COUNTER)),
       actor: actorId(countAndActor % ACTORS),
-      count: Math.floor(countAndActor / ACTORS),
+      count: Math.floor(countAndActor / ACTORS) || 1,
       digest: this.cells.get(row, DIGEST),
       index: logIndex(this.cells.get(row, INDEX)),
       term: term(this.cells.get(row, TERM)),
@@ -158,7 +159,7 @@ function* encodeRows(cells: NumberRows, oldest: number, size: number, sink: Byte
   for (let at = 0, before = NO_ROW; at < size; at++) {
     const row = (oldest + at) % LIMITS.recentKeys;
     for (let column = ID; column <= USED_MS; column++)
-      sink.varint(cells.get(row, column) - baseOf(cells, before, column));
+      sink.varint(cells.get(row, column) - baseOf(cells, before, row, column));
     before = row;
     if ((at + 1) % ROWS_PER_STEP === 0) yield;
   }
@@ -166,6 +167,7 @@ function* encodeRows(cells: NumberRows, oldest: number, size: number, sink: Byte
 }
 
 /** Ascending columns are stored as the difference from the previous row. */
-function baseOf(cells: NumberRows, before: number, column: number): number {
+function baseOf(cells: NumberRows, before: number, row: number, column: number): number {
+  if (column === FIRST_COUNTER && cells.get(row, COUNT_AND_ACTOR) < ACTORS) return 0;
   return before === NO_ROW || column < FIRST_COUNTER ? 0 : cells.get(before, column);
 }

@@ -115,7 +115,8 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (command.kind !== 'events')
       return command.kind === 'recurring' ? this.recurring.decide(command, machine.recurring) : APPEND;
     if (command.schedule !== undefined) return this.decideSchedule(command.schedule, machine);
-    const { guard, check, progress, importStep } = command;
+    const { guard, check, progress, importStep, claim, existingJob } = command;
+    if (claim && existingJob) return this.keys.decide(claim, existingJob.sent, machine) ?? APPEND;
     // Check this first, so that batches that need revalidation keep their order.
     const outdated = command.body.count === 0 ? undefined : this.validation.outdated(check, machine.validation);
     if (outdated !== undefined) return outdated;
@@ -380,13 +381,14 @@ function writeCommands(payload: Uint8Array, commands: readonly StreamCommand[], 
       offset += command.payloadBytes;
       continue;
     }
-    const { actor, stamp, body, check, claim, progress, schedule, importStep } = command;
+    const { actor, stamp, body, check, claim, progress, schedule, importStep, existingJob } = command;
     if (progress !== undefined) write(PROGRESS_FLAG, actor, firstCounter, withoutEvents(progress.payload));
     if (schedule !== undefined) write(SCHEDULE_FLAG, actor, firstCounter, withoutEvents(schedule.payload));
     if (importStep !== undefined) write(IMPORT_FLAG, actor, nextCounter, withoutEvents(importStep.payload));
-    if (body.count === 0) continue;
-    const key = claim && encodeKeyBody({ hash: claim.key.hash, count: body.count, digest: claim.digest });
+    if (body.count === 0 && existingJob === undefined) continue;
+    const key = claim && encodeKeyBody({ hash: claim.key.hash, count: body.count, digest: claim.digest }, existingJob);
     if (key !== undefined) write(KEY_FLAG, actor, nextCounter, withoutEvents(key));
+    if (body.count === 0) continue;
     write(check?.sent === undefined ? 0 : DEAD_LETTERS_FLAG, actor, nextCounter, body, stamp);
     nextCounter = counter(nextCounter + body.count);
   }

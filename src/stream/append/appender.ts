@@ -6,6 +6,7 @@ import {
   type AppendCommand,
   appendCommand,
   type Guard,
+  jobKeyCommand,
   OutdatedCheck,
   OutdatedGuard,
   type UnplacedEvents,
@@ -148,7 +149,11 @@ export class Appender {
         const proposed = propose(appendCommand(actor, fields));
         if (check?.refusal === undefined) this.capacity.appended(body.body.byteLength);
         if (body.count > 0) this.deferred.onAppend();
-        return await proposed;
+        const place = await proposed;
+        if (!place.isDuplicate || !job?.check?.search || claim === undefined) return place;
+        // A retry must get the same job after it has ended. If the key itself was the duplicate, this appends nothing.
+        const stored = await this.group.propose(jobKeyCommand(actor, claim, sent, place));
+        return stored.isDuplicate ? stored : { ...place, index: stored.index, term: stored.term };
       } catch (error) {
         if (error instanceof FlotillaError && error.code === 'DISK_NEARLY_FULL' && !isOwn && body.count > 0)
           throw this.withCause(error);

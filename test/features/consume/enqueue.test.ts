@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { actorId, counter, finish, logIndex, term } from '../../../src/base/index.js';
 import type { ConsumerGroup, Delivery, FlotillaClient } from '../../../src/client/index.js';
+import { RecentKeys } from '../../../src/state-machines/stream/recent-keys.js';
 import { Search } from '../../../src/stream/event-index/index.js';
 import { withTestCluster } from '../../support/in-memory.js';
 
@@ -149,6 +151,38 @@ test(
     assert.equal((await as('bob').enqueue(JOB, { ...options, idempotencyKey: 'request-2' })).isDuplicate, false);
   }),
 );
+
+test(
+  'the key of a duplicate returns the same job after that has ended, also from the next leader',
+  withTestCluster({ nodes: 3 }, async (cluster) => {
+    const { client } = cluster;
+    const ocr = client.group('ocr', DOCUMENTS);
+    const id = await enqueueNew(ocr);
+    await client.produce({ namespace: '/other' }, { idempotencyKey: 'later' });
+    const options = { unique: true, idempotencyKey: 'request' };
+    const [first, concurrent] = await Promise.all([ocr.enqueue(JOB, options), ocr.enqueue(JOB, options)]);
+    assert.deepEqual([first.ids(), first.isDuplicate, concurrent.id], [[id], true, id]);
+    await work(ocr, 1, () => undefined);
+    assert.deepEqual(await ocr.enqueue(JOB, options), first);
+    await cluster.kill(await cluster.leader());
+    assert.deepEqual(await ocr.enqueue(JOB, options), first);
+    await assert.rejects(ocr.enqueue({ ...JOB, data: 'other' }, options), { code: 'SEQUENCE_REUSED' });
+    assert.deepEqual(await namespacesIn(client), [JOB.namespace, '/other']);
+  }),
+);
+
+test('a checkpoint keeps a key that names a job before the previous key', () => {
+  const keys = new RecentKeys(logIndex(1));
+  const stored = [70, 5, 71].map((at) => {
+    const key = { firstCounter: counter(at), actor: actorId(2), count: 1, digest: at };
+    return { key, hash: new Uint8Array(16).fill(at) };
+  });
+  const placeOf = (at: number) => ({ index: logIndex(at + 1), term: term(1) });
+  for (const [at, { key, hash }] of stored.entries())
+    keys.add({ ...key, hash, ...(at === 1 && { isAlone: true }) }, placeOf(at), 0);
+  const decoded = RecentKeys.decode(finish(keys.encoding()));
+  for (const [at, { key, hash }] of stored.entries()) assert.deepEqual(decoded.get(hash), { ...key, ...placeOf(at) });
+});
 
 test(
   'a unique call reads no more after ten times the history of its namespace',

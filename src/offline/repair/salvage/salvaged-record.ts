@@ -4,6 +4,7 @@ import {
   BATCH_HEADER_BYTES,
   DIGESTS_FLAG,
   IMPORT_FLAG,
+  JOB_KEY_BODY_BYTES,
   KEY_BODY_BYTES,
   KEY_FLAG,
   keysIn,
@@ -47,7 +48,12 @@ export function salvagedAfter(tail: LogTail, { record, isIntact, isRestIntact = 
     const { count, flags } = part.header;
     const next = parts[at + 1];
     if (count > 0) pieces.push(corrupt.has(part) ? placeholderBatch(part.header) : part.bytes);
-    else if (flags === KEY_FLAG && next !== undefined && next.header.count > 0) {
+    else if (
+      flags === KEY_FLAG &&
+      part.body.byteLength !== JOB_KEY_BODY_BYTES &&
+      next !== undefined &&
+      next.header.count > 0
+    ) {
       // An unverified key is worth keeping: a wrong hash matches no append, and a wrong digest rejects the retry.
       if (!orphans.has(part) && isKeyOf(part, next)) pieces.push(part.bytes);
       else lostKeys.push(countersOf(next));
