@@ -82,5 +82,12 @@ test(
       jobs.map(({ state }) => state),
       ['cancelled', 'finished', 'finished'],
     );
+    await group.reset({ after: done.id });
+    assert.equal((await group.job(missed.id)).state, 'cancelled');
+    await group.reset('beginning');
+    stop = startWorker(group, () => undefined);
+    await reaches(group, { backlog: 0 });
+    await stop();
+    assert.equal((await group.job(missed.id)).state, 'finished');
   }),
 );

@@ -1,7 +1,7 @@
 /** Remembers which jobs an operator dropped, because nothing else distinguishes them from acknowledged ones. */
 import { LIMITS } from '../../../base/index.js';
 import { type CounterRange, mergeRanges, without } from './counter-ranges.js';
-import { type FilterLedger, retainedFrom } from './filter-ledger.js';
+import { endOfEntries, type FilterLedger, retainedFrom } from './filter-ledger.js';
 import type { ConsumerGroup } from './group-state.js';
 
 type Drops = Pick<ConsumerGroup, 'dropped' | 'droppedMissed' | 'ledger'>;
@@ -27,7 +27,15 @@ export function dropsAfterRetention<Group extends Drops>(group: Group, firstCoun
 /** The jobs after the new position run again. */
 export function dropsAfterReset<Group extends Drops>(group: Group, position: number): Group {
   if ((group.dropped ?? group.droppedMissed) === undefined) return group;
-  return withDrops(group, without(group.dropped ?? [], [[position + 1, Number.MAX_SAFE_INTEGER]]), []);
+  const before = (ranges: readonly CounterRange[] = []) => without(ranges, [[position + 1, Number.MAX_SAFE_INTEGER]]);
+  const ledgers = (group.droppedMissed ?? []).map(({ entries }) => ({
+    entries: entries.map((entry) => (entry === 'reopen' ? entry : { ...entry, ranges: before(entry.ranges) })),
+  }));
+  return withDrops(
+    group,
+    before(group.dropped),
+    ledgers.filter(({ entries }) => endOfEntries(entries) > 0),
+  );
 }
 
 function withDrops<Group extends Drops>(
