@@ -104,6 +104,11 @@ export function moveOf({
   return { formerIds, parkedMs: Number(parkedMs) };
 }
 
+/** The counter of the first copy. A move keeps the order of the copies. */
+export function parkedPosition({ copyId, formerIds }: ParkedEvent): number {
+  return (formerIds?.[1] ?? copyId).counter;
+}
+
 /** The event that replaces a parked copy at the end of the log. */
 export function movedCopy(copy: Event): NewEvent {
   const { id, timestampMs, ...event } = copy;

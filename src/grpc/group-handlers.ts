@@ -21,7 +21,7 @@ import {
   rejectSeconds,
 } from '../codecs/index.js';
 import type { ParkedEvent } from '../event/index.js';
-import { formatEventId, isCompressed, parseEventId } from '../event/index.js';
+import { formatEventId, isCompressed, parkedPosition, parseEventId } from '../event/index.js';
 import type { CallContext, Handlers } from '../grpc-transport/index.js';
 import {
   backlogOf,
@@ -174,6 +174,7 @@ export function groupToProto(group: GroupInfo): proto.Group {
     lag,
     ...backlogOf(group),
     ...parkedLossOf(group),
+    startCounter: group.start ?? 0,
     paused: group.paused ?? false,
     inFlight,
     failing: group.failing ?? 0,
@@ -231,8 +232,9 @@ function jobToProto({
   return { ...job, ...waiting, state: JOB_STATES.indexOf(job.state) + 1 };
 }
 
-function parkedToProto({ event, copyId, ...parked }: ParkedEvent): proto.ParkedEvent {
-  return { ...parked, event: eventToProto(event), copyId: formatEventId(copyId) };
+function parkedToProto(parked: ParkedEvent): proto.ParkedEvent {
+  const { event, copyId } = parked;
+  return { ...parked, event: eventToProto(event), copyId: formatEventId(copyId), position: parkedPosition(parked) };
 }
 
 function requestFromProto(

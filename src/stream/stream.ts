@@ -1,6 +1,13 @@
 import { andThen, runSliced, type TimeSlices, withTimeout } from '../async/index.js';
 import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
-import { batchesOf, type EventRows, openingStoredBatch, type PackedBody, packBody } from '../codecs/index.js';
+import {
+  batchesOf,
+  type EventRows,
+  type Filter,
+  openingStoredBatch,
+  type PackedBody,
+  packBody,
+} from '../codecs/index.js';
 import {
   DEAD_LETTERS_FLAG,
   ERASED_NAMESPACE,
@@ -29,6 +36,7 @@ import {
   type ValidationChanges,
   withImportStep,
 } from '../state-machines/stream/index.js';
+import { findGained } from './added-tags/gained-events.js';
 import { Tagger } from './added-tags/tagger.js';
 import { type UntaggedPage, type UntaggedRequest, untaggedEvents } from './added-tags/untagged-events.js';
 import { Appender } from './append/appender.js';
@@ -381,6 +389,11 @@ export class Stream {
       withAddedTags: true,
       ...options,
     });
+  }
+
+  /** See {@link findGained}. */
+  findGained(filter: Filter, afterCounter: number): Promise<Event | undefined> {
+    return findGained(this, filter, afterCounter, this.options.budget.slices);
   }
 
   /** See {@link untaggedEvents}. */

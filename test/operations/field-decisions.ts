@@ -142,7 +142,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   ReplayMissedRequest: { target: 'stream name' },
   DropMissedRequest: { target: 'stream name' },
   WorkerDefinitions: { stored: 'selected others' },
-  ListParkedRequest: { target: 'stream group', checked: 'globs', narrows: 'limit after_copy_id' },
+  ListParkedRequest: { target: 'stream group', checked: 'globs', narrows: 'limit after_copy_id after_position' },
   ReplayParkedRequest: { target: 'stream group', checked: 'globs', narrows: 'limit dry_run' },
   DropParkedRequest: { target: 'stream group', checked: 'globs', narrows: 'limit dry_run' },
 

@@ -79,7 +79,8 @@ export interface GroupInfo extends FilterInfo, QueueInfo {
 
 export function infoOf({ group }: proto.GetGroupResponse): GroupInfo {
   if (group?.settings === undefined) throw incomplete();
-  const { settings, blockedReason, backlogByPriority, tenants, tenantCount, hasTooManyTenants, ...state } = group;
+  const { settings, blockedReason, backlogByPriority, tenants, tenantCount, hasTooManyTenants, ...rest } = group;
+  const { startCounter: __, ...state } = rest;
   const { filter, order, orderBy, derivedOrder: _, rateLimit, holdOnPark, priorities, fairness, ...numbers } = settings;
   if (filter === undefined) throw incomplete();
   const keys = orderRulesFromProto(orderBy).map(keyOfRule);

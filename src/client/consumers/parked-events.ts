@@ -94,7 +94,7 @@ class ParkedRead implements ResumableRead<proto.ListParkedResponse, readonly pro
     const { stream } = context;
     checkParkedOptions(options, 'options', stream);
     this.signal = options.signal;
-    this.rest = { stream, group, ...selectionOf(options), afterCopyId: '' };
+    this.rest = { stream, group, ...selectionOf(options), afterCopyId: '', afterPosition: 0 };
   }
 
   open(attempt: ReadAttempt): Responses<proto.ListParkedResponse> {
@@ -106,10 +106,11 @@ class ParkedRead implements ResumableRead<proto.ListParkedResponse, readonly pro
   }
 
   take({ events }: proto.ListParkedResponse): readonly proto.ParkedEvent[] {
-    const { afterCopyId, limit } = this.rest;
+    const { afterCopyId, afterPosition, limit } = this.rest;
     this.rest = {
       ...this.rest,
       afterCopyId: events.at(-1)?.copyId ?? afterCopyId,
+      afterPosition: events.at(-1)?.position ?? afterPosition,
       limit: Math.max(0, limit - events.length),
     };
     this.complete = limit > 0 && this.rest.limit === 0;

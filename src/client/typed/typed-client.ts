@@ -302,7 +302,7 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
     const check = this.coverage.checkOf(this.catalog, settings, typeof start === 'object' ? start : {});
     if (check !== undefined && start !== 'end')
       followed.checkNew = async (signal) => {
-        if (await isNew(group, signal)) await requireOriginalTags(this.context, this.catalog, settings, check, signal);
+        if (await isNew(group, signal)) await requireOriginalTags(check, signal);
       };
     return group;
   }

@@ -9,6 +9,7 @@ import { originOf, requireAdoptable } from '../auth/filter-origin.js';
 import { addedNamespaces, filterToStore, grownFilter, grownToStore, requireSameDots } from '../auth/stored-filter.js';
 import type { StreamContext } from '../context/dispatcher.js';
 import { checkDefinitions, findNewKinds, type WorkerDefinitions, withKnown } from '../read/worker-definitions.js';
+import { requireOriginalTags } from './added-tags.js';
 import { derivedRules, textsToRemember } from './derived-order.js';
 import {
   changedSettings,
@@ -65,11 +66,13 @@ export async function create(context: StreamContext, request: NewGroup): Promise
     const marked = { ...wanted, filter: await filterToStore(stream, wanted.filter) };
     const ordered = wantsDefaultOrder(request) ? changedSettings(marked, derived) : marked;
     checkOrder(ordered);
+    const origin = await startOf(stream, start);
+    await requireOriginalTags(stream, marked.filter, origin.position);
     await stream.consumers.change({
       action: 'create',
       name,
       settings: ordered,
-      ...(await startOf(stream, start)),
+      ...origin,
       ...(request.definitions && { known: withKnown(stream, undefined, textsToRemember(request)) }),
       ...originOf(scope),
       grows: request.growFilter ?? false,

@@ -62,7 +62,10 @@ export type GroupStart =
 
 /** A consumer group's settings and progress. */
 export interface GroupInfo
-  extends Pick<ConsumerGroup, 'name' | 'settings' | 'generation' | 'position' | 'acknowledged' | 'redelivered'>,
+  extends Pick<
+      ConsumerGroup,
+      'name' | 'settings' | 'generation' | 'position' | 'start' | 'acknowledged' | 'redelivered'
+    >,
     Omit<ConsumerGroupStats, keyof BacklogStats | 'declined'>,
     BacklogStats {
   readonly paused: boolean;
@@ -112,6 +115,7 @@ function describe(
     settings,
     generation,
     position,
+    ...(group.start && { start: group.start }),
     acknowledged,
     redelivered,
     paused: isPausedIn(stream, group),

@@ -6,6 +6,7 @@ import {
   formatEventId,
   type ParkedEvent,
   parkedEventOf,
+  parkedPosition,
   parseEventId,
 } from '../../event/index.js';
 import {
@@ -37,6 +38,8 @@ export interface ParkedSelection {
 export interface ParkedRequest extends ParkedSelection {
   /** Start after the event whose parked copy has this id. */
   readonly afterCopyId?: string;
+  /** The `parkedPosition` of that event, or 0 if it is unknown. */
+  readonly afterPosition?: number;
 }
 
 export interface UnparkRequest extends ParkedSelection {
@@ -65,6 +68,7 @@ export async function* listParked(
 ): AsyncGenerator<readonly ParkedEvent[], void, undefined> {
   const isRequested = selectionOf(request);
   let after: number = request.afterCopyId ? parseEventId(request.afterCopyId, 'after_copy_id').counter : 0;
+  let { afterPosition: position = 0 } = request;
   let left = countOf(request.limit, 'limit');
   await stream.group.confirmReadIndex();
   groupOf(stream, request.group);
@@ -79,13 +83,16 @@ export async function* listParked(
       const { movingThrough, moved } = stream.state.groups.get(group.name) ?? {};
       return movingThrough !== undefined || (moved?.at(-1)?.[1] ?? 0) > end;
     };
-    for await (const page of standing(stream, group, reader, await followMoves(stream, group, reader, after))) {
+    const from = position > 0 ? after : await followMoves(stream, group, reader, after);
+    for await (const page of standing(stream, group, reader, from)) {
       if (hasMoved()) break;
-      const events = page.map(({ parked }) => parked).filter(({ event }) => selects(event.namespace));
+      const unlisted = page.map(({ parked }) => parked).filter((parked) => parkedPosition(parked) > position);
+      const events = unlisted.filter(({ event }) => selects(event.namespace));
       yield* inMessages(events.slice(0, left));
       left -= events.length;
       if (left <= 0) return;
-      after = page.at(-1)?.parked.copyId.counter ?? after;
+      const last = unlisted.at(-1);
+      if (last !== undefined) [after, position] = [last.copyId.counter, parkedPosition(last)];
     }
     if (!hasMoved()) return;
   }

@@ -29,6 +29,7 @@ import { isPermitted } from '../context/authorize.js';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
 import { requireCluster } from '../context/members.js';
 import { countOf } from '../read/read-request.js';
+import { requireOriginalTags } from './added-tags.js';
 import {
   changedSettings,
   changePause,
@@ -205,6 +206,7 @@ async function create(
   if (refuseBacklog && (await stream.consumers.hasMatch(groupSettings.filter, origin.position)))
     throw invalidArgument(NO_START);
   const filter = await filterToStore(stream, groupSettings.filter);
+  await requireOriginalTags(stream, filter, origin.position);
   await stream.consumers.change({ action: 'create', name, settings: { ...groupSettings, filter }, ...origin, webhook });
   return withSecret(context, name, own);
 }

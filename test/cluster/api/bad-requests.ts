@@ -257,7 +257,15 @@ function badGroups(): BadRequest[] {
     priorities: undefined,
     fairness: undefined,
   };
-  const parked = { stream: '', group: 'billing', globs: [], limit: 0, afterCopyId: '', dryRun: false };
+  const parked = {
+    stream: '',
+    group: 'billing',
+    globs: [],
+    limit: 0,
+    afterCopyId: '',
+    afterPosition: 0,
+    dryRun: false,
+  };
   const list = (name: string, wrong: Partial<proto.ListParkedRequest>, says: RegExp): BadRequest => ({
     name: `parked events: ${name}`,
     method: 'GroupService/ListParked',

@@ -80,11 +80,25 @@ test('a new consumer group is refused if it would skip events with added tags', 
   const tags = { email: 'ann' };
   const refusal = { code: 'INVALID_ARGUMENT', message: /would skip .*select by template/ };
   await assert.rejects(store.group('all', { tags }).create(), refusal);
+  const plain = { anyOf: [{ tags: ['email:cy'] }, { tags: ['email:ann'] }] };
+  await assert.rejects(cluster.client.group('untyped', plain).create(), refusal);
+  await assert.rejects(cluster.client.webhook('hook').create({ url: 'https://localhost/', ...plain }), refusal);
   assert.deepEqual(await cluster.client.groups(), []);
+  await cluster.client.group('by-glob', { anyOf: [...plain.anyOf, { glob: '/users/**' }] }).create();
+  await cluster.client.group('other-kind', { ...plain, glob: '/orders/*' }).create();
   await store.group('bob', { tags: { email: 'bob' } }).create();
   await store.group('after', { tags, start: { after } }).create();
   await store.group('end', { tags, start: 'end' }).create();
   await store.group('end', { tags }).create();
+});
+
+test('a new consumer group may select events that had its tag before others got theirs', async () => {
+  await using cluster = await startTestCluster();
+  const app = release(cluster.client);
+  await app.register('bob');
+  await importUsers(cluster.client, 'ann');
+  await app.store.migrate();
+  assert.equal((await app.store.group('bob', { tags: { email: 'bob' } }).create()).backlog, 1);
 });
 
 test('an untagged event stops no existing consumer or running tail', async () => {

@@ -67,6 +67,7 @@ test('migrate() is refused for the consumers that would skip an event that they 
     await client.projection(name, filter).run(() => stop.abort(), { signal: stop.signal });
     await client.group(name, filter).create();
   }
+  await client.group('from-the-end', { ...filters.outdated, start: 'end' }).create();
   await client.projection('not-started', filters.outdated).create();
   const { store, isTaken } = release(client);
   const message = /TAG_IN_USE: .* reach the consumer group "outdated", the projection "outdated", which .*rebuild/;

@@ -1,5 +1,8 @@
 import { FlotillaError } from '../../../base/index.js';
+import { proto } from '../../../codecs/index.js';
 import { mayMatchTemplate } from '../../../event/index.js';
+import { callWithRetry } from '../../connection/call-with-retry.js';
+import type { ClientContext } from '../../connection/client-context.js';
 import type { Event } from '../../read/event.js';
 import type { FilterInfo } from '../../read/filter-options.js';
 import type { UntypedClient } from '../untyped-client.js';
@@ -25,21 +28,37 @@ async function consumersOf(client: UntypedClient, signal?: AbortSignal): Promise
 /** Returns a function that names the consumers that select an event only by its added tags, and so never get it. */
 export async function skippingConsumers(
   client: UntypedClient,
+  context: ClientContext,
   signal: AbortSignal | undefined,
 ): Promise<(event: Event, added: readonly string[]) => string[]> {
   const byTags = Object.entries(await consumersOf(client, signal)).flatMap(([what, list]) =>
     list
       .filter(({ tags, anyOf }) => what !== 'channel' && (tags ?? anyOf) !== undefined)
-      .map((consumer) => ({ what, consumer, gains: gainsOf(consumer) })),
+      .map((consumer) => ({ what, consumer, gains: gainsOf(consumer), start: 0 })),
   );
+  for (const each of byTags)
+    if (each.what !== 'projection')
+      each.start = await startOf(context, each.what, each.consumer.name, signal).catch(zeroIfHidden);
   // A projection sees the added tags of the events ahead. An active instance may be ahead of the checkpoint.
   const isAhead = ({ checkpoint = '', instance }: Consumer, { id }: Event): boolean => !instance && id > checkpoint;
   return (event, added) =>
     byTags
+      // A consumer that started after an event does not want it, unless it is scheduled.
+      .filter(({ start }) => event.counter > start || event.deliverAt !== undefined)
       .filter(
         ({ what, consumer, gains }) => !(what === 'projection' && isAhead(consumer, event)) && gains(event, added),
       )
       .map(({ what, consumer }) => `the ${what} "${consumer.name}"`);
+}
+
+/** The counter after which a consumer group or webhook started. */
+async function startOf(context: ClientContext, what: string, name: string, signal?: AbortSignal): Promise<number> {
+  const request = { stream: context.stream, name };
+  const found =
+    what === 'webhook'
+      ? (await callWithRetry(context, proto.WebhookServiceDefinition, 'getWebhook', request, { signal })).webhook
+      : await callWithRetry(context, proto.GroupServiceDefinition, 'getGroup', request, { signal });
+  return found?.group?.startCounter ?? 0;
 }
 
 /** Finds the stored filters that would stop receiving a kind of event because its type changes. */
@@ -72,5 +91,10 @@ export async function typeProblems(
 /** A dry run needs only `read`, which does not allow listing webhooks. */
 function noneIfDenied(error: unknown): [] {
   if (error instanceof FlotillaError && error.code === 'PERMISSION_DENIED') return [];
+  throw error;
+}
+
+function zeroIfHidden(error: unknown): number {
+  if (error instanceof FlotillaError && ['PERMISSION_DENIED', 'NOT_FOUND'].includes(error.code)) return 0;
   throw error;
 }

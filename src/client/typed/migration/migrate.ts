@@ -122,7 +122,7 @@ export class Migration {
         for (const [survey, event] of events) {
           const missing = survey.scan(event);
           if (missing.length === 0) continue;
-          this.skipping ??= await skippingConsumers(this.client, this.signal);
+          this.skipping ??= await skippingConsumers(this.client, this.context, this.signal);
           for (const name of this.skipping(event, missing)) survey.skippedBy.add(name);
         }
         this.checked += events.length;

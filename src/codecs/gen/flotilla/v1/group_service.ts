@@ -218,6 +218,7 @@ export interface Group {
   tenants: TenantBacklog[];
   tenantCount: number;
   hasTooManyTenants: boolean;
+  startCounter: number;
 }
 
 export interface TenantBacklog {
@@ -340,6 +341,7 @@ export interface ListParkedRequest {
   globs: string[];
   limit: number;
   afterCopyId: string;
+  afterPosition: number;
 }
 
 export interface ListParkedResponse {
@@ -352,6 +354,7 @@ export interface ParkedEvent {
   reason: string;
   copyId: string;
   parkedMs: number;
+  position: number;
 }
 
 export interface ReplayParkedRequest {
@@ -2079,6 +2082,7 @@ function createBaseGroup(): Group {
     tenants: [],
     tenantCount: 0,
     hasTooManyTenants: false,
+    startCounter: 0,
   };
 }
 
@@ -2174,6 +2178,9 @@ export const Group: MessageFns<Group> = {
     }
     if (message.hasTooManyTenants !== false) {
       writer.uint32(232).bool(message.hasTooManyTenants);
+    }
+    if (message.startCounter !== 0) {
+      writer.uint32(240).int64(message.startCounter);
     }
     return writer;
   },
@@ -2431,6 +2438,14 @@ export const Group: MessageFns<Group> = {
             }
 
             message.hasTooManyTenants = reader.bool();
+            continue;
+          }
+          case 30: {
+            if (tag !== 240) {
+              break;
+            }
+
+            message.startCounter = longToNumber(reader.int64());
             continue;
           }
         }
@@ -3767,7 +3782,7 @@ export const ParkJobsResponse: MessageFns<ParkJobsResponse> = {
 };
 
 function createBaseListParkedRequest(): ListParkedRequest {
-  return { stream: "", group: "", globs: [], limit: 0, afterCopyId: "" };
+  return { stream: "", group: "", globs: [], limit: 0, afterCopyId: "", afterPosition: 0 };
 }
 
 export const ListParkedRequest: MessageFns<ListParkedRequest> = {
@@ -3786,6 +3801,9 @@ export const ListParkedRequest: MessageFns<ListParkedRequest> = {
     }
     if (message.afterCopyId !== "") {
       writer.uint32(42).string(message.afterCopyId);
+    }
+    if (message.afterPosition !== 0) {
+      writer.uint32(48).int64(message.afterPosition);
     }
     return writer;
   },
@@ -3841,6 +3859,14 @@ export const ListParkedRequest: MessageFns<ListParkedRequest> = {
             }
 
             message.afterCopyId = reader.string();
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.afterPosition = longToNumber(reader.int64());
             continue;
           }
         }
@@ -3903,7 +3929,7 @@ export const ListParkedResponse: MessageFns<ListParkedResponse> = {
 };
 
 function createBaseParkedEvent(): ParkedEvent {
-  return { event: undefined, attempts: 0, reason: "", copyId: "", parkedMs: 0 };
+  return { event: undefined, attempts: 0, reason: "", copyId: "", parkedMs: 0, position: 0 };
 }
 
 export const ParkedEvent: MessageFns<ParkedEvent> = {
@@ -3922,6 +3948,9 @@ export const ParkedEvent: MessageFns<ParkedEvent> = {
     }
     if (message.parkedMs !== 0) {
       writer.uint32(40).int64(message.parkedMs);
+    }
+    if (message.position !== 0) {
+      writer.uint32(48).int64(message.position);
     }
     return writer;
   },
@@ -3977,6 +4006,14 @@ export const ParkedEvent: MessageFns<ParkedEvent> = {
             }
 
             message.parkedMs = longToNumber(reader.int64());
+            continue;
+          }
+          case 6: {
+            if (tag !== 48) {
+              break;
+            }
+
+            message.position = longToNumber(reader.int64());
             continue;
           }
         }
