@@ -39,6 +39,13 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
     },
     2,
   ),
+  "a replica copies a peer's run from before its own purge": inCopies(12, ({ index }) => {
+    index['indexer']['copier']['isPurged'] = () => true;
+  }),
+  'a purge does not wait for the files in transit': inCopies(12, ({ index }) => {
+    const purge = index.purge.bind(index);
+    index.purge = async (erased) => (index['indexer'].tasks.has('copy') ? undefined : await purge(erased));
+  }),
   'a purge leaves a quarantined copy': planted(
     {
       concernsQuarantine: true,
@@ -85,6 +92,10 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
 
 function planted(bug: PlantedBug, foundWith = 1): Planted {
   return { foundWith, steps: STEPS, bug: { concernsErasure: true, ...bug } };
+}
+
+function inCopies(foundWith: number, started: NonNullable<PlantedBug['started']>): Planted {
+  return { ...planted({ concernsIndexCopies: true, started }, foundWith), steps: 2 * STEPS };
 }
 
 function storeOf(storage: LevelStorage): GroupStore {

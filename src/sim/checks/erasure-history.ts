@@ -8,7 +8,13 @@ import { Violation } from './violation.js';
 /**
  * Matches the data of the events that are meant to be erased. Each marker is unique, so a search of a disk can find it.
  */
-export const MARKER = /<marker \d+>/g;
+const MARKER = /[K-Z]{8}/g;
+
+/** Markers share no text, which compression would replace with a reference and so hide from the search. */
+export function markerOf(number: number): string {
+  const digits = (Math.imul(number + 1, 0x9e3779b1) >>> 0).toString(16).padStart(8, '0');
+  return `<${digits.replace(/./g, (digit) => 'KLMNOPQRSTUVWXYZ'.charAt(Number.parseInt(digit, 16)))}>`;
+}
 
 /** Checks what replicas serve and store against the committed erasures. */
 export class ErasureHistory {

@@ -13,7 +13,8 @@ export interface IndexFetch {
   send(): Promise<IndexResponse>;
 }
 
-/** The share of the requests for files that meet each fault. */
+const FAULTS = ['crash', 'corruption', 'disconnect', 'merge', 'erasure', 'erasure', 'erasure'] as const;
+/** The share of the requests for files that meet each entry of `FAULTS`. */
 const FAULT_SHARE = 0.025;
 
 /** Deletes indexes, so that replicas copy them from their peers, and disturbs all copies. */
@@ -31,6 +32,7 @@ export class IndexCopies {
   begin(): void {
     this.cluster.onIndexFetch = (fetch) => this.disturb(fetch);
     this.next();
+    if (this.erasures !== undefined) this.watchPurges();
   }
 
   private next(): void {
@@ -38,13 +40,32 @@ export class IndexCopies {
     cluster.after(between(random, 300, 2000), () => {
       if (cluster.calm) return;
       this.next();
-      const host = random() < 0.3 ? cluster.anyLeader() : cluster.any();
-      const replica = host.disk.find(host.pathOf(DEFAULT_GROUP));
-      if (host.stream === undefined || replica?.kind !== 'directory' || !replica.entries.has('index')) return;
-      this.restart(host, false);
-      replica.remove('index');
-      replica.sync();
+      this.loseIndex(random() < 0.3 ? cluster.anyLeader() : cluster.any());
     });
+  }
+
+  /** A node that has purged sooner than a peer must not get the erased events back from it. */
+  private watchPurges(delayMs = 20): void {
+    const { cluster, random } = this;
+    cluster.after(delayMs, () => {
+      if (cluster.calm) return;
+      const running = [...cluster.hosts.values()].filter(({ stream }) => stream?.group.members.votes === true);
+      const purged = ({ stream }: SimulatedHost): number => stream?.purge.progress.purgedThrough ?? 0;
+      const ahead = running.find((host) => running.some((peer) => purged(peer) < purged(host)));
+      if (ahead === undefined) return this.watchPurges();
+      // A restart postpones a purge.
+      for (const peer of running) if (purged(peer) < purged(ahead) && random() < 0.7) this.restart(peer, false);
+      this.loseIndex(ahead);
+      this.watchPurges(500);
+    });
+  }
+
+  private loseIndex(host: SimulatedHost): void {
+    const replica = host.disk.find(host.pathOf(DEFAULT_GROUP));
+    if (host.stream === undefined || replica?.kind !== 'directory' || !replica.entries.has('index')) return;
+    this.restart(host, false);
+    replica.remove('index');
+    replica.sync();
   }
 
   private async disturb(fetch: IndexFetch): Promise<IndexResponse> {
@@ -52,7 +73,7 @@ export class IndexCopies {
     const { host, request } = fetch;
     if (request.name === '' || cluster.calm) return await fetch.send();
     const { process } = host;
-    const fault = ['crash', 'corruption', 'merge', 'erasure', 'disconnect'][Math.floor(random() / FAULT_SHARE)];
+    const fault = FAULTS[Math.floor(random() / FAULT_SHARE)];
     if (fault === 'disconnect') throw new FlotillaError('OUTCOME_UNKNOWN', 'the connection was lost');
     if (fault === 'corruption') this.corrupt(fetch);
     if (fault === 'crash')
@@ -66,9 +87,10 @@ export class IndexCopies {
       this.erasures.eraseSomebody();
     }
     // The peer meanwhile merges or purges its runs.
-    if (fault === 'merge' || fault === 'erasure')
+    if (fault === 'merge' || (fault === 'erasure' && this.erasures !== undefined))
       await new Promise<void>((resolve) => process?.schedule(between(random, 200, 1500), resolve));
     const response = await fetch.send();
+    this.erasures?.suspect(host.actor);
     if (response.content.byteLength === 0) cluster.stats.outdatedCopies++;
     return response;
   }

@@ -1,6 +1,7 @@
 import type { ActorId, Random } from '../../base/index.js';
 import { compileErasureSelector, type PackedBody, packBody } from '../../codecs/index.js';
 import type { Stream } from '../../stream/index.js';
+import { markerOf } from '../checks/erasure-history.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { Inode } from '../runtime/disk-tree.js';
 import { SequencedClient } from './sequenced-client.js';
@@ -49,6 +50,11 @@ export class Erasures {
     cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => stream && this.erase(stream));
   }
 
+  /** Has a node's disk searched again, because it has received files. */
+  suspect(actor: ActorId): void {
+    this.searched.delete(actor);
+  }
+
   private next(): void {
     const { cluster } = this;
     cluster.after(10 + this.below(80), () => {
@@ -91,7 +97,7 @@ export class Erasures {
   }
 
   private newBody(): PackedBody {
-    const newEvent = () => ({ namespace: this.somebody(), data: Buffer.from(`<marker ${this.markers++}>`) });
+    const newEvent = () => ({ namespace: this.somebody(), data: Buffer.from(markerOf(this.markers++)) });
     return packBody(Array.from({ length: 1 + this.below(4) }, newEvent));
   }
 

@@ -14,7 +14,9 @@ import { RunCopy } from './run-copy.js';
 /** The plans that one peer may outdate in a row. Purges wait for a copy, so it must end. */
 const PLANS_MAX = 8;
 /** Waiting for a peer's link or purge may take about a sixth of the time of a build. */
-const PATIENCE = { msPerEvent: 0.005, maxMs: 60_000, stepMs: 100 };
+const PATIENCE = { msPerEvent: 0.005, maxMs: 60_000, stepMs: 50 };
+/** A node that has just started learns within this time which peer leads, and so which to spare. */
+const LEADER_WAIT_MS = 500;
 /** The log is indexed between attempts. A pause is also this many times as long as the attempt before it. */
 const PAUSE = { minMs: 250, maxMs: 60_000, factor: 4 };
 
@@ -104,21 +106,24 @@ export class Copier {
   }
 
   private async attempt(attempt: Attempt): Promise<void> {
-    const { clock } = this.options;
+    const { clock, log } = this.options;
     const { tree, signal } = attempt;
     const [startMs, startIndex] = [clock.nowMs(), tree.tail.index];
     const patienceMs = Math.min(PATIENCE.maxMs, PATIENCE.msPerEvent * this.status.lagEvents);
     const isDone = (): boolean => signal.aborted || !this.lacksMuch(tree);
+    const step = (): Promise<void> => new Promise((resolve) => clock.after(PATIENCE.stepMs, resolve));
+    const leaderDueMs = startMs + Math.min(LEADER_WAIT_MS, patienceMs / 2) - PATIENCE.stepMs;
+    while (log.leader === undefined && clock.nowMs() < leaderDueMs && !isDone()) await step();
     for (;;) {
       const prospects: Prospect[] = [];
       for (const peer of this.sources) if (!isDone()) prospects.push(await this.copyFrom(peer, attempt));
       const mayImprove = prospects.includes('purged') || prospects.every((each) => each === 'unreachable');
       if (isDone() || !mayImprove || clock.nowMs() - startMs >= patienceMs) break;
-      await new Promise<void>((resolve) => clock.after(PATIENCE.stepMs, resolve));
+      await step();
     }
     const wastedMs = tree.tail.index > startIndex ? 0 : clock.nowMs() - startMs;
     const durationMs = Math.min(PAUSE.maxMs, Math.max(PAUSE.minMs, 2 * this.pause.durationMs));
-    const isAwaiting = this.options.log.state.appliedIndex < this.awaitedIndex && this.pause.durationMs === 0;
+    const isAwaiting = log.state.appliedIndex < this.awaitedIndex && this.pause.durationMs === 0;
     this.pause = {
       durationMs,
       untilMs: isAwaiting ? 0 : clock.nowMs() + Math.max(durationMs, PAUSE.factor * wastedMs),

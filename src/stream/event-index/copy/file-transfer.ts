@@ -43,6 +43,8 @@ export class FileTransfer {
   private readonly stored = new Map<string, string>();
   /** The local files that no run has adopted, including partly written ones. */
   private readonly unadopted = new Set<string>();
+  /** The buffers of earlier files. A new one for each would cause page faults and major garbage collections. */
+  private readonly spare: Uint8Array[] = [];
   private count = 0;
 
   constructor(options: TransferOptions) {
@@ -51,7 +53,8 @@ export class FileTransfer {
 
   /** Returns a run of the peer. Only its header and the entries of its files are usable. */
   manifest(name: string): Promise<Run> {
-    const read = (file: string, position: number, bytes: number) => this.read(file, position, bytes);
+    const read = (file: string, position: number, bytes: number) =>
+      this.read(file, position, Buffer.allocUnsafe(bytes));
     return this.options.peers.transfers.run(() => verifying(name, Run.open({ read }, name)));
   }
 
@@ -105,7 +108,9 @@ export class FileTransfer {
   private fetchFile(run: Run, entry: FileEntry): Promise<void> {
     const { peers, folder, output, onStored } = this.options;
     return peers.transfers.run(async () => {
-      const content = await this.read(entry.name, 0, entry.bytes);
+      let buffer = this.spare.pop();
+      if (buffer === undefined || buffer.byteLength < entry.bytes) buffer = Buffer.allocUnsafeSlow(entry.bytes);
+      const content = await this.read(entry.name, 0, buffer.subarray(0, entry.bytes));
       const read = (_: string, position: number, bytes: number) => content.subarray(position, position + bytes);
       await verifying(run.name, new RunFile({ read }, entry).verify());
       if (!folder.hasSpaceFor(entry.bytes)) throw new IndexFault('unavailable', 'the disk is nearly full');
@@ -113,16 +118,16 @@ export class FileTransfer {
       this.unadopted.add(name);
       await folder.write(name, async (file) => file.write(content, 0));
       this.stored.set(identityOf(entry), name);
+      this.spare.push(buffer);
       onStored(entry.bytes);
     });
   }
 
-  private async read(name: string, position: number, bytes: number): Promise<Uint8Array> {
+  private async read(name: string, position: number, target: Uint8Array): Promise<Uint8Array> {
     const { peers, peer, group, signal } = this.options;
     if (signal.aborted) throw new IndexFault('unavailable', 'the copy was stopped');
-    const content = await peers.read(peer, { group, name, position, bytes });
-    if (content === undefined) throw new FileGone(name);
-    return content;
+    if (await peers.read(peer, { group, name, position }, target)) return target;
+    throw new FileGone(name);
   }
 }
 

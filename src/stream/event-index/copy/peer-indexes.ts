@@ -23,16 +23,15 @@ export class PeerIndexes {
     return (await this.ask(peer, { group, name: '', position: 0, bytes: 0 })).runs;
   }
 
-  /** Returns undefined if the peer has deleted the file. */
-  async read(peer: ActorId, request: IndexRequest): Promise<Uint8Array | undefined> {
-    const pieces: Uint8Array[] = [];
-    for (let done = 0; done < request.bytes; done += LIMITS.indexPieceBytes) {
-      const bytes = Math.min(LIMITS.indexPieceBytes, request.bytes - done);
+  /** Fills `target` with a part of a file. Returns false if the peer has deleted the file. */
+  async read(peer: ActorId, request: Omit<IndexRequest, 'bytes'>, target: Uint8Array): Promise<boolean> {
+    for (let done = 0; done < target.byteLength; done += LIMITS.indexPieceBytes) {
+      const bytes = Math.min(LIMITS.indexPieceBytes, target.byteLength - done);
       const { content } = await this.ask(peer, { ...request, position: request.position + done, bytes });
-      if (content.byteLength !== bytes) return undefined;
-      pieces.push(content);
+      if (content.byteLength !== bytes) return false;
+      target.set(content, done);
     }
-    return pieces.length === 1 ? pieces[0] : Buffer.concat(pieces);
+    return true;
   }
 
   private async ask(peer: ActorId, request: IndexRequest): Promise<IndexResponse> {
