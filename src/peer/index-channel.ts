@@ -1,6 +1,7 @@
 import { FlotillaError, groupId } from '../base/index.js';
 import type { proto } from '../codecs/index.js';
 import type { ClientDuplex, DuplexStream, RpcClient } from '../grpc-transport/index.js';
+import { noteDroppedBuffers } from '../platform/index.js';
 import type { IndexRequest, IndexResponse, PeerEvents } from '../stream/index.js';
 import type { CallerHandshake } from './handshake.js';
 
@@ -39,6 +40,7 @@ export class IndexChannel {
     const onResponse = (response: IndexResponse): void => {
       if (!handshake.isProved) return;
       this.idle.refresh();
+      noteDroppedBuffers(response.content.byteLength);
       this.pending.shift()?.resolve(response);
     };
     call.receive(onResponse).then(
@@ -76,4 +78,5 @@ export async function answerFetch(
 ): Promise<void> {
   const { runs, content } = await events.onFetchIndex({ group: groupId(group), name, position, bytes });
   await stream.send({ runs: [...runs], content });
+  noteDroppedBuffers(content.byteLength);
 }
