@@ -121,9 +121,9 @@ or finished.`;
   return command.action(async (name: string, id: string) => {
     const settings = checkedJob(command, name, id);
     const job = await withReader(settings, (client) => client.group(name).job(id));
-    const { namespace, state, attempt, nextTryAt, consumer, lastError } = job;
+    const { namespace, state, reason = '', attempt, nextTryAt, consumer, lastError } = job;
     const rows = Object.entries({
-      ...{ event: job.id, namespace, state, attempt: attempt > 0 ? String(attempt) : '', consumer },
+      ...{ event: job.id, namespace, state, reason, attempt: attempt > 0 ? String(attempt) : '', consumer },
       ...{ 'next try': nextTryAt?.toISOString() ?? '', 'last error': lastError },
     });
     const shown = rows.flatMap(([title, value]) => (value === '' ? [] : [[title, oneLine(value)]]));

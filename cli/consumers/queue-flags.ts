@@ -75,7 +75,7 @@ export function fairnessRows({ fairness, tenantCount = 0, hasTooManyTenants }: Q
   const { by, maxInFlight, rateLimit } = fairness;
   const limits = [maxInFlight && `${maxInFlight} in flight`, rateLimit && rateText(rateLimit)].filter(Boolean);
   return [
-    ['fairness', `by ${keyText(by)}${limits.length === 0 ? '' : `, each at most ${limits.join(' and ')}`}`],
+    ['fairness', `by ${keyText(by)}${limits.length === 0 ? '' : ` (each at most ${limits.join(' and ')})`}`],
     ['tenants', `${tenantCount} with a backlog${hasTooManyTenants ? '; further tenants wait in the log' : ''}`],
   ];
 }

@@ -19,7 +19,7 @@ export function fairnessOf({ fairness }: Settings): string | undefined {
   const { by, maxInFlight, rateLimit } = fairness;
   const limits = [maxInFlight && `${formatCount(maxInFlight)} in flight`, rateLimit && rateOf(rateLimit)];
   const each = limits.filter(Boolean).join(' and ');
-  return `by ${ruleOf(by)}${each && `, each at most ${each}`}`;
+  return `by ${ruleOf(by)}${each && ` (each at most ${each})`}`;
 }
 
 export function QueueCards({ settings, progress }: { settings: Settings; progress: Group | Webhook }): VNode | null {

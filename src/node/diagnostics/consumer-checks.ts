@@ -127,8 +127,9 @@ async function checkGroup(
 
 /** Names no tenant, because the monitor permission does not cover them. */
 const TOO_MANY_TENANTS =
-  'has reached its limit of tenants with a backlog, so the jobs of further tenants wait until others finish; add ' +
-  'consumers, or check that fairness.by names tenants rather than jobs';
+  `has reached its limit of ${LIMITS.groupTenants} tenants with a backlog, or of ${LIMITS.rateLimitedTenants} in the ` +
+  'period of their rate limit, so later jobs wait in the log; add consumers, or check that fairness.by names ' +
+  'tenants rather than jobs';
 
 function lossText(lost: string, { settings }: Stream['state'], effect = ''): string {
   const remedy = waitsForJobs(settings) ? 'raise max-bytes if it was the cause' : 'keepUnfinished prevents this';

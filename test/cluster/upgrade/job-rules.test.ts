@@ -75,6 +75,21 @@ async function assertNoEnqueue(kept: FlotillaClient, node: ClusterNode): Promise
   for await (const { id } of kept.read({ subtree: '/refused', consistency: 'confirmed' })) assert.fail(id);
 }
 
+/** A node of 0.7.0 would ignore the settings. */
+async function assertNoQueues(kept: FlotillaClient, node: ClusterNode): Promise<void> {
+  for (const settings of [{ priorities: [{ subtree: '/urgent' }] }, { fairness: { by: '/{tenant}' } }]) {
+    await assert.rejects(kept.group('g').set(settings), UPGRADE_NEEDED);
+    await assert.rejects(kept.group('missing', settings).create(), UPGRADE_NEEDED);
+    const webhook = { url: 'http://127.0.0.1:1/', order: 'none', start: 'end', ...settings } as const;
+    await assert.rejects(kept.webhook('missing').create(webhook), UPGRADE_NEEDED);
+  }
+  const body = JSON.stringify({ fairness: { by: { namespace: '/{tenant}' } } });
+  const patch = { method: 'PATCH', headers: { 'content-type': 'application/json' }, body };
+  const response = await fetch(`http://127.0.0.1:${node.port + 1000}/v1/streams/kept/groups/g`, patch);
+  assert.match(await response.text(), /UPGRADE_NEEDED/);
+  assert.equal((await kept.group('g').set({ priorities: null, fairness: null })).fairness, undefined);
+}
+
 async function replace(cluster: Cluster, release: 'current' | typeof LAST_RELEASE, node: ClusterNode): Promise<void> {
   await node.kill('SIGTERM');
   await start(cluster, release, [node]);
@@ -113,6 +128,7 @@ test(
     const url = `http://127.0.0.1:${one.port + 1000}/v1/streams/kept/groups/g/jobs/${id}/cancel`;
     assert.match(await (await fetch(url, { method: 'POST' })).text(), /UPGRADE_NEEDED/);
     for (const each of [kept, direct]) await assertNoEnqueue(each, one);
+    for (const each of [kept, direct]) await assertNoQueues(each, one);
     await kept.cancelScheduled(id);
     await client.endDrain(one.actor);
     await replace(cluster, LAST_RELEASE, one);
@@ -127,6 +143,13 @@ test(
     for (const name of Object.keys(STREAMS)) await client.forStream(name).setStream(LIMITS);
     assert.deepEqual(await listed(client), ['kept', 'mixed', 'off', 'plain']);
     await assertEarlierRules(client);
+
+    await client.append(['/bulk', '/urgent'].map((name) => ({ namespace: `/queued${name}` })));
+    await client.group('queued', { subtree: '/queued', priorities: [{ subtree: '/queued/urgent' }] }).create();
+    for await (const { event } of old.group('queued', { maxDeliveries: 3, applySettings: true }).deliveries()) {
+      assert.equal(event.namespace, '/queued/urgent');
+      break;
+    }
 
     await old.forStream('free').setStream(LIMITS);
     await old.createStream('new', LIMITS);

@@ -4,7 +4,7 @@ import { writeFileSync } from 'node:fs';
 import { after, test } from 'node:test';
 import { StopCheck } from '../../../cli/cluster/stop-check.js';
 import { LIMITS } from '../../../src/base/index.js';
-import type { FlotillaClient, Grant } from '../../../src/client/index.js';
+import type { FlotillaClient, Grant, GroupInfo } from '../../../src/client/index.js';
 import { proto } from '../../../src/codecs/index.js';
 import { producerIdOf } from '../../../src/event/index.js';
 import { channelSecurity, RpcClient } from '../../../src/grpc-transport/index.js';
@@ -262,4 +262,33 @@ test("a key that is limited to one namespace learns nothing about other jobs' fa
     ['cannot read /jobs/own'],
   );
   await assert.rejects(limited.group('ocr').job(other.id), { code: 'NOT_FOUND', message: /has no job/ });
+});
+
+test("only a caller that may receive a consumer group's jobs sees the names of its tenants", async () => {
+  const { admin, clientWith } = await newStream('tenants');
+  const fairness = { by: '/exports/{tenant}' };
+  await admin.append(['/exports/acme/1', '/exports/zenith/1'].map((namespace) => ({ namespace })));
+  const group = admin.group('exports', { glob: '/exports/**', fairness });
+  const namesIn = ({ tenants }: GroupInfo): unknown => tenants?.map(({ tenant }) => tenant).sort();
+  const all = ['/exports/acme', '/exports/zenith'];
+  assert.deepEqual(namesIn(await group.create()), all);
+  const worker = await clientWith({ actions: ['consume'], groups: ['exports'] });
+  assert.deepEqual(namesIn(await worker.group('exports').create()), all);
+
+  const own = { actions: ['read', 'consume'], namespaces: ['/exports/acme/**'] } satisfies Grant;
+  const acme = await clientWith(own);
+  await assert.rejects(acme.group('exports').info(), { code: 'NOT_FOUND' });
+  assert.deepEqual(namesIn(await acme.group('own', { fairness }).create()), ['/exports/acme']);
+  const operator = await clientWith(own, { actions: ['manage'] });
+  const changed = await operator.group('exports').set({ maxDeliveries: 3 });
+  assert.deepEqual([namesIn(changed), changed.tenantCount], [[], 2]);
+
+  let parked = 0;
+  for await (const delivery of group.deliveries()) {
+    await delivery.park('failed');
+    if (++parked === 2) break;
+  }
+  await group.set({ glob: '/exports/acme/**' });
+  await group.replayParked();
+  assert.doesNotMatch(JSON.stringify([await acme.group('exports').info(), await acme.groups()]), /zenith/);
 });

@@ -1,10 +1,9 @@
 /** Runs the examples of docs/guides/from-bullmq.md, and checks what the page promises for each. */
 import assert from 'node:assert/strict';
-import { createHash } from 'node:crypto';
 import { test } from 'node:test';
+import { deferred } from '../../../src/async/index.js';
 import { ignoreFailure } from '../../../src/base/index.js';
 import type { Delivery, Event, FlotillaClient } from '../../../src/client/index.js';
-import { deferred } from '../../../src/client/produce/pending-batches.js';
 import type { TestCluster } from '../../../src/testing/index.js';
 import { codeOf, linesOf } from '../../support/docs.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
@@ -28,7 +27,7 @@ function withPage(nodes: number, body: (page: Page) => Promise<void>): ReturnTyp
     const stop = new AbortController();
     const examples: Promise<string[]>[] = [];
     const start = (words: string, scope = {}): Promise<string[]> => {
-      const lines = linesOf('guides/from-bullmq.md', words, { jobs, createHash, signal: stop.signal, ...scope });
+      const lines = linesOf('guides/from-bullmq.md', words, { jobs, signal: stop.signal, ...scope });
       examples.push(lines);
       return lines;
     };
@@ -124,37 +123,29 @@ test(
 );
 
 test(
-  'an urgent job runs while bulk jobs occupy all their slots',
+  'an urgent job starts before the backlog',
   withPage(1, async ({ jobs, start }) => {
     await jobs.append(Array.from({ length: 100 }, (_, at) => ({ namespace: `/exports/bulk/${at}` })));
-    const { opened, open } = gate();
+    await jobs.produce({ namespace: '/exports/6', tags: ['priority:medium'] });
     const started: string[] = [];
-    const handler = ({ event }: Delivery): Promise<void> => {
-      started.push(event.namespace);
-      return opened;
-    };
-    void start('/exports/urgent', { handler });
-    await until('two bulk jobs run', () => started.length === 2);
-    await jobs.produce({ namespace: '/exports/urgent/1' });
-    await until('a third job runs', () => started.length > 2);
-    assert.deepEqual(started.slice(2), ['/exports/urgent/1']);
-    open();
+    void start('priority:high', { handler: ({ event }: Delivery) => started.push(event.namespace) });
+    await until('all jobs have run', () => started.length === 102);
+    assert.deepEqual(started.slice(0, 3), ['/exports/7', '/exports/6', '/exports/bulk/0']);
   }),
 );
 
 test(
   "a tenant with a backlog occupies four slots, and another tenant's job starts beside them",
   withPage(1, async ({ jobs, start }) => {
-    const report = (_: unknown, at: number) => ({ namespace: `/reports/acme/${at}`, tags: [`lane:acme/${at % 4}`] });
-    await jobs.append(Array.from({ length: 2000 }, report));
+    await jobs.append(Array.from({ length: 2000 }, (_, at) => ({ namespace: `/reports/acme/${at}` })));
     const { opened, open } = gate();
     const tenants: string[] = [];
     const handler = ({ event }: Delivery): Promise<void> => {
       tenants.push(String(event.namespace.split('/')[2]));
       return opened;
     };
-    void start('lane:', { handler });
-    await until('the small tenant runs', () => tenants.includes('zenith'));
+    void start('/reports/{tenant}', { handler });
+    await until('the small tenant runs', () => tenants.includes('zenith') && tenants.length >= 5);
     assert.deepEqual(tenants.toSorted(), ['acme', 'acme', 'acme', 'acme', 'zenith']);
     open();
   }),
