@@ -393,9 +393,8 @@ export class RaftGroup<C extends Command, M extends StateMachine> {
     }
     inbox.post(() => {
       if (this.stopsIfDiverged(from, message)) return;
-      if (message.type === 'append') this.members.observeLeaderCommit(message.commitIndex);
-      if (this.copier.isActive && (message.type === 'append' || message.type === 'snapshot')) return;
       this.received = records;
+      if (message.type === 'append') this.members.observeLeaderCommit(message.commitIndex);
       const nowMs = clock.nowMs();
       core.step(from, message, nowMs);
       if (message.type === 'append') this.copier.consider(message, records);

@@ -403,6 +403,11 @@ export class RaftCore {
     installSnapshot(this.server, begin, configuration);
   }
 
+  /** See `ServerState.isCopying`. */
+  set isCopying(isCopying: boolean) {
+    this.server.isCopying = isCopying;
+  }
+
   /** See {@link appendCommitted}. */
   appendCommitted(entries: CommittedEntries, nowMs: number): void {
     this.observe(nowMs);

@@ -10,6 +10,7 @@ import type { TermStart } from './term-index.js';
 /** Handles AppendEntries (dissertation, figure 3.1). The message's term must equal this server's. */
 export function handleAppend(server: ServerState, from: ActorId, message: Append): void {
   followLeader(server, from);
+  if (server.isCopying) return;
   observeAppend(server, message);
   const { log } = server;
   if (message.previousIndex < log.beginIndex) {
@@ -71,6 +72,7 @@ function truncateAfter(server: ServerState, index: LogIndex): void {
 /** Handles InstallSnapshot (section 5.2). The message's term must equal this server's. */
 export function handleSnapshotChunk(server: ServerState, from: ActorId, message: SnapshotChunk): void {
   followLeader(server, from);
+  if (server.isCopying) return;
   if (server.log.matches(message.index, message.indexTerm) || message.index <= server.commitIndex) {
     // The log already covers the snapshot, so keep it and the entries that follow.
     server.matchedIndex = logIndex(Math.max(server.matchedIndex, message.index));

@@ -192,6 +192,8 @@ export class ServerState {
   output = new RaftOutput();
   /** Whether the configurations list this server's actor id for a predecessor, an earlier instance with the same id. */
   hasStaleIdentity = false;
+  /** Set while the driver copies committed entries. Appends and snapshots then only show that the leader is alive. */
+  isCopying = false;
   private hardState: HardState;
   private readonly startTerm: Term;
   private readonly deletedLog: LastEntry | undefined;

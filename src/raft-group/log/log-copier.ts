@@ -36,7 +36,8 @@ export class LogCopier {
   /** Call after the consensus core has processed an append. Its records show the typical size of the missing ones. */
   consider({ commitIndex, term }: Append, records: readonly LogRecord[]): void {
     const { core, copying, stored, clock, activeVersion } = this.parts;
-    if (copying === undefined || commitIndex <= core.lastIndex || records.at(-1)?.index !== core.lastIndex) return;
+    if (copying === undefined || commitIndex <= core.lastIndex || this.isActive) return;
+    if (records.at(-1)?.index !== core.lastIndex) return;
     const meanBytes = records.reduce((sum, { bytes }) => sum + bytes.byteLength, 0) / records.length;
     if ((commitIndex - core.lastIndex) * meanBytes < copying.backlogBytes) return;
     // An uncommitted suffix might have to be truncated, which is left to appends.
@@ -45,6 +46,7 @@ export class LogCopier {
     if (clock.nowMs() < this.retryMs || copying.running.size >= LIMITS.logCopiesAtOnce) return;
     copying.running.add(this.parts.group);
     this.target = commitIndex;
+    core.isCopying = true;
   }
 
   /** Starts the copy once the disk has caught up with the log. */
@@ -63,6 +65,7 @@ export class LogCopier {
   private end(): void {
     this.parts.copying?.running.delete(this.parts.group);
     this.target = undefined;
+    this.parts.core.isCopying = false;
     this.hasStarted = false;
   }
 
