@@ -1,5 +1,5 @@
 import { FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
-import { compileNamespaces, type DerivedTag, type LastEvent } from '../../event/index.js';
+import { compileNamespaces, type DerivedTag, type LastEvent, type NamespaceFilter } from '../../event/index.js';
 import type { Decision } from '../state-machine.js';
 import type { AppendCommand, Guard } from './commands.js';
 import { UnplacedEvents } from './recent-events.js';
@@ -9,7 +9,7 @@ const WATCHES = { count: 256, unusedEvents: 65_536 };
 
 /** Follows the events of one template that have no tag of one name. */
 interface Watch {
-  readonly lacksTag: (event: LastEvent) => boolean;
+  readonly test: TagTest;
   /** No later event lacks the tag. */
   counter: number;
   /** The record of that event, or 0 if the watch began there. */
@@ -62,7 +62,7 @@ export class UntaggedAdmission {
     for (const [key, watch] of this.watches) {
       watch.unusedEvents += body.count;
       if (watch.unusedEvents > WATCHES.unusedEvents) this.watches.delete(key);
-      else if (events?.some(watch.lacksTag) ?? true)
+      else if (events?.some((event) => lacksTag(watch.test, event)) ?? true)
         Object.assign(watch, { counter: this.lastCounter, index, earlierCounter: watch.counter });
     }
   }
@@ -73,7 +73,7 @@ export class UntaggedAdmission {
     let watch = watches.get(key);
     if (watch === undefined) {
       if (watches.size === WATCHES.count) watches.delete(watches.keys().next().value ?? '');
-      watch = { lacksTag: testOf(tag, within), counter, index: 0, earlierCounter: counter, unusedEvents: 0 };
+      watch = { test: testOf(tag, within), counter, index: 0, earlierCounter: counter, unusedEvents: 0 };
       watches.set(key, watch);
     }
     watch.unusedEvents = 0;
@@ -81,17 +81,26 @@ export class UntaggedAdmission {
   }
 }
 
-function testOf({ name, template }: DerivedTag, within: readonly string[]): Watch['lacksTag'] {
-  const prefix = `${name}:`;
+interface TagTest {
+  readonly prefix: string;
+  /** The literal ends of the template, which rule out most namespaces cheaply. */
+  readonly start: string;
+  readonly end: string;
+  readonly filters: readonly NamespaceFilter[];
+}
+
+function testOf({ name, template }: DerivedTag, within: readonly string[]): TagTest {
   const literals = template.split('*');
-  const [start = '', end = ''] = [literals[0], literals.at(-1)];
-  const kind = compileNamespaces({ templates: [template] });
-  const visible = within.length === 0 ? undefined : compileNamespaces({ globs: within });
-  // The cheap tests come first.
-  return ({ namespace, tags }) =>
+  const filters = [compileNamespaces({ templates: [template] })];
+  if (within.length > 0) filters.push(compileNamespaces({ globs: within }));
+  return { prefix: `${name}:`, start: literals[0] ?? '', end: literals.at(-1) ?? '', filters };
+}
+
+function lacksTag({ prefix, start, end, filters }: TagTest, { namespace, tags }: LastEvent): boolean {
+  return (
     namespace.endsWith(end) &&
     namespace.startsWith(start) &&
     !tags?.some((tag) => tag.startsWith(prefix)) &&
-    kind.matches(namespace) &&
-    visible?.matches(namespace) !== false;
+    filters.every((filter) => filter.matches(namespace))
+  );
 }
