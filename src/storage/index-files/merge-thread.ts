@@ -29,7 +29,6 @@ class MergeThread {
   private readonly worker: Worker;
   private readonly running = new Map<number, (outcome: MergeOutcome) => void>();
   private lastId = 0;
-  private hasAnswered = false;
   private idleTimer: NodeJS.Timeout | undefined;
 
   constructor(workerData: ThreadRole) {
@@ -50,12 +49,8 @@ class MergeThread {
     signal.addEventListener('abort', stop);
     const outcome = await new Promise<MergeOutcome>((resolve) => {
       this.running.set(id, resolve);
-      // Until the thread has proved that it runs, the caller may need the table to write it itself.
-      const taken =
-        'table' in job && job.mayTakeTable && this.hasAnswered ? [job.table.entries, job.table.postings] : [];
-      this.send({ kind: 'start', id, directory, job }, taken);
+      this.send({ kind: 'start', id, directory, job });
     });
-    this.hasAnswered = true;
     signal.removeEventListener('abort', stop);
     this.running.delete(id);
     if (this.isClosed) await this.close();
@@ -71,11 +66,8 @@ class MergeThread {
     await this.worker.terminate();
   }
 
-  private send(request: MergeRequest, taken: readonly Uint8Array<ArrayBuffer>[] = []): void {
-    this.worker.postMessage(
-      request,
-      taken.map(({ buffer }) => buffer),
-    );
+  private send(request: MergeRequest): void {
+    this.worker.postMessage(request);
   }
 
   private failAll(message: string): void {

@@ -64,7 +64,7 @@ test('a merge on a thread writes the same run, and reports a corrupt input', asy
   await assert.rejects(writeInThread(directory, job, signal), { kind: 'corrupt', file: name });
 });
 
-test('a flush on a thread writes the same run, and leaves the table usable unless it may take it', async (t) => {
+test('a flush on a thread writes the same run, and leaves the table usable', async (t) => {
   const { writeInThread } = await import(BUILT);
   const { directory, folder, job, contentOf } = await withRuns(t);
   const table = new MemoryTable(EMPTY_LOG_TAIL, 0);
@@ -77,9 +77,6 @@ test('a flush on a thread writes the same run, and leaves the table usable unles
     await contentOf(await writeRun(folder, target, async (each) => finish(table.writing(each)))),
     threaded,
   );
-  const taking = { ...target, table: table.content, mayTakeTable: true };
-  assert.deepEqual(await contentOf(await writeInThread(directory, taking, new AbortController().signal)), threaded);
-  assert.equal(taking.table.postings.byteLength, 0);
 });
 
 test('a file that cannot be written to its end is closed, and the error is that of the folder', async () => {

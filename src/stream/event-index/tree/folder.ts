@@ -88,15 +88,13 @@ export interface RunTarget {
 
 /** The bytes of a memory table: `count` entries in log order, and the postings that they point at. */
 export interface TableContent {
-  readonly entries: Uint8Array<ArrayBuffer>;
-  readonly postings: Uint8Array<ArrayBuffer>;
+  readonly entries: Uint8Array;
+  readonly postings: Uint8Array;
   readonly count: number;
 }
 
 export interface FlushJob extends RunTarget {
   readonly table: TableContent;
-  /** Whether the table's memory may be transferred instead of copied, which leaves its views empty. */
-  readonly mayTakeTable?: boolean;
 }
 
 export interface MergeJob extends RunTarget {

@@ -22,8 +22,6 @@ export interface TreeOptions {
   readonly incarnation: string;
   /** Returns the log index of the last erasure whose data no longer appears in records that are read from the log. */
   readonly logPurgedThrough: () => number;
-  /** Whether nothing reads a frozen table or retries its flush, so that a thread may take its memory. */
-  readonly isWriteOnly?: boolean;
 }
 
 /** The log that stored runs must match. */
@@ -388,11 +386,8 @@ export class IndexTree {
     return this.store.create(header, table.memoryBytes, (target) => {
       const write = (): Promise<FileEntry[]> => this.writeTable(table, target, slices);
       if (!inThread || writeInThread === undefined || table.memoryBytes < THREAD_MERGE_BYTES) return write();
-      const job = { ...target, table: table.content, mayTakeTable: this.options.isWriteOnly === true };
       // A build must finish even if no thread can start. An error of the disk will occur again.
-      return writeInThread(job, new AbortController().signal).catch((error: unknown) =>
-        job.table.entries.byteLength === 0 ? Promise.reject(error) : write(),
-      );
+      return writeInThread({ ...target, table: table.content }, new AbortController().signal).catch(write);
     });
   }
 

@@ -130,7 +130,7 @@ export class IndexWriter {
       return ancestry.descendsFrom(other);
     };
     return IndexTree.load(
-      { folder: log.indexFolder, budget, incarnation, logPurgedThrough: () => purgedThrough, isWriteOnly: true },
+      { folder: log.indexFolder, budget, incarnation, logPurgedThrough: () => purgedThrough },
       { begin, contains, descendsFrom, purgedThrough },
     );
   }
