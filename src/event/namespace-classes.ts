@@ -2,14 +2,14 @@
  * Reasons about all namespaces at once. A pattern is read one component at a time, and names that leave every pattern
  * in the same state form a class. The classes are a superset of what can occur, and wildcards match leading dots.
  */
-import { compileGlob, isDefaultGlob, isLiteralGlob } from './glob.js';
+import { compileGlob, type Glob, isDefaultGlob, isLiteralGlob } from './glob.js';
 import type { NamespaceSelectors } from './namespace-filter.js';
 
 /** One component of a pattern. `any` also matches an empty component, and `deep` any number of components. */
 type Part =
   | { readonly kind: 'any' | 'parameter' | 'deep' }
   | { readonly kind: 'literal'; readonly text: string }
-  | { readonly kind: 'partial'; readonly text: string; readonly matches: (component: string) => boolean };
+  | { readonly kind: 'partial'; readonly text: string; readonly glob: Glob; readonly ignoreCase: boolean };
 
 export type Pattern = readonly Part[];
 
@@ -50,15 +50,18 @@ export function patternOfTemplate(template: string | undefined): Pattern {
 
 function patternOfGlob(glob: string, ignoreCase: boolean): Pattern {
   if (isDefaultGlob(glob)) return [DEEP];
-  const fold = (text: string): string => (ignoreCase ? text.toLowerCase() : text);
   const parts = (glob.match(COMPONENTS) ?? []).map((text): Part => {
     if (text === '*' || text === '**') return text === '*' ? ANY : DEEP;
     if (isLiteralGlob(text) && (!ignoreCase || text.toLowerCase() === text.toUpperCase()))
       return { kind: 'literal', text };
-    const { matches } = compileGlob(`x/${fold(text)}`);
-    return { kind: 'partial', text, matches: (component) => matches(`x/${fold(component)}`) };
+    return { kind: 'partial', text, glob: compileGlob(nameEndingIn(text, ignoreCase)), ignoreCase };
   });
   return parts.at(-1) === DEEP ? [...parts.slice(0, -1), ANY, DEEP] : parts;
+}
+
+/** The parent keeps a component from being empty, or from naming a system namespace. */
+function nameEndingIn(component: string, ignoreCase: boolean): string {
+  return `x/${ignoreCase ? component.toLowerCase() : component}`;
 }
 
 /** The names that begin with the same components, as far as some patterns can distinguish them. */
@@ -126,7 +129,7 @@ function* childrenOf(
     const chosen = open.filter((_, at) => Math.floor(choice / 2 ** at) % 2 === 1);
     const matches = (part: Part | undefined): boolean => {
       if (part?.kind !== 'partial') return part?.kind !== 'parameter' || literal !== '';
-      return isOpen ? chosen.includes(part.text) : part.matches(literal);
+      return isOpen ? chosen.includes(part.text) : part.glob.matches(nameEndingIn(literal, part.ignoreCase));
     };
     const reached = positions
       .filter(({ part }) => matches(part))

@@ -53,7 +53,7 @@ function detailOf({ state, reason, consumer, nextTry }: JobInfo): string {
   if (state === 'declined') return 'No consumer knows it';
   if (reason === 'parked') return 'Parked, holds its key';
   if (reason === 'rate-limit') return 'Rate limit reached';
-  if (reason === 'tenant-limit') return "Its tenant's limit is reached";
+  if (reason === 'tenant-limit') return 'Tenant limit';
   if (reason === 'paused') return 'The group is paused';
   const leftMs = nextTry === undefined ? 0 : Date.parse(nextTry) - Date.now();
   if (reason === 'postponed' && leftMs > 0) return `Postponed for ${formatDuration(leftMs)}`;

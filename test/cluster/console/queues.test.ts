@@ -30,7 +30,7 @@ describe('priorities and fairness in the console', () => {
         tenants,
       );
       await tab.sees(MARKUP, tenants);
-      await tab.sees("Its tenant's limit is reached");
+      await tab.sees('Tenant limit');
       await tab.sees('by tag tenant: (each at most 2 in flight and 10 per 1 s)', tab.card('Settings'));
       await tab.checkAccessibility();
     } finally {
