@@ -9,7 +9,7 @@ const STEPS = 8000;
 /** Bugs of a replica that copies the log from a peer. */
 export const PLANTED_COPY_BUGS: Readonly<Record<string, Planted>> = {
   'a copy is acknowledged although its segments stay outside the log': {
-    foundWith: 4,
+    foundWith: 1,
     steps: STEPS,
     bug: withCopies((copy) => {
       copy.moveIntoLog = async () => undefined;
