@@ -6,6 +6,7 @@ import type { TestContext } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import type * as clientModule from '../../../src/client/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
+import { Copier } from '../../../src/stream/event-index/copy/copier.js';
 import { IndexFault } from '../../../src/stream/event-index/index.js';
 import { Indexer } from '../../../src/stream/event-index/upkeep/indexer.js';
 import type { Cluster } from '../../support/processes/cluster.js';
@@ -34,6 +35,8 @@ export function holdBuilds(context: TestContext, cluster: Cluster) {
     Object.assign(LIMITS, before);
     held.clear();
   });
+  // A copy from a peer would end the build.
+  context.mock.method(Copier.prototype, 'takesOver', () => false);
   const { extend } = Indexer.prototype;
   context.mock.method(Indexer.prototype, 'extend', async function (this: Indexer, tree: unknown) {
     const { self, state } = this.log;
