@@ -19,6 +19,7 @@ const REJECTIONS: ReadonlySet<ErrorCode> = new Set([
 ]);
 
 interface Batch {
+  isAnsweringErased?: true;
   readonly body: PackedBody;
   /** The highest acknowledged counter at the time of the first attempt. */
   readonly after: number;
@@ -161,6 +162,8 @@ export class AcknowledgementChecker {
     if (stamp.producer !== 0 && SEQUENCE_REJECTIONS.has(error.code)) {
       this.stats.sequenceRefusals++;
       this.producers.refused(stamp, body, error, before);
+    } else if (error.reason === 'EVENTS_ERASED' && batch.isAnsweringErased === true) {
+      this.stats.conditionsBroken++;
     } else if (CONDITION_REJECTIONS.has(error.code)) {
       this.stats.conditionsBroken++;
       this.conditions.refused(body, error);
@@ -174,6 +177,11 @@ export class AcknowledgementChecker {
         'an unknown outcome is never reported as a failure',
         `a batch is committed at ${batch.place.firstCounter}, but its append failed with ${error.code}`,
       );
+  }
+
+  /** Allows the rejection of a response, because its job was erased. */
+  answersErased(body: PackedBody): void {
+    this.batchOf(body).isAnsweringErased = true;
   }
 
   private batchOf(body: PackedBody): Batch {

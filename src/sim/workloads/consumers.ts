@@ -210,7 +210,11 @@ class GroupMember {
           this.cluster.defer(() => acknowledgements.acknowledged(body, place));
       } else await handle.settle({ ...nothing, refused: [drawn < 0.98 ? { id } : { id, parkedFor: 'chance' }] });
     } catch (error) {
-      if (body !== undefined) this.cluster.defer(() => acknowledgements.rejected(body, error));
+      if (body !== undefined)
+        this.cluster.defer(() => {
+          if (this.cluster.erasureHistory.isErased(event.id.counter)) acknowledgements.answersErased(body);
+          acknowledgements.rejected(body, error);
+        });
     }
     handle.grant(1);
   }
