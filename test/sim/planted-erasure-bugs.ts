@@ -39,10 +39,10 @@ export const PLANTED_ERASURE_BUGS: Readonly<Record<string, Planted>> = {
     },
     2,
   ),
-  "a replica copies a peer's run from before its own purge": inCopies(12, ({ index }) => {
+  "a replica copies a peer's run from before its own purge": inCopies(15, ({ index }) => {
     index['indexer']['copier']['isPurged'] = () => true;
   }),
-  'a purge does not wait for the files in transit': inCopies(12, ({ index }) => {
+  'a purge does not wait for the files in transit': inCopies(43, ({ index }) => {
     const purge = index.purge.bind(index);
     index.purge = async (erased) => (index['indexer'].tasks.has('copy') ? undefined : await purge(erased));
   }),

@@ -12,7 +12,8 @@ const [BATCHES, BATCH_EVENTS, CUSTOMERS] = [60, 200, 100];
 test(
   'a node of a secured cluster copies its lost index, serves from it, and purges an erasure from it',
   withEmbeddedCluster({ isSecure: true, args: ['--segment-bytes', '1MiB'] }, async (cluster) => {
-    const [client, marker] = [cluster.client(), newMarker()];
+    const { ca, identity } = cluster.key;
+    const [client, marker] = [cluster.client({ ca, identity }), newMarker()];
     await client.produce({ namespace: `/people/${marker}`, tags: ['person'], data: { marker } });
     for (let first = 0; first < BATCHES * BATCH_EVENTS; first += BATCH_EVENTS)
       await client.append(
@@ -30,7 +31,7 @@ test(
     const log = (): string => readFileSync(follower.logPath, 'utf8');
     await until('the index is copied', () => log().includes('copied the index from a peer'));
 
-    const local = cluster.client({ hosts: [follower.address], followLeader: false });
+    const local = cluster.client({ ca, identity, hosts: [follower.address], followLeader: false });
     const orders = await toArray(local.read({ tags: ['customer:7'], consistency: 'confirmed' }));
     assert.deepEqual(
       orders.map(({ namespace }) => namespace),
