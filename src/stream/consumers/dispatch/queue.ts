@@ -1,7 +1,24 @@
 import { BoundedQueue } from '../../../base/index.js';
 import type { DeliveryState } from '../base/delivery-state.js';
 import type { EventQueue, OpenEvent } from '../base/open-event.js';
-import type { Tenant } from './tenants.js';
+import type { RateLimiter } from './rate-limiter.js';
+
+/** A tenant that has jobs in memory or a deferred queue. */
+export class Tenant {
+  /** The replicated state has only the hash, so a new runner learns the name from the tenant's first event. */
+  name: string | undefined = undefined;
+  /** Computed when it is first needed. */
+  hash: string | undefined = undefined;
+  /** By priority. */
+  readonly queues: (Queue | undefined)[] = [];
+  /** The number of its jobs that consumers hold. */
+  running = 0;
+  /** The number of its jobs whose turn has come, but that have not been sent yet. */
+  chosen = 0;
+  limiter: RateLimiter | undefined = undefined;
+  /** Set while its queues miss their turns because of this limit. */
+  limitedBy: 'maxInFlight' | 'rateLimit' | undefined = undefined;
+}
 
 /** Is told what the events of a queue do. */
 export interface QueueOwner {

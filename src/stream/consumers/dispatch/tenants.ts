@@ -1,24 +1,6 @@
 import { sha256Hex } from '../../../codecs/index.js';
 import { tenantHash } from '../../../state-machines/stream/index.js';
-import type { Queue } from './queue.js';
-import type { RateLimiter } from './rate-limiter.js';
-
-/** A tenant that has jobs in memory or a deferred queue. */
-export class Tenant {
-  /** The replicated state has only the hash, so a new runner learns the name from the tenant's first event. */
-  name: string | undefined = undefined;
-  /** Computed when it is first needed. */
-  hash: string | undefined = undefined;
-  /** By priority. */
-  readonly queues: (Queue | undefined)[] = [];
-  /** The number of its jobs that consumers hold. */
-  running = 0;
-  /** The number of its jobs whose turn has come, but that have not been sent yet. */
-  chosen = 0;
-  limiter: RateLimiter | undefined = undefined;
-  /** Set while its queues miss their turns because of this limit. */
-  limitedBy: 'maxInFlight' | 'rateLimit' | undefined = undefined;
-}
+import { Tenant } from './queue.js';
 
 /** Finds the tenants of a consumer group by name or by hash. */
 export class Tenants {

@@ -5,10 +5,10 @@ import type { ConsumerState } from '../base/consumer.js';
 import { type JobQueue, QueueClassifier } from '../base/job-queues.js';
 import type { OpenEvent } from '../base/open-event.js';
 import { takeFrom } from './lanes.js';
-import { Queue, type QueueOwner, queueOf } from './queue.js';
+import { Queue, type QueueOwner, queueOf, type Tenant } from './queue.js';
 import type { RateLimiter } from './rate-limiter.js';
 import type { TenantRates } from './tenant-rates.js';
-import { type Tenant, Tenants } from './tenants.js';
+import { Tenants } from './tenants.js';
 
 /** The queues of one priority. */
 export class Level {

@@ -18,7 +18,7 @@ import type { Level, Turns } from '../dispatch/turns.js';
 import { QueueWindows } from './queue-windows.js';
 import { Recall, type RecallOptions } from './recall.js';
 
-export interface DeferredQueuesOptions extends Pick<RecallOptions, 'hasDeferredKey'> {
+export interface DeferredQueuesOptions extends Pick<RecallOptions, 'hasDeferredKey' | 'isFeedWaiting'> {
   readonly log: ScannedLog;
   readonly group: ConsumerGroup;
   readonly turns: Turns;
@@ -114,6 +114,7 @@ export class DeferredQueues {
       queue ??= turns.require(place);
       if (queue.next === undefined && counter > pinnedThrough && !windows.admits(queue)) {
         this.defer(queue, counter);
+        queue.refillAt = windows.refillAt(queue);
         deferred.push(queue);
       }
       if (queue.next !== undefined && counter >= queue.next) {
@@ -163,7 +164,7 @@ export class DeferredQueues {
     }
     for (const queue of recall.moved) {
       this.options.turns.levelOf(queue).hungry.delete(queue);
-      queue.refillAt = Math.floor(queue.aheadCount / 2);
+      queue.refillAt = windows.refillAt(queue);
       if (queue.next === undefined) this.size--;
       // The queue must not be removed while its events are on their way.
       queue.openCount++;
@@ -235,7 +236,6 @@ export class DeferredQueues {
   private defer(queue: Queue, next: number): void {
     if (queue.next === undefined) this.size++;
     queue.next = next;
-    queue.refillAt = Math.floor(queue.aheadCount / 2);
   }
 
   /** A wave serves each hungry queue once, in the order of the log, so none can be starved by another. */

@@ -44,6 +44,7 @@ export class QueueReadAhead extends GroupReadAhead {
     this.queues = new DeferredQueues({
       ...options,
       hasDeferredKey: (event) => this.deferred.includes(event),
+      isFeedWaiting: () => this.wantsFeed,
       pinnedThrough: () => this.pinnedThrough,
       hasRateRoom: () => dispatcher.tenantRates?.hasRoom() ?? true,
       wake: this.wake,

@@ -83,6 +83,11 @@ export class QueueWindows {
     return limit === undefined ? events : Math.min(events, limit.max * Math.ceil(SECOND_MS / limit.perMs));
   }
 
+  /** The more queues take turns, the longer an event lasts. Refilling late spreads a read over more events. */
+  refillAt(queue: Queue): number {
+    return Math.min(Math.floor(queue.aheadCount / 2), Math.ceil(LIMITS.groupReadyEvents / this.rivalsOf(queue)));
+  }
+
   bytesOf(queue: Queue): number {
     return this.total / this.rivalsOf(queue);
   }

@@ -19,6 +19,7 @@ export interface RecallOptions {
   readonly windows: QueueWindows;
   /** Whether the cursor of an event's ordering key covers it. */
   readonly hasDeferredKey: (event: Event) => boolean;
+  readonly isFeedWaiting: () => boolean;
   /** The first retained counter when removed events were last counted. */
   readonly firstCounter: number;
   /** How far the feed has read. */
@@ -27,7 +28,8 @@ export interface RecallOptions {
 
 /** The feed waits during a recall, and with it any new urgent job. These limits keep that to some milliseconds. */
 const SCANNED_EVENTS = 16_384;
-const SEARCHES = 64;
+const SEARCHES = 256;
+const SEARCHES_BEFORE_FEED = 16;
 const INDEX_STEPS = 8;
 /** A search of the index costs less than a scan that passes this many events for each one that it keeps. */
 const SPARSE = 64;
@@ -52,7 +54,8 @@ export class Recall {
   }
 
   get isOver(): boolean {
-    return this.searches >= SEARCHES || this.scan.passed >= SCANNED_EVENTS || this.isOvertaken;
+    const searches = this.options.isFeedWaiting() ? SEARCHES_BEFORE_FEED : SEARCHES;
+    return this.searches >= searches || this.scan.passed >= SCANNED_EVENTS || this.isOvertaken;
   }
 
   /** The loss must be counted before a cursor passes it. */

@@ -1,6 +1,6 @@
 import { runSliced } from '../../../async/index.js';
-import { LIMITS, logIndex, type Work } from '../../../base/index.js';
-import { batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../../../codecs/index.js';
+import { LIMITS, type LogIndex, logIndex, type Work } from '../../../base/index.js';
+import { type BodyReader, batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../../../codecs/index.js';
 import { ERASED_NAMESPACE } from '../../../event/index.js';
 import type { CounterRange } from '../../../state-machines/stream/index.js';
 import { indexFrom } from '../../base/stream-group.js';
@@ -14,13 +14,23 @@ const RECORDS_MAX = 1024;
 const BYTES_MAX = LIMITS.readChunkBytes / 4;
 const EVENTS_PER_YIELD = 512;
 
-/** Reads the log event by event. Unlike `scanLog`, it decodes nothing beyond the last event that is wanted. */
+/** A range that starts within this many counters after the last read is reached by reading on. */
+const NEARBY_EVENTS = 4096;
+
+/**
+ * Reads the log event by event. Unlike `scanLog`, it decodes nothing beyond the last event that is wanted. It keeps its
+ * last read for the next call, so it must not outlive one read of its consumer group.
+ */
 export class RecordScan {
   /** The number of events that all calls have passed, matching or not. */
   passed = 0;
   private readonly log: ScannedLog;
   private readonly filter: GroupFilter;
   private through = 0;
+  private records: readonly LogRecord[] = [];
+  /** The number of records to read next. */
+  private count = 1;
+  private opened: { readonly baseCounter: number; readonly body: BodyReader } | undefined;
 
   constructor(log: ScannedLog, filter: GroupFilter) {
     this.log = log;
@@ -32,30 +42,51 @@ export class RecordScan {
    * passed. Returns the counter up to which it has visited all. Rejects if retention removes a part of the range.
    */
   async run([first, last]: CounterRange, maxEvents: number, visit: (event: QueuedEvent) => boolean): Promise<number> {
-    const { group, slices } = this.log;
-    const { appliedIndex } = group.state.machine;
     const until = this.passed + maxEvents;
     this.through = first - 1;
-    let next = first > last ? undefined : await indexFrom(group, first);
-    for (let count = 1; next !== undefined && next <= appliedIndex; count = Math.min(RECORDS_MAX, count * GROWTH)) {
-      const records = await group.read(next, logIndex(Math.min(appliedIndex, next + count - 1)), BYTES_MAX);
-      const isStopped = await runSliced(slices, this.visiting(records, last, visit));
+    for (let hasMore = first <= last && (await this.seek(first)); hasMore; hasMore = await this.readOn()) {
+      const isStopped = await runSliced(this.log.slices, this.visiting(last, visit));
       if (isStopped || this.passed >= until) return this.through;
-      next = logIndex(next + records.length);
     }
     return last;
   }
 
-  private *visiting(
-    records: readonly LogRecord[],
-    last: number,
-    visit: (event: QueuedEvent) => boolean,
-  ): Work<boolean> {
+  /** The counter after the last read. */
+  private get end(): number {
+    const { firstCounter = 0, eventCount = 0 } = this.records.at(-1) ?? {};
+    return firstCounter + eventCount;
+  }
+
+  /** Reads the record with a counter. This method and the next two return false at the end of the log. */
+  private async seek(sought: number): Promise<boolean> {
+    if (sought >= (this.records[0]?.firstCounter ?? Number.POSITIVE_INFINITY)) {
+      if (sought >= this.end && sought < this.end + NEARBY_EVENTS) await this.readOn();
+      if (sought < this.end) return true;
+    }
+    this.count = 1;
+    return await this.read(await indexFrom(this.log.group, sought));
+  }
+
+  private readOn(): Promise<boolean> {
+    this.count = Math.min(RECORDS_MAX, this.count * GROWTH);
+    return this.read(logIndex((this.records.at(-1)?.index ?? 0) + 1));
+  }
+
+  private async read(from: LogIndex | undefined): Promise<boolean> {
+    const { group } = this.log;
+    const { appliedIndex } = group.state.machine;
+    if (from === undefined || from > appliedIndex) return false;
+    this.records = await group.read(from, logIndex(Math.min(appliedIndex, from + this.count - 1)), BYTES_MAX);
+    return true;
+  }
+
+  private *visiting(last: number, visit: (event: QueuedEvent) => boolean): Work<boolean> {
     const { filter } = this;
-    for (const batch of records.flatMap((record) => (record.kind === 'events' ? batchesOf(record) : []))) {
+    for (const batch of this.batchesAfter(this.through)) {
       const { baseCounter, count } = batch.header;
       if (count === 0 || baseCounter + count - 1 <= this.through) continue;
-      const body = yield* openingStoredBatch(batch);
+      const body = this.opened?.baseCounter === baseCounter ? this.opened.body : yield* openingStoredBatch(batch);
+      this.opened = { baseCounter, body };
       for (let position = Math.max(0, this.through + 1 - baseCounter); position < count; position++) {
         this.through = Math.min(last, baseCounter + position);
         if (baseCounter + position > last) return true;
@@ -69,5 +100,10 @@ export class RecordScan {
       }
     }
     return this.through >= last;
+  }
+
+  private *batchesAfter(counter: number): Iterable<ReturnType<typeof batchesOf>[number]> {
+    for (const record of this.records)
+      if (record.kind === 'events' && record.firstCounter + record.eventCount - 1 > counter) yield* batchesOf(record);
   }
 }
