@@ -87,7 +87,7 @@ export interface ConsumerGroup extends FilterOrigin, WebhookState {
   readonly settled: readonly CounterRange[];
   /** Ordering keys and queues with unsettled events before `position`, each with its own cursor. */
   readonly deferred?: readonly NamespaceCursor[];
-  /** The counters in `failed` that a queue's cursor covers. Only a change of the settings can defer such a job. */
+  /** Keeps these counters in `failed` while a cursor covers them. Only a change of the queues defers such a job. */
   readonly deferredFailed?: readonly CounterRange[];
   /** While set, nothing is delivered, but consumers keep their leases. */
   readonly isPaused?: boolean;

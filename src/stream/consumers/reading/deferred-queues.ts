@@ -28,6 +28,8 @@ export interface DeferredQueuesOptions extends Pick<RecallOptions, 'hasDeferredK
   readonly pinnedThrough: () => number;
   /** Whether the rate limits have room for a further tenant. */
   readonly hasRateRoom: () => boolean;
+  /** Whether the job at a counter has failed, or was in flight when reading started. */
+  readonly hasHistory: (counter: number) => boolean;
   readonly wake: () => void;
 }
 
@@ -35,6 +37,8 @@ export interface DeferredQueuesOptions extends Pick<RecallOptions, 'hasDeferredK
 export interface Admission {
   /** Returns `later` if the feed must stop before the event, and undefined if its queue is deferred. */
   readonly admit: (event: QueuedEvent) => OpenEvent | 'later' | undefined;
+  /** Call for an event that is left in the log. */
+  readonly skip: (event: Event) => void;
   /** Returns the progress to pass together with the read's gaps. */
   readonly finish: () => Pass;
 }
@@ -56,7 +60,6 @@ export class DeferredQueues {
   private readonly options: DeferredQueuesOptions;
   private readonly filter: GroupFilter;
   private readonly copier = new EventCopier();
-  private readonly failed: ReadonlySet<number>;
   /** By priority, the hungry queues that have yet to be served, with the lowest cursor last. */
   private readonly waves = new Map<Level, Queue[]>();
   private trimmedMs = Number.NEGATIVE_INFINITY;
@@ -66,7 +69,6 @@ export class DeferredQueues {
     const { group, turns } = options;
     this.options = options;
     this.filter = openFilter(group);
-    this.failed = new Set(group.failed.map(([counter]) => counter));
     for (const [name, next] of group.deferred ?? []) {
       if (!isQueueName(name)) continue;
       turns.restore(name, next);
@@ -97,12 +99,15 @@ export class DeferredQueues {
   }
 
   admission(): Admission {
-    const { turns, hasRateRoom } = this.options;
+    const { turns, hasRateRoom, hasHistory } = this.options;
     const windows = this.windows();
     const pinnedThrough = this.options.pinnedThrough();
     const deferred: Queue[] = [];
     const deferredFailed: CounterRange[] = [];
     this.isAtTenantLimit = false;
+    const skip = ({ id: { counter } }: Event): void => {
+      if (hasHistory(counter)) deferredFailed.push([counter, counter]);
+    };
     const admit: Admission['admit'] = (event) => {
       const { counter } = event.id;
       const place = turns.classifier.queueOf(event);
@@ -118,7 +123,7 @@ export class DeferredQueues {
         deferred.push(queue);
       }
       if (queue.next !== undefined && counter >= queue.next) {
-        if (this.failed.size > 0 && this.failed.has(counter)) deferredFailed.push([counter, counter]);
+        skip(event);
         return undefined;
       }
       const open = this.copier.copy(event);
@@ -131,7 +136,7 @@ export class DeferredQueues {
       for (const queue of deferred) turns.offer(queue);
       return { cursors: this.cursorsOf(deferred), deferredFailed };
     };
-    return { admit, finish };
+    return { admit, skip, finish };
   }
 
   windows(): QueueWindows {

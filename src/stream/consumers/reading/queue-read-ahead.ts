@@ -12,6 +12,7 @@ import { loadEvents, nextToLoad } from './unloaded-events.js';
 
 export interface QueueReadAheadOptions extends GroupReadAheadOptions {
   readonly turns: Turns;
+  readonly hasHistory: (counter: number) => boolean;
   readonly inMemory: () => Iterable<OpenEvent>;
   /** Must close these waiting and queued events. */
   readonly onEvicted: (events: ReadonlySet<OpenEvent>) => void;
@@ -225,7 +226,8 @@ export class QueueReadAhead extends GroupReadAhead {
       const bytes = this.lacksRoom ? Number.POSITIVE_INFINITY : queue.aheadBytes / 2;
       const { events, cursors } = this.deferred.evict(bytes, among);
       for (const open of events) open.moveTo('closed');
-      progress.pass({ events, cursors });
+      const failed = events.filter(({ history }) => history !== undefined);
+      progress.pass({ events, cursors, deferredFailed: failed.map(({ counter }) => [counter, counter]) });
       memory.changed(-weightOf(events));
     }
   }

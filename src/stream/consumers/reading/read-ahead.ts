@@ -363,7 +363,11 @@ export class GroupReadAhead {
     const events = await memory.reading(() =>
       feed.read({
         quota: () => memory.quota(demand),
-        isDeferred: (event) => deferred.includes(event),
+        isDeferred: (event) => {
+          const isDeferred = deferred.includes(event);
+          if (isDeferred) admission?.skip(event);
+          return isDeferred;
+        },
         admit: admission?.admit,
         onSettled: (event) => void settled.set(lanes.ordering.keyOf(event), event.id.counter),
       }),

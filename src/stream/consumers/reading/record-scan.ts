@@ -9,13 +9,13 @@ import type { ScannedLog } from '../../lookup/log-scan.js';
 import { viewed } from '../../lookup/selected.js';
 
 /** The first record often has all the events that are wanted, so reads start with one record and grow. */
-const GROWTH = 8;
+const GROWTH = 4;
 const RECORDS_MAX = 1024;
 const BYTES_MAX = LIMITS.readChunkBytes / 4;
 const EVENTS_PER_YIELD = 512;
 
-/** A range that starts within this many counters after the last read is reached by reading on. */
-const NEARBY_EVENTS = 4096;
+/** Reading on for this many records costs less than finding a counter's record. */
+const NEARBY_RECORDS = 4;
 
 /**
  * Reads the log event by event. Unlike `scanLog`, it decodes nothing beyond the last event that is wanted. It keeps its
@@ -59,16 +59,18 @@ export class RecordScan {
 
   /** Reads the record with a counter. This method and the next two return false at the end of the log. */
   private async seek(sought: number): Promise<boolean> {
-    if (sought >= (this.records[0]?.firstCounter ?? Number.POSITIVE_INFINITY)) {
-      if (sought >= this.end && sought < this.end + NEARBY_EVENTS) await this.readOn();
+    const [{ end, records }, first] = [this, this.records[0]?.firstCounter ?? Number.POSITIVE_INFINITY];
+    if (sought >= first) {
+      const isNearby = sought >= end && (sought - end) * records.length < NEARBY_RECORDS * (end - first);
+      if (isNearby) await this.readOn(NEARBY_RECORDS);
       if (sought < this.end) return true;
     }
     this.count = 1;
     return await this.read(await indexFrom(this.log.group, sought));
   }
 
-  private readOn(): Promise<boolean> {
-    this.count = Math.min(RECORDS_MAX, this.count * GROWTH);
+  private readOn(count = Math.min(RECORDS_MAX, this.count * GROWTH)): Promise<boolean> {
+    this.count = count;
     return this.read(logIndex((this.records.at(-1)?.index ?? 0) + 1));
   }
 

@@ -361,6 +361,7 @@ export class WorkingSet {
       ...options,
       turns,
       plan: this.options.plan,
+      hasHistory: (counter) => this.histories.size > 0 && this.histories.has(counter),
       inMemory: () => this.inMemory(),
       onEvicted: (events) => this.drop((open) => events.has(open), false),
     });
