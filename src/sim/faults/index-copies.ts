@@ -1,17 +1,9 @@
 import { FlotillaError, type Random } from '../../base/index.js';
-import { DEFAULT_GROUP, type IndexRequest, type IndexResponse } from '../../stream/index.js';
+import { DEFAULT_GROUP, type IndexResponse } from '../../stream/index.js';
 import { between } from '../draws.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
+import type { IndexFetch, SimulatedCluster } from '../runtime/cluster.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 import type { Erasures } from '../workloads/erasures.js';
-
-/** A request of a copy, which has not been sent yet. */
-export interface IndexFetch {
-  readonly host: SimulatedHost;
-  readonly peer: SimulatedHost | undefined;
-  readonly request: IndexRequest;
-  send(): Promise<IndexResponse>;
-}
 
 const FAULTS = ['crash', 'corruption', 'disconnect', 'merge', 'erasure', 'erasure', 'erasure'] as const;
 /** The share of the requests for files that meet each entry of `FAULTS`. */

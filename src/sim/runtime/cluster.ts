@@ -16,7 +16,13 @@ import type { LogPart } from '../../raft-group/index.js';
 import { ClusterMachine, type ClusterState } from '../../state-machines/cluster/index.js';
 import { decodeLogBegin } from '../../state-machines/stream/index.js';
 import type { QuarantinePolicy } from '../../storage/index.js';
-import { DEFAULT_GROUP, type IndexResponse, type Stream, type StreamObserver } from '../../stream/index.js';
+import {
+  DEFAULT_GROUP,
+  type IndexRequest,
+  type IndexResponse,
+  type Stream,
+  type StreamObserver,
+} from '../../stream/index.js';
 import { AcknowledgementChecker } from '../checks/acknowledgement-checker.js';
 import { ErasureHistory, observingLosses } from '../checks/erasure-history.js';
 import { GroupHistory } from '../checks/group-history.js';
@@ -26,7 +32,6 @@ import { Violation } from '../checks/violation.js';
 import { between, pick } from '../draws.js';
 import { ClockFaults, SIMULATED_CLOCK_CHECKS } from '../faults/clock-faults.js';
 import { FaultyLinks } from '../faults/faulty-links.js';
-import type { IndexFetch } from '../faults/index-copies.js';
 import { CommittedHistory, type Invariant, invariantsOfGroup, invariantsOfStream } from '../invariants/index.js';
 import { emptyStats, type SimulationStats } from '../stats.js';
 import type { SimulatedClusterOptions } from './cluster-options.js';
@@ -44,6 +49,14 @@ export const SETTINGS: Settings = {
 };
 const RETENTION_CHECK_MS = 40;
 const CORRUPT_PART_SHARE = 0.03;
+
+/** A request of a copy of an index, which has not been sent yet. */
+export interface IndexFetch {
+  readonly host: SimulatedHost;
+  readonly peer: SimulatedHost | undefined;
+  readonly request: IndexRequest;
+  send(): Promise<IndexResponse>;
+}
 
 /** The simulated hosts, their processes and the network between them, all driven by one event queue. */
 export class SimulatedCluster {
