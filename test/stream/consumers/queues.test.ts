@@ -150,6 +150,35 @@ test('a tenant at its rate limit delays nobody else, and its jobs say why they w
   assert.ok(!JSON.stringify(group.state).includes('big'), 'the state has the name of a tenant');
 });
 
+test('the replays of one queue delay neither another tenant nor an urgent replay', async (context) => {
+  limit(context, SMALL_MEMORY);
+  for (const big of [jobs(600, '/big'), new Array<string>(600).fill('/big/key')]) {
+    const group = await TestGroup.create({ fairness: BY_TENANT, priorities: priorities('/urgent/*') });
+    const parking = await group.join(200);
+    for (const namespaces of [big, ['/small/1'], ['/urgent/1']]) {
+      await appendBatches(group, namespaces);
+      await turns(group, parking, namespaces.length, () => ({ parkedFor: 'broken' }));
+    }
+    await group.failOver();
+    await group.update({ fairness: { ...BY_TENANT, rateLimit: { max: 3, perMs: 3_600_000 } } });
+    const replayed = await group.finish(group.unpark(true));
+    const member = await group.join(2);
+    assert.deepEqual((await turns(group, member, 100)).sort(), ['big', 'big', 'big', 'small', 'urgent']);
+    const { groupMemory } = group.stream.consumers['options'].budget;
+    assert.ok(groupMemory.bytes <= SMALL_MEMORY.groupBytes, `${groupMemory.bytes} bytes are in memory`);
+    const { state, reason } = present(await group.job(500), 'the job');
+    assert.deepEqual([state, reason], ['waiting', 'tenant-limit']);
+    assert.equal(await group.finish(group.cancel(500)), 'cancelled');
+    member.handle.grant(200);
+    await group.update({ fairness: BY_TENANT });
+    assert.deepEqual(
+      await group.work(member),
+      replayed.slice(3, 600).filter((counter) => counter !== 500),
+    );
+    assert.deepEqual([(await group.stats()).backlog, groupMemory.unloadedBytes], [0, 0]);
+  }
+});
+
 test('a new leader waits out a short period, and the state forgets tenants without a recent start', async () => {
   const group = await TestGroup.create({ fairness: { ...BY_TENANT, rateLimit: { max: 2, perMs: 1000 } } });
   await group.append(jobs(9, '/a'));

@@ -8,7 +8,7 @@ export type DeliveryState =
   | 'leased'
   /** The acknowledgement is being committed. The lease remains, but cannot end or be settled again. */
   | 'settling'
-  /** Waiting for the time of its next delivery. */
+  /** Waiting for the time of its next delivery, or for its content to be loaded. */
   | 'backoff'
   /** The parked copy is being committed. */
   | 'parking'
@@ -22,7 +22,7 @@ export type DeliveryState =
 export const TRANSITIONS: Readonly<Record<DeliveryState, { readonly [Next in DeliveryState]?: string }>> = {
   waiting: {
     queued: 'Nothing blocks its lane',
-    backoff: 'It is first in its lane, and a delay from before it was read has not ended',
+    backoff: 'It is first in its lane, and an earlier delay has not ended, or it is a replay that is unloaded',
     closed: 'It was removed or cancelled, its key or queue was deferred, or it duplicates a settled carried event',
   },
   queued: {

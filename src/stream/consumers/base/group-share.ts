@@ -81,11 +81,9 @@ export class GroupShare {
     this.memory.changed(bytes);
   }
 
-  /** Charges or refunds the node's budget for unloaded events. Returns false if it has no room. */
-  chargeUnloaded(bytes: number): boolean {
-    if (this.memory.unloadedBytes + bytes > LIMITS.unloadedJobsBytes) return false;
+  /** Charges or refunds the node's budget for unloaded events. A charge must fit {@link unloadedRoom}. */
+  chargeUnloaded(bytes: number): void {
     this.memory.unloadedBytes += bytes;
-    return true;
   }
 
   /** Frees the whole share. Later changes are ignored. */

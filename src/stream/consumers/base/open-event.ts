@@ -128,7 +128,8 @@ export class OpenEvent {
     // With `assert`, every transition would build the message.
     if (TRANSITIONS[this.currentState][state] === undefined)
       throw new AssertionFailure(`the delivery of event ${this.counter} cannot go from ${this.state} to ${state}`);
-    if (state !== 'closed' && this.isUnloaded) throw new AssertionFailure(`event ${this.counter} has no content`);
+    if (state !== 'closed' && state !== 'backoff' && this.isUnloaded)
+      throw new AssertionFailure(`event ${this.counter} has no content`);
     const from = this.currentState;
     this.currentState = state;
     this.queue?.moved(this, from);

@@ -37,8 +37,8 @@ export class Lanes {
   }
 
   /**
-   * Adds an event. Returns true if it is first in its lane, and was delivered before or is cancelled. The caller must
-   * then redeliver it.
+   * Adds an event. Returns true if it is first in its lane, and was delivered before, is cancelled or is a replay for a
+   * queue. The caller must then redeliver it.
    */
   add(open: OpenEvent): boolean {
     const lane = (this.held.size === 0 ? undefined : this.held.get(open.key)) ?? this.laneOf(open);
@@ -48,6 +48,7 @@ export class Lanes {
       if (lane.first !== open || lane.holds > 0 || this.stopIfHeld(lane)) return false;
     }
     if (open.history !== undefined || open.isCancelled) return true;
+    if (open.copies !== undefined && this.turns !== undefined) return true;
     this.enqueue(open);
     return false;
   }

@@ -5,13 +5,14 @@ import type { OpenEvent } from '../base/open-event.js';
 
 /**
  * The events in the state `backoff`, and their timers. If memory is short, they are *unloaded*: their data and metadata
- * are left in the log, and the rest is charged to a separate budget.
+ * are left in the log, and the rest is charged to a separate budget. A replay can be unloaded while it is still
+ * `waiting`, and is added when it is first in its lane.
  */
 export class Backoffs {
   private readonly clock: Clock;
   private readonly memory: GroupShare;
   private readonly onDue: (open: OpenEvent) => void;
-  private readonly timers = new Map<OpenEvent, Timer>();
+  private readonly timers = new Map<OpenEvent, Timer | undefined>();
   private readonly loaded = new Set<OpenEvent>();
   /** The bytes charged for each unloaded event. */
   private readonly unloaded = new Map<OpenEvent, number>();
@@ -35,6 +36,10 @@ export class Backoffs {
     return this.timers.size;
   }
 
+  get hasLoaded(): boolean {
+    return this.loaded.size > 0;
+  }
+
   get unloadedCount(): number {
     return this.unloaded.size;
   }
@@ -45,11 +50,10 @@ export class Backoffs {
 
   add(open: OpenEvent, delayMs: number): void {
     open.moveTo('backoff');
-    this.loaded.add(open);
-    this.timers.set(
-      open,
-      this.clock.after(delayMs, () => this.end(open)),
-    );
+    if (!open.isUnloaded) this.loaded.add(open);
+    const isDue = open.isUnloaded && delayMs <= 0;
+    this.timers.set(open, isDue ? undefined : this.clock.after(delayMs, () => this.end(open)));
+    if (isDue) this.end(open);
   }
 
   /** Ends the delay of an event. */
@@ -63,16 +67,21 @@ export class Backoffs {
     }
   }
 
+  /** Unloads an event in the state `waiting`. If it is closed in that state, pass it to {@link closed}. */
+  unloadWaiting(open: OpenEvent): void {
+    this.memory.changed(-this.unloadOne(open));
+  }
+
+  closed(open: OpenEvent): void {
+    if (open.isUnloaded) this.remove(open);
+  }
+
   /** Unloads as many events as the budget allows. */
   unload(): void {
     let freed = 0;
     for (const open of this.loaded) {
-      const bytes = open.unloadedWeight;
-      if (!this.memory.chargeUnloaded(bytes)) break;
-      freed += open.weight;
-      open.unload();
-      this.loaded.delete(open);
-      this.unloaded.set(open, bytes);
+      if (this.memory.unloadedRoom < open.unloadedWeight) break;
+      freed += this.unloadOne(open);
     }
     this.memory.changed(-freed);
   }
@@ -95,8 +104,19 @@ export class Backoffs {
     return taken;
   }
 
-  stop(): void {
-    this.take(() => true);
+  /** Forgets all events, including the `waiting` ones. */
+  clear(): void {
+    for (const open of [...this.timers.keys(), ...this.unloaded.keys()]) this.remove(open);
+  }
+
+  /** Returns the bytes that this frees. */
+  private unloadOne(open: OpenEvent): number {
+    const { weight, unloadedWeight } = open;
+    this.memory.chargeUnloaded(unloadedWeight);
+    open.unload();
+    this.loaded.delete(open);
+    this.unloaded.set(open, unloadedWeight);
+    return weight;
   }
 
   private remove(open: OpenEvent): void {

@@ -231,8 +231,7 @@ export class GroupReadAhead {
 
   protected get mayUnload(): boolean {
     const { backoffs, group } = this.options;
-    if (backoffs.size === backoffs.unloadedCount) return false;
-    return group.settings.order !== 'all';
+    return backoffs.hasLoaded && group.settings.order !== 'all';
   }
 
   /** Retries precede new events, so they do not wait for the memory that those have filled. */

@@ -20,11 +20,12 @@ import type { WorkerRecords } from '../base/worker-records.js';
 import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
 import { Lanes } from '../dispatch/lanes.js';
 import { ParkedHolds } from '../dispatch/parked-holds.js';
-import { isRunning } from '../dispatch/queue.js';
+import { isRunning, queueOf } from '../dispatch/queue.js';
 import { Turns } from '../dispatch/turns.js';
 import { Backoffs } from './backoffs.js';
 import { CarriedEvents } from './carried-events.js';
 import { QueueReadAhead } from './queue-read-ahead.js';
+import { QueueWindows } from './queue-windows.js';
 import { GroupReadAhead, type GroupReadAheadOptions } from './read-ahead.js';
 
 export type SourceOptions = Pick<
@@ -47,6 +48,9 @@ export interface WorkingSetOptions {
   readonly dispatch: () => void;
   readonly onReadFailed: (error: unknown) => void;
 }
+
+/** Less than the share of the windows at which `QueueReadAhead` stops reading replays. */
+const REPLAYS_SHARE = 0.25;
 
 /** One pass over the log, with one filter and order. */
 interface ReadPass {
@@ -157,6 +161,7 @@ export class WorkingSet {
     this.endReadPass();
     carried.carry(held, readPass.readAhead.firstCounter);
     const dropped = [...this.backoffs.take(() => true), ...dispatcher.takeReady(() => true)];
+    this.backoffs.clear();
     for (const open of dropped) open.moveTo('closed');
     this.histories = new Map(
       [...dropped, ...carried.all()].flatMap(({ key, history }) => (history === undefined ? [] : [[key, history]])),
@@ -255,7 +260,7 @@ export class WorkingSet {
     } else if (open.isCancelled) this.discard(open);
     else if (open.isErased || open.key < firstOf(this.source.log.group).firstCounter)
       this.skip([open], [], !open.isErased);
-    else if (delayMs <= 0) this.requeue(open);
+    else if (delayMs <= 0 && !open.isUnloaded) this.requeue(open);
     else this.backoffs.add(open, delayMs);
   }
 
@@ -295,7 +300,7 @@ export class WorkingSet {
   close(settled: readonly OpenEvent[]): void {
     const hasCarried = this.carried.size > 0;
     for (const open of settled) {
-      open.moveTo('closed');
+      this.forget(open);
       if (open.isCarried) this.endCarried(open, true);
       else this.advanceLane(open);
     }
@@ -317,7 +322,7 @@ export class WorkingSet {
   }
 
   stop(): void {
-    this.backoffs.stop();
+    this.backoffs.clear();
     this.source.memory.close();
     this.endReadPass();
   }
@@ -367,6 +372,23 @@ export class WorkingSet {
     });
   }
 
+  /**
+   * Lets a replay that has just been read wait for its turn without its content. Replays are read in the order of their
+   * copies, so those of one queue could otherwise fill the memory before another queue's are found. A queue takes only
+   * as much of the node's budget as it leaves to others.
+   */
+  private unloadIfSurplus(open: OpenEvent): void {
+    const [{ turns }, { memory }] = [this.dispatcher, this.source];
+    if (turns === undefined || !open.isAhead || open.history !== undefined) return;
+    const queue = queueOf(open);
+    if (queue.openCount * open.unloadedWeight > memory.unloadedRoom) return;
+    // A loaded replay would overtake those that are due.
+    if (queue.due.length === 0 && turns.replayBytes <= new QueueWindows(turns, memory).total * REPLAYS_SHARE) return;
+    open.isAhead = false;
+    turns.leftAhead(queue, open);
+    this.backoffs.unloadWaiting(open);
+  }
+
   private becameDue(open: OpenEvent): void {
     const { turns } = this.dispatcher;
     turns?.pushDue(open);
@@ -394,6 +416,7 @@ export class WorkingSet {
       if (histories.size > 0) open.history = histories.get(open.key);
       if (this.source.workers.fencedMs(open) > 0) open.requireHistory();
       if (cancelled.length + stored.length > 0) open.isCancelled = isIn(cancelled, open.key) || isIn(stored, open.key);
+      if (open.copies !== undefined) this.unloadIfSurplus(open);
       if (carried.isSettled(open)) this.dropDuplicate(open);
       else if (lanes.add(open)) this.redeliverWhenDue(open);
       else if (open.lane?.first?.state === 'settling') this.progress.unblock();
@@ -434,7 +457,8 @@ export class WorkingSet {
     this.progress.flush().catch(ignoreFailure);
   }
 
-  private readonly isDelayed = (open: OpenEvent): boolean => open.isCancelled || this.delayOf(open) > 0;
+  private readonly isDelayed = (open: OpenEvent): boolean =>
+    open.isCancelled || open.isUnloaded || this.delayOf(open) > 0;
 
   private delayOf(open: OpenEvent): number {
     const { clock, workers } = this.source;
@@ -467,8 +491,13 @@ export class WorkingSet {
     if (first !== undefined) this.redeliverWhenDue(first);
   }
 
-  private dropDuplicate(open: OpenEvent): void {
+  private forget(open: OpenEvent): void {
     open.moveTo('closed');
+    this.backoffs.closed(open);
+  }
+
+  private dropDuplicate(open: OpenEvent): void {
+    this.forget(open);
     this.lanes.overtaken(this.lanes.ordering.keyOf(open), open.counter);
     this.progress.pass({ events: [open] });
     this.readAhead.closed([open]);
@@ -491,7 +520,7 @@ export class WorkingSet {
     const expired = isLoss && this.expiringCount > 0 ? events.flatMap(({ copies, key }) => (copies ? key : [])) : [];
     const skipped = isLoss ? events.filter(({ isCancelled }) => !isCancelled).length : 0;
     this.progress.pass({ events, replayed, expired, skipped });
-    for (const open of waiting) open.moveTo('closed');
+    for (const open of waiting) this.forget(open);
     this.readAhead.closed(waiting);
     this.close(heads);
     this.commitSkips();
