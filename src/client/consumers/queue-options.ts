@@ -126,6 +126,7 @@ function fairnessOf(fairness: Fairness): FairnessTerms {
       "fairness: needs one key in by, as in { by: '/exports/{tenant}' } or { by: { tag: 'tenant:' } }; " +
         'null removes the setting',
     );
+  if (maxInFlight === 0) throw invalidArgument('fairness.maxInFlight: must be at least 1; omit it for no limit');
   const [rule = {}] = checkedOrderRules([ruleOfKey(by, 'fairness.by')], 'fairness.by');
   return withinField('fairness', () => ({
     by: rule,

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../base/index.js';
+import { invalidArgument, withinField } from '../../base/index.js';
 import { escapeParameter, excerpt, GLOB_KEYS, literalGlob, UNRESTRICTED } from '../../event/index.js';
 import type { TagValues } from '../options/tag-types.js';
 import { unknownTag } from './derived-tags.js';
@@ -43,7 +43,9 @@ export function withPlainTerms<Options>(events: Vocabulary, options: unknown): O
   const changes: Record<string, unknown> = {};
   for (const key of GLOB_KEYS) if (options[key] !== undefined) changes[key] = convert(options[key]);
   if (Array.isArray(options['priorities']))
-    changes['priorities'] = options['priorities'].map((filter) => withPlainTerms(events, filter));
+    changes['priorities'] = options['priorities'].map((filter, at) =>
+      withinField(`priorities[${at}]`, () => withPlainTerms(events, filter)),
+    );
   if (isRecord(options['tags'])) changes['tags'] = selectedTags(events, options['tags']);
   if (Object.keys(changes).length === 0) return options as Options;
   // The prototype is kept for callers whose options have getters or inherit defaults.

@@ -97,10 +97,10 @@ function messageOf({ keyword, instancePath, params, parentSchema = {}, data }: A
   if (keyword === 'additionalProperties')
     return `${field}: ${excerpt(params['additionalProperty'])} is unknown; valid keys: ${keys}`;
   if (keyword !== 'type') return `${field}: ${data} is not a whole number from ${minimum} to ${maximum}`;
-  return `${field}: must be ${[type]
+  const nouns = [type]
     .flat()
-    .map((name: TypeName) => NOUNS[name])
-    .join(' or ')}`;
+    .map((name: TypeName) => (name === 'object' && keys !== '' ? `${NOUNS[name]} (valid keys: ${keys})` : NOUNS[name]));
+  return `${field}: must be ${nouns.join(' or ')}`;
 }
 
 /** Converts a JSON pointer, which starts with the key of the parent that `checkValue` adds. */

@@ -395,8 +395,8 @@ export class Consumers {
     if (this.canReorder(state, settings)) return;
     throw new FlotillaError(
       'NOT_READY',
-      `the ordering keys and queues of consumer group "${state.name}" cannot change while a key is far behind the ` +
-        'others; nothing was changed: let the consumers catch up, or park the event that blocks them',
+      `the order, priorities and tenants of consumer group "${state.name}" cannot change until it has finished its ` +
+        'oldest jobs; nothing was changed: let the consumers catch up, or park the event that blocks them',
     );
   }
 

@@ -142,6 +142,7 @@ test('HTTP stores, shows and removes the settings, and its workers take turns th
     [{ priorities: [{ tags: ['paid'] }] }, /would break the order/],
     [{ fairness: {} }, /^fairness\.by: is missing/],
     [{ fairness: { by: {} } }, /^fairness\.by: specify/],
+    [{ fairness: { by: BY } }, /^fairness\.by: must be an object \(valid keys: namespace, tag\)/],
     [{ fairness: { by: { namespace: BY }, maxInFlight: 0 } }, /^fairness\.maxInFlight/],
     [{ order: 'all' }, /would break the order "all"/],
   ] as const)

@@ -78,6 +78,7 @@ const REFUSED: readonly (readonly [settings: object, reason: RegExp])[] = [
   [{ fairness: { by: '/exports/:tenant' } }, /^fairness\.by: .* is taken literally/],
   [{ fairness: { by: { tag: 'tenant:*' } }, order: 'none' }, /^fairness\.by: .* is taken literally/],
   [{ fairness: { by: '/export/{tenant}' } }, /^fairness\.by: .* matches no namespace of the filter/],
+  [{ fairness: { by: BY, maxInFlight: 0 } }, /omit it for no limit/],
   [{ fairness: { by: BY, concurrency: 2 } }, /did you mean "maxInFlight"/],
   ...[0, -1, 1.5, 65_537, Number.NaN].map(
     (maxInFlight) => [{ fairness: { by: BY, maxInFlight } }, /^fairness\.maxInFlight: /] as const,
@@ -199,4 +200,21 @@ test('a typed client selects priorities by its templates and tags, and its deriv
   await assert.rejects(group.set({ order: 'entity' }), /would break the order of the key/);
   const tagged = await exports.group('tagged', { order: 'none', priorities: [{ tags: { tenant: 'a' } }] }).create();
   assert.deepEqual(tagged.priorities, [{ tags: ['tenant:a'] }]);
+  await assert.rejects(async () => await group.set({ priorities: [{ tags: { tenant: undefined as never } }] }), {
+    message: /^priorities\[0\]\.tags\.tenant: has no value/,
+  });
+});
+
+test('a migration refuses a new type under which jobs would lose their priority', async () => {
+  await using cluster = await startTestCluster();
+  const { client } = cluster;
+  const release = (type: string) => client.typed(defineEvents({ '/mails/{id}': { type } }));
+  await release('alert').migrate();
+  await client.group('mail', { order: 'none', priorities: [{ types: ['alert'] }] }).create();
+  await assert.rejects(release('alarm').migrate(), {
+    code: 'MIGRATION_REFUSED',
+    message: /TYPE_IN_USE.*a priority of the consumer group "mail"/,
+  });
+  await client.group('mail').set({ priorities: [{ types: ['alert', 'alarm'] }] });
+  assert.deepEqual((await release('alarm').migrate()).problems, []);
 });

@@ -4,7 +4,7 @@ import { mayMatchTemplate } from '../../../event/index.js';
 import { callWithRetry } from '../../connection/call-with-retry.js';
 import type { ClientContext } from '../../connection/client-context.js';
 import type { Event } from '../../read/event.js';
-import type { FilterInfo } from '../../read/filter-options.js';
+import type { FilterInfo, FilterOptions } from '../../read/filter-options.js';
 import type { UntypedClient } from '../untyped-client.js';
 import type { KindSurvey } from './kind-survey.js';
 import type { MigrationProblem } from './migration-report.js';
@@ -14,6 +14,7 @@ type Consumer = FilterInfo & {
   readonly name: string;
   readonly checkpoint?: string | undefined;
   readonly instance?: unknown;
+  readonly priorities?: readonly FilterOptions[] | undefined;
 };
 
 async function consumersOf(client: UntypedClient, signal?: AbortSignal): Promise<Record<string, readonly Consumer[]>> {
@@ -73,13 +74,17 @@ export async function typeProblems(
   if (changes.length === 0) return [];
   const lists = await consumersOf(client, signal);
   return changes.flatMap(({ template, from, to }) => {
-    const loses = ({ glob, type, anyOf = [] }: Consumer): boolean => {
-      const types = [...type, ...anyOf.flatMap((item) => item.types ?? [])];
-      const mayMatch = glob.length === 0 || glob.some((each) => mayMatchTemplate(each, template));
+    const loses = ({ glob = [], types: own = [], anyOf = [] }: FilterOptions): boolean => {
+      const [globs, types] = [[glob].flat(), [own, ...anyOf.map((item) => item.types ?? [])].flat()];
+      const mayMatch = globs.length === 0 || globs.some((each) => mayMatchTemplate(each, template));
       return mayMatch && types.includes(from) && !types.includes(to);
     };
     const names = Object.entries(lists).flatMap(([what, list]) =>
-      list.filter(loses).map(({ name }) => `the ${what} "${name}"`),
+      list.flatMap(({ name, glob, type, anyOf, priorities = [] }) => {
+        if (loses({ glob, types: type, anyOf })) return [`the ${what} "${name}"`];
+        const isSelected = glob.length === 0 || glob.some((each) => mayMatchTemplate(each, template));
+        return isSelected && priorities.some(loses) ? [`a priority of the ${what} "${name}"`] : [];
+      }),
     );
     const message =
       `${template}: new events would no longer have the type "${from}", and so would not reach ${names.join(', ')}; ` +
