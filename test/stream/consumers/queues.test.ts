@@ -179,6 +179,33 @@ test('the replays of one queue delay neither another tenant nor an urgent replay
   }
 });
 
+test('unloaded replays keep their content and order, and free their budget however they end', async (context) => {
+  limit(context, SMALL_MEMORY);
+  const ends: Record<string, [left: number, end: (group: TestGroup) => Promise<unknown>]> = {
+    nothing: [300, async () => undefined],
+    erasure: [0, (group) => group.erase('/big/*')],
+    election: [300, (group) => group.failOver()],
+    change: [300, (group) => group.update({ priorities: priorities('/urgent/*') })],
+  };
+  for (const [name, [left, end]] of Object.entries(ends)) {
+    const group = await TestGroup.create({ fairness: BY_TENANT });
+    await group.append(new Array<string>(300).fill('/big/key'), 100);
+    const parking = await group.join(1);
+    await turns(group, parking, 300, () => ({ parkedFor: 'broken' }));
+    parking.handle.grant(-1);
+    await group.update({ holdOnPark: true });
+    const replayed = await group.finish(group.unpark(true));
+    await group.cluster.advance(500);
+    const memoryOf = () => group.stream.consumers['options'].budget.groupMemory;
+    assert.ok(memoryOf().unloadedBytes > 0, `${name}: nothing was unloaded`);
+    await end(group);
+    const sizes = new Set<number>();
+    const done = await group.work(await group.join(50), ({ event }) => !sizes.add(event.data.length));
+    assert.deepEqual([done, [...sizes]], [replayed.slice(0, left), left === 0 ? [] : [100]], name);
+    assert.deepEqual([(await group.stats()).backlog, memoryOf().unloadedBytes, memoryOf().bytes], [0, 0, 0], name);
+  }
+});
+
 test('a new leader waits out a short period, and the state forgets tenants without a recent start', async () => {
   const group = await TestGroup.create({ fairness: { ...BY_TENANT, rateLimit: { max: 2, perMs: 1000 } } });
   await group.append(jobs(9, '/a'));
