@@ -1,7 +1,7 @@
 import { Semaphore } from '../../async/index.js';
-import { counter, firstWhere } from '../../base/index.js';
+import { counter, firstWhere, logIndex } from '../../base/index.js';
 import { sha256Hex } from '../../codecs/index.js';
-import { type EventId, exactNamespace, Ordering, parkedEventOf } from '../../event/index.js';
+import { dueNamespace, type EventId, exactNamespace, Ordering, parkedEventOf } from '../../event/index.js';
 import type { Proposed } from '../../state-machines/index.js';
 import {
   type ConsumerGroup,
@@ -73,12 +73,25 @@ export class UniqueJobs {
 
   async search(name: string, namespace: string): Promise<JobSearch> {
     await this.options.log.index.admit(RETRIED);
+    const through = this.options.log.group.state.appliedIndex;
+    if (await this.isUnused(name, namespace, through)) return { namespace, through, found: undefined };
     const result = await this.searches.run(() => this.searchApplied(name, namespace));
     // The job may have an acknowledgement that is not committed yet.
     const catchingUp = result.found && this.options.catchUp(name);
     if (catchingUp === undefined) return result;
     await catchingUp;
     return await this.searches.run(() => this.searchApplied(name, namespace));
+  }
+
+  /** Most unique jobs have a new namespace. Proving that reads no record, so it need not wait for other searches. */
+  private async isUnused(name: string, namespace: string, through: number): Promise<boolean> {
+    const { index, group } = this.options.log;
+    const names = [namespace, dueNamespace(namespace), parkedNamespaceOf(this.stateAt(name)(0).name, namespace)];
+    const isAbsent = await index.query(through, (view) => {
+      const isCovered = view.covers(logIndex(firstOf(group).index + 1)) && view.tail.index >= through;
+      return isCovered && names.every((each) => view.isAbsent(exactNamespace(each)));
+    });
+    return isAbsent === true;
   }
 
   private async searchApplied(name: string, namespace: string): Promise<JobSearch> {

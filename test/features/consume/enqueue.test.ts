@@ -3,6 +3,7 @@ import { test } from 'node:test';
 import { actorId, counter, finish, logIndex, term } from '../../../src/base/index.js';
 import type { ConsumerGroup, Delivery, FlotillaClient } from '../../../src/client/index.js';
 import { RecentKeys } from '../../../src/state-machines/stream/recent-keys.js';
+import { UniqueJobs } from '../../../src/stream/consumers/unique-jobs.js';
 import { Search } from '../../../src/stream/event-index/index.js';
 import { withTestCluster } from '../../support/in-memory.js';
 
@@ -237,3 +238,16 @@ for (const fault of ['none', 'kill', 'partition'] as const)
       assert.deepEqual((await namespacesIn(cluster.client)).sort(), [...namespaces, '/documents/first']);
     }),
   );
+
+test(
+  'unique jobs in new namespaces need no search of the log',
+  withTestCluster({}, async ({ client }, context) => {
+    const group = client.group('ocr', DOCUMENTS);
+    await group.enqueue(JOB, UNIQUE);
+    const searches = context.mock.method(UniqueJobs.prototype as unknown as { firstOf(): unknown }, 'firstOf');
+    const jobs = Array.from({ length: 200 }, (_, at) => ({ namespace: `/documents/new/${at}` }));
+    const receipts = await Promise.all(jobs.map((job) => group.enqueue(job, UNIQUE)));
+    assert.deepEqual([receipts.filter(({ isDuplicate }) => isDuplicate).length, searches.mock.callCount()], [0, 0]);
+    assert.equal((await group.enqueue(JOB, UNIQUE)).isDuplicate, true);
+  }),
+);
