@@ -95,3 +95,22 @@ test('a backlog counts if it leaves memory just before it expires', async (conte
   await group.cluster.advance(500);
   await assertSkipped(group, 30);
 });
+
+for (const isReadAgain of [true, false])
+  test(`an expired job that is carried counts once if it is ${isReadAgain ? '' : 'not '}read again`, async () => {
+    const group = await TestGroup.create({ ackTimeoutMs: 600_000 });
+    await group.append(['/a', '/b', '/c', '/d', '/e']);
+    const member = await group.join(3);
+    const [first = 0, second = 0, third = 0] = member.inbox.map(({ id }) => id);
+    // Without memory, the new feed reads nothing.
+    const { groupMemory } = group.stream.consumers['options'].budget;
+    if (!isReadAgain) groupMemory.changed(3 * LIMITS.groupsBytes);
+    await group.update({ order: 'none' });
+    await group.run(member.handle.settle({ acknowledged: [first], refused: [], extended: [] }));
+    await group.append(['/f']);
+    await group.retain(1);
+    if (!isReadAgain) groupMemory.changed(-3 * LIMITS.groupsBytes);
+    await group.settle(member, { acknowledged: [second], refused: [{ id: third, retryMs: 0 }] });
+    await group.cluster.advance(2000);
+    assert.deepEqual([group.state.acknowledged, group.state.skipped], [2, 3]);
+  });

@@ -3,11 +3,13 @@ import { DEFAULT_GLOB, isQuery } from '../../../event/index.js';
 import {
   type Ancestry,
   type ConsumerGroup,
+  type CounterRange,
   Cursors,
   firstUncountedOf,
   hasQueues,
   isIn,
   isQueueName,
+  mergeRanges,
   type StoredFilter,
 } from '../../../state-machines/stream/index.js';
 import { firstOf } from '../../base/stream-group.js';
@@ -106,18 +108,22 @@ export class SkipCount {
 
   /**
    * Returns the number of events skipped since the last call. Excludes events that the runner has already read
-   * according to its cursors.
+   * according to its cursors, and the `carried` ones, which it counts itself.
    */
-  take(feedThrough: number, nextOf: (name: string) => number | undefined): number {
+  take(
+    feedThrough: number,
+    nextOf: (name: string) => number | undefined,
+    carried: readonly CounterRange[] = [],
+  ): number {
     const { firstCounter } = firstOf(this.log.group);
     const { groups, ancestry } = this.log.group.state.machine;
     const group = groups.get(this.name);
     let count = this.untaken;
     this.untaken = 0;
     if (group === undefined || firstCounter === this.next) return count;
-    const { cancelled = [] } = group;
+    const cancelled = mergeRanges([...(group.cancelled ?? []), ...carried]);
     const unread = (first: number, last: number): number =>
-      countUnsettled(group, ancestry, Math.max(first, feedThrough + 1), last);
+      countUnsettled({ ...group, cancelled }, ancestry, Math.max(first, feedThrough + 1), last);
     const { events, first = firstCounter, through = firstCounter } = this.preview ?? {};
     count += unread(this.next, first - 1) + unread(through + 1, firstCounter - 1);
     count += this.unseenDeferred(group, firstCounter - 1);

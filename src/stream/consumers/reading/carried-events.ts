@@ -1,3 +1,4 @@
+import { type CounterRange, mergeRanges } from '../../../state-machines/stream/index.js';
 import type { OpenEvent } from '../base/open-event.js';
 
 /** Tracks the events that keep their leases while the log is read again (see `OpenEvent.isCarried`). */
@@ -5,7 +6,7 @@ export class CarriedEvents {
   private readonly inFlight = new Set<OpenEvent>();
   /** The keys of those that were settled since the last change. The new feed may still read their duplicates. */
   private readonly settled = new Set<number>();
-  /** Those that retention removed before the change. The new feed neither reads nor counts them. */
+  /** Those that retention has removed. They count as skipped only if their delivery ends without settling them. */
   private readonly removed = new Set<OpenEvent>();
   /** The highest key of a carried event, settled or not, that the ledger does not cover, or 0. */
   lastKey = 0;
@@ -37,6 +38,13 @@ export class CarriedEvents {
     this.lastKey = Math.max(this.lastKey, open.key);
   }
 
+  /** Call after a removal. Returns the removed events, in flight or settled, that the new feed must not count. */
+  removeBefore(firstCounter: number): CounterRange[] {
+    const removed = this.all().filter(({ key, copies }) => key < firstCounter && copies === undefined);
+    for (const open of removed) this.removed.add(open);
+    return mergeRanges([...removed.map(({ key }) => key), ...this.settled].map((key) => [key, key]));
+  }
+
   detach(): void {
     this.lastKey = 0;
     for (const open of this.inFlight) {
@@ -54,6 +62,6 @@ export class CarriedEvents {
   end(open: OpenEvent, isSettled: boolean): { readonly isLost: boolean } {
     this.inFlight.delete(open);
     if (isSettled) this.settled.add(open.key);
-    return { isLost: this.removed.delete(open) && !isSettled && !open.isErased };
+    return { isLost: this.removed.delete(open) && !isSettled && !open.isErased && !open.isCancelled };
   }
 }

@@ -33,6 +33,8 @@ export interface GroupReadAheadOptions {
   readonly dispatcher: Pick<DeliveryDispatcher, 'members' | 'readyCount' | 'hasRetries' | 'isStarved' | 'tenantRates'>;
   /** The counter of the newest event that was in flight when reading started, or 0. */
   readonly carriedThrough: () => number;
+  /** See `CarriedEvents.removeBefore`. */
+  readonly carriedBefore: (firstCounter: number) => readonly CounterRange[];
   /** Nothing is read until all workers have claimed their jobs, which must block their keys first. */
   readonly workers: { readonly isIncomplete: boolean };
   readonly signal: AbortSignal;
@@ -453,12 +455,12 @@ export class GroupReadAhead {
   }
 
   private skipRemoved(): void {
-    const { log, skips, progress, onRemoved } = this.options;
+    const { log, skips, progress, carriedBefore, onRemoved } = this.options;
     const { firstCounter } = firstOf(log.group);
     if (firstCounter === this.firstCounter) return;
     this.firstCounter = firstCounter;
     this.feed.skipUnmatched();
-    const skipped = skips.take(this.feed.through, (name) => this.cursorOf(name));
+    const skipped = skips.take(this.feed.through, (name) => this.cursorOf(name), carriedBefore(firstCounter));
     // Settle the removed range in the same entry as its count of skipped events, so that the next leader does not count
     // it again.
     if (this.feed.through < firstCounter - 1) {

@@ -338,6 +338,7 @@ export class WorkingSet {
       ...source,
       ...{ group, lanes, progress, dispatcher, signal: ending.signal },
       carriedThrough: () => this.carried.lastKey,
+      carriedBefore: (firstCounter) => this.carried.removeBefore(firstCounter),
       onRead: (events) => this.add(events),
       backoffs: this.backoffs,
       onLoaded: (open) => this.requeue(open),
@@ -518,7 +519,9 @@ export class WorkingSet {
     // The state machine itself drops the ranges of replays that retention has removed.
     const replayed = events.flatMap(({ copies }) => (isLoss || copies === undefined ? [] : [copies]));
     const expired = isLoss && this.expiringCount > 0 ? events.flatMap(({ copies, key }) => (copies ? key : [])) : [];
-    const skipped = isLoss ? events.filter(({ isCancelled }) => !isCancelled).length : 0;
+    // The duplicate of a carried event is no loss while that can still be acknowledged.
+    const carried = new Set(this.carried.all().flatMap(({ key, copies }) => (copies === undefined ? key : [])));
+    const skipped = isLoss ? events.filter(({ isCancelled, key }) => !isCancelled && !carried.has(key)).length : 0;
     this.progress.pass({ events, replayed, expired, skipped });
     for (const open of waiting) this.forget(open);
     this.readAhead.closed(waiting);
