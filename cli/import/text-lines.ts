@@ -36,6 +36,7 @@ export async function* textLinesOf(
   for await (const chunk of asUtf8(encoding === undefined ? chunks : converted(chunks, encoding), 'input')) {
     for (let at = 0; at < chunk.length; at += BLOCK_BYTES) {
       const block = Buffer.from(chunk.buffer, chunk.byteOffset + at, Math.min(BLOCK_BYTES, chunk.length - at));
+      if (lineBreak === undefined && encoding === undefined) refuseUnmarkedUtf16(block.toString('latin1'));
       lineBreak ??= lineBreakOf(block.toString('latin1'), format);
       const lines = buffer.take(block, lineBreak);
       if (lines !== undefined) firstLine += yield* decoded(lines, lineBreak, firstLine, true);
@@ -57,6 +58,17 @@ function lineBreakOf(start: string, format: InputOptions['format']): string {
   const outside = start.replace(/(?<=^|[,;|\t\r\n])"[^"]*(?:""[^"]*)*"?/g, '""');
   const hasMoreReturns = outside.split(/\r(?![\r\n])/).length > outside.split('\n').length;
   return hasMoreReturns && /^[^\r\n]*\r+[^\r\n]/.test(outside) ? '\r' : '\n';
+}
+
+/** UTF-16 pads each ASCII character with a zero byte. That is valid UTF-8 too, so it would be imported as data. */
+function refuseUnmarkedUtf16(start: string): void {
+  const lineEnd = start.indexOf('\n');
+  const isLittleEndian = lineEnd % 2 === 0;
+  if (lineEnd === -1 || start[lineEnd + (isLittleEndian ? 1 : -1)] !== '\0') return;
+  const encoding = isLittleEndian ? 'utf-16le' : 'utf-16be';
+  throw invalidArgument(
+    `the input seems to be UTF-16 without a byte order mark; add --encoding ${encoding}, or else --encoding utf-8`,
+  );
 }
 
 /** Returns the number of lines. */

@@ -316,3 +316,18 @@ test('JSON and CSV in UTF-32 or unmarked UTF-16 are refused', async () => {
       assert.match(error, /^FlotillaError: /);
     }
 });
+
+test('unmarked UTF-16 without a header is refused before any row, and imports with the named encoding', async () => {
+  const [map, columns] = [
+    ['namespace=/notes', 'data={note}'],
+    ['note', 'id'],
+  ];
+  const littleEndian = Buffer.from('Ann,1\r\nBob,2\r\n', 'utf16le');
+  const files = { 'utf-16le': littleEndian, 'utf-16be': Buffer.from(littleEndian).swap16() };
+  for (const [encoding, bytes] of Object.entries(files)) {
+    const { events, error } = await outcomeOf(bytes, map, { columns });
+    assert.deepEqual(events, []);
+    assert.match(error, new RegExp(`without a byte order mark; add --encoding ${encoding}`));
+    assert.deepEqual(await textsOf(bytes, map, { columns, encoding }), ['/notes Ann', '/notes Bob']);
+  }
+});
