@@ -134,6 +134,10 @@ export class StagedCopy implements LogCopy {
   discard(): Promise<void> {
     this.discarding ??= this.queue.run(async () => {
       await this.writing.catch(ignoreFailure);
+      // The log refers to its last copy until it is closed.
+      this.filling = undefined;
+      this.head = [];
+      this.end = undefined;
       if (this.segments.length > 0) await removeCopied(this.segmentsPath, this.settings.disk);
     });
     return this.discarding;

@@ -7,6 +7,7 @@ import { type LogRecord, sealRecord } from '../../../src/codecs/index.js';
 import type { LogBlocks, LogCopies, LogCopy } from '../../../src/raft-group/index.js';
 import { blocksOf, nodeDisk, openLevelDatabase } from '../../../src/storage/level/index.js';
 import type { GroupStore } from '../../../src/storage/log/group-store.js';
+import type { StagedCopy } from '../../../src/storage/log/staged-copy.js';
 import { FailingDisk } from '../failing-disk.js';
 import {
   append,
@@ -195,6 +196,16 @@ test('a crash at any step of a copy leaves a prefix of the log, from which the c
     await reopened.close();
   }
   assert.ok(lengths.size >= 5, `the log had only the lengths ${[...lengths]}`);
+});
+
+test('a discarded copy keeps neither records nor its checkpoint in memory', async (t) => {
+  const source = await sender(t);
+  const { node } = await receiver(t, source.records);
+  const copy = (await stageRound(source.node, node)) as StagedCopy;
+  await node.storage.persist([{ group: GROUP, records: [], copy }]);
+  await copy.discard();
+  assert.deepEqual(copy.head, []);
+  assert.throws(() => copy.checkpoint, /not finished/);
 });
 
 test('a copy is not installed after the log has started a later segment', async (t) => {
