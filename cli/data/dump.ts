@@ -131,7 +131,8 @@ async function dumpNode(client: FlotillaClient, settings: Settings, through: Dum
   }
   await output.flush();
   if (skipped > 0) skipped -= (await gapsOf(client)).countBetween(first, last);
-  if (skipped > 0) warn(`omitted ${skipped} events that this caller cannot read; dump a stopped node to include them`);
+  if (skipped > 0)
+    warn(`omitted ${skipped} events that were erased or need more access; dump a stopped node to include the latter`);
   requireReached(through, last);
 }
 

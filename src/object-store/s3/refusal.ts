@@ -34,7 +34,8 @@ export async function refusalOf(error: unknown, client: S3 | undefined): Promise
   const { name, message, $response, $fault } = error as S3ServiceException;
   const status = $response?.statusCode ?? 0;
   if (name === 'CredentialsProviderError' || $response === undefined || client === undefined) {
-    const advice = 'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE, or use a role';
+    const advice =
+      'set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_PROFILE to a profile in ~/.aws, or use a role';
     const explanation =
       name === 'CredentialsProviderError' ? `no credentials (${message}); ${advice}` : messageOf(error);
     return { code: '', isTransient: true, hasResponse: false, explanation };
