@@ -2,12 +2,14 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
+import { deferred } from '../../../src/async/index.js';
 import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { PeerLinks } from '../../../src/peer/index.js';
 import type { LogPart } from '../../../src/raft-group/index.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { filesHolding, newMarker } from '../../support/stored-markers.js';
+import { until } from '../../support/until.js';
 
 Object.assign(LIMITS, { logCopyBacklogBytes: 1024 * 1024, logCopyRoundSegments: 2 });
 
@@ -50,7 +52,7 @@ test(
   withEmbeddedCluster(OPTIONS, async (cluster, t) => {
     const secret = newMarker();
     const { behind, other, client, logged } = await fallBehind(cluster, secret);
-    const erasing = Promise.withResolvers<Awaited<ReturnType<FlotillaClient['erase']>>>();
+    const erasing = deferred<Awaited<ReturnType<FlotillaClient['erase']>>>();
     let parts = 0;
     intercept(t, async (part) => {
       if (++parts === 2) erasing.resolve(await client.erase({ glob: '/people/ada' }));
@@ -83,6 +85,31 @@ test(
     assert.equal(logged('failed to copy records')[0]?.peer, other.actor);
     assert.deepEqual([...new Set(logged('copied records').map(({ peer }) => peer))], [leader.actor]);
     assert.equal(await cluster.leader(), other);
+  }),
+);
+
+test(
+  'a replica catches up although retention deletes the records that it is copying',
+  withEmbeddedCluster(OPTIONS, async (cluster, t) => {
+    const { behind, client } = await fallBehind(cluster, newMarker());
+    const limited = deferred<unknown>();
+    let parts = 0;
+    intercept(t, async (part) => {
+      if (++parts !== 2) return part;
+      await client.setStream({ maxEvents: 3 });
+      limited.resolve(await appendBacklog(client));
+      return part;
+    });
+    behind.start();
+    await limited.promise;
+    await client.produce({ namespace: '/last' });
+    await cluster.ready();
+    // A local read shows expired events until its replica has applied the records that expire them.
+    for (const node of cluster.running) await until('retention applies', async () => (await node.dump()).length === 3);
+    assert.deepEqual(
+      (await cluster.equalDumps()).map(({ namespace }) => namespace),
+      ['/filler', '/filler', '/last'],
+    );
   }),
 );
 
