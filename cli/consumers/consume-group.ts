@@ -70,7 +70,7 @@ export async function runGroupConsumer(
       if (stop.signal.aborted || output.closed) return await delivery.retry({ afterMs: 0 });
       await print(delivery.event);
       await output.flush();
-      await delivery.acknowledge();
+      // Returning acknowledges the event, and the next one need not wait for that commit.
       if (--left === 0) stop.abort();
     },
     {
