@@ -152,7 +152,12 @@ export class LogCopier {
     };
     awaitPart();
     try {
-      await copying?.fetch(peer, { group, after: copy.tail.index, through }, take, round.signal);
+      await present(copying, 'the means to copy').fetch(
+        peer,
+        { group, after: copy.tail.index, through },
+        take,
+        round.signal,
+      );
       return checkpoint.end;
     } catch (cause) {
       if (!round.signal.aborted) throw cause;

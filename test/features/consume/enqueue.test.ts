@@ -165,7 +165,7 @@ test(
     assert.deepEqual([first.ids(), first.isDuplicate, concurrent.id], [[id], true, id]);
     await work(ocr, 1, () => undefined);
     assert.deepEqual(await ocr.enqueue(JOB, options), first);
-    await cluster.kill(await cluster.leader());
+    await cluster.kill(cluster.leader() ?? assert.fail('no leader'));
     assert.deepEqual(await ocr.enqueue(JOB, options), first);
     await assert.rejects(ocr.enqueue({ ...JOB, data: 'other' }, options), { code: 'SEQUENCE_REUSED' });
     assert.deepEqual(await namespacesIn(client), [JOB.namespace, '/other']);
