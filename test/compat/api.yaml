@@ -127,7 +127,8 @@ exports:
       '"TOO_MANY_EVENTS"',
       '"TURN_RESERVED"',
       '"UNFINISHED_JOBS"',
-      '"UNKNOWN_DEFINITION"'
+      '"UNKNOWN_DEFINITION"',
+      '"UNTAGGED_EVENTS"'
     ]
   flotilla/client type Event: $Event
   flotilla/client type EventDefinition: $EventDefinition
@@ -141,6 +142,7 @@ exports:
   flotilla/client type Evolve:
     (): { arg0: generic, arg1: generic, returns: generic }
   flotilla/client type ExpectedLast: $ExpectedLast
+  flotilla/client type Fairness: $Fairness
   flotilla/client type FilterOptions: $FilterOptions
   flotilla/client type Finding: $Finding
   flotilla/client type FlotillaClient: $FlotillaClient
@@ -242,6 +244,8 @@ exports:
   flotilla/client type PurgedOptions: $PurgedOptions
   flotilla/client type QuarantinedReplica: $QuarantinedReplica
   flotilla/client type QueryItem: $QueryItem
+  flotilla/client type QueueInfo: $QueueInfo
+  flotilla/client type QueueOptions: $QueueOptions
   flotilla/client type ReadOptions: $ReadOptions
   flotilla/client type ReadStarted: $ReadStarted
   flotilla/client type RebuildOptions: $RebuildOptions
@@ -281,6 +285,7 @@ exports:
   flotilla/client type StreamSettings: $StreamSettings
   flotilla/client type StreamSummary: $StreamSummary
   flotilla/client type TagValues: $TagValues
+  flotilla/client type TenantInfo: $TenantInfo
   flotilla/client type TokenOptions: $TokenOptions
   flotilla/client type Trace: $Trace
   flotilla/client type TraceOptions: $TraceOptions
@@ -391,7 +396,8 @@ exports:
                 '"TOO_MANY_EVENTS"',
                 '"TURN_RESERVED"',
                 '"UNFINISHED_JOBS"',
-                '"UNKNOWN_DEFINITION"'
+                '"UNKNOWN_DEFINITION"',
+                '"UNTAGGED_EVENTS"'
               ],
             retryAfterMs?: number
           },
@@ -1143,6 +1149,10 @@ types:
     expiredThrough?: number
     incarnation: string
     ranges: { Array<0>: { Tuple<0>: number, Tuple<1>: number } }
+  $Fairness:
+    by: $OrderKey
+    maxInFlight?: number
+    rateLimit?: [ $GroupRateLimit, "null" ]
   $FileOptions:
     isJournal?: boolean
   $FilterOptions:
@@ -1474,7 +1484,8 @@ types:
         '"TOO_MANY_EVENTS"',
         '"TURN_RESERVED"',
         '"UNFINISHED_JOBS"',
-        '"UNKNOWN_DEFINITION"'
+        '"UNKNOWN_DEFINITION"',
+        '"UNTAGGED_EVENTS"'
       ]
     receipt?: { count: number, firstId: string, id: string, lastId: string }
     retryAfterMs: [ number, undefined ]
@@ -1498,6 +1509,7 @@ types:
     backoffMaxMs?: number
     backoffMs?: number
     exclude?: [ string, { Array<0>: string } ]
+    fairness?: [ $Fairness, "null" ]
     glob?: [ string, { Array<0>: string } ]
     holdOnPark?: boolean
     ignoreCase?: boolean
@@ -1506,6 +1518,7 @@ types:
     maxInFlightPerMember?: number
     order?: [ '"all"', '"entity"', '"namespace"', '"none"' ]
     orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ]
+    priorities?: [ "null", { Array<0>: $FilterOptions } ]
     rateLimit?: [ $GroupRateLimit, "null" ]
     skipDotted?: boolean
     subtree?: [ string, { Array<0>: string } ]
@@ -1519,6 +1532,7 @@ types:
     anyOf?: { Array<0>: $QueryItem }
     backlog: number
     backlogAgeMs: number
+    backlogByPriority?: { Array<0>: number }
     backlogComplete: boolean
     backlogCountedThrough: number
     backoffMaxMs: number
@@ -1527,8 +1541,10 @@ types:
     declined: number
     exclude: { Array<0>: string }
     failing: number
+    fairness?: $Fairness
     generation: number
     glob: { Array<0>: string }
+    hasTooManyTenants?: "true"
     heldKeys: number
     holdOnPark: boolean
     ignoreCase: boolean
@@ -1547,6 +1563,7 @@ types:
     parkedLost: number
     paused: boolean
     postponed: number
+    priorities?: { Array<0>: $FilterOptions }
     rateLimit?: $GroupRateLimit
     redelivered: number
     releasedKeys: number
@@ -1555,6 +1572,8 @@ types:
     subtree?: { Array<0>: string }
     tags?: { Array<0>: string }
     templates?: { Array<0>: string }
+    tenantCount?: number
+    tenants?: { Array<0>: $TenantInfo }
     throttled: number
     type: { Array<0>: string }
     types?: { Array<0>: string }
@@ -1569,7 +1588,7 @@ types:
     lastError: string
     namespace: string
     nextTryAt?: Date
-    reason?: [ '"backoff"', '"consumer"', '"parked"', '"paused"', '"postponed"', '"rate-limit"' ]
+    reason?: [ '"backoff"', '"consumer"', '"parked"', '"paused"', '"postponed"', '"rate-limit"', '"tenant-limit"' ]
     state: [ '"declined"', '"retrying"', '"running"', '"waiting"' ]
     type: string
   $GroupMember:
@@ -1585,6 +1604,7 @@ types:
     concurrency?: number
     consumerName?: string
     exclude?: [ string, { Array<0>: string } ]
+    fairness?: [ $Fairness, "null" ]
     glob?: [ string, { Array<0>: string } ]
     growFilter?: boolean
     holdOnPark?: boolean
@@ -1595,6 +1615,7 @@ types:
     order?: [ '"all"', '"entity"', '"namespace"', '"none"' ]
     orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ]
     prefetch?: number
+    priorities?: [ "null", { Array<0>: $FilterOptions } ]
     rateLimit?: [ $GroupRateLimit, "null" ]
     skipDotted?: boolean
     start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ]
@@ -1725,7 +1746,7 @@ types:
     lastError: string
     namespace: string
     nextTryAt?: Date
-    reason?: [ '"backoff"', '"consumer"', '"parked"', '"paused"', '"postponed"', '"rate-limit"' ]
+    reason?: [ '"backoff"', '"consumer"', '"parked"', '"paused"', '"postponed"', '"rate-limit"', '"tenant-limit"' ]
     state:
       [
         '"cancelled"',
@@ -2116,6 +2137,16 @@ types:
     tags?: { Array<0>: string }
     templates?: { Array<0>: string }
     types?: { Array<0>: string }
+  $QueueInfo:
+    backlogByPriority?: { Array<0>: number }
+    fairness?: $Fairness
+    hasTooManyTenants?: "true"
+    priorities?: { Array<0>: $FilterOptions }
+    tenantCount?: number
+    tenants?: { Array<0>: $TenantInfo }
+  $QueueOptions:
+    fairness?: [ $Fairness, "null" ]
+    priorities?: [ "null", { Array<0>: $FilterOptions } ]
   $ReadOptions:
     anyOf?: { Array<0>: $QueryItem }
     backwards?: boolean
@@ -2591,6 +2622,11 @@ types:
   $TagValue: [ number, string ]
   $TagValues:
     "[key]": [ number, string, undefined, { Array<0>: $TagValue } ]
+  $TenantInfo:
+    backlog: number
+    inFlight: number
+    limitedBy?: [ '"maxInFlight"', '"rateLimit"' ]
+    tenant: string
   $TestCluster:
     advanceTime: { (): { arg0: number, returns: { Promise<0>: void } } }
     client: $FlotillaClient
@@ -2816,6 +2852,7 @@ types:
                 concurrency?: number,
                 consumerName?: string,
                 exclude?: [ string, { Array<0>: string } ],
+                fairness?: [ $Fairness, "null" ],
                 glob?: [ generic, { Array<0>: generic } ],
                 growFilter?: boolean,
                 holdOnPark?: boolean,
@@ -2826,6 +2863,25 @@ types:
                 order?: [ '"all"', '"entity"', '"namespace"', '"none"' ],
                 orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ],
                 prefetch?: number,
+                priorities?:
+                  [
+                    "null",
+                    {
+                        Array<0>:
+                          {
+                            anyOf?: { Array<0>: [ $QueryItem, { (of): $TypedItem, <0>: generic } ] },
+                            exclude?: [ string, { Array<0>: string } ],
+                            glob?: [ generic, { Array<0>: generic } ],
+                            ignoreCase?: boolean,
+                            skipDotted?: boolean,
+                            subtree?: [ string, { Array<0>: string } ],
+                            tags?: [ { Array<0>: string }, {} ],
+                            templates?: { Array<0>: string },
+                            types?: { Array<0>: string },
+                            where?: [ string, { Array<0>: string } ]
+                          }
+                      }
+                  ],
                 rateLimit?: [ $GroupRateLimit, "null" ],
                 skipDotted?: boolean,
                 start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ],
@@ -3256,6 +3312,7 @@ types:
                     anyOf?: { Array<0>: $QueryItem },
                     backlog: number,
                     backlogAgeMs: number,
+                    backlogByPriority?: { Array<0>: number },
                     backlogComplete: boolean,
                     backlogCountedThrough: number,
                     backoffMaxMs: number,
@@ -3264,8 +3321,10 @@ types:
                     createdBy?: string,
                     exclude: { Array<0>: string },
                     failing: number,
+                    fairness?: $Fairness,
                     format: [ '"cloudevents"', '"json"' ],
                     glob: { Array<0>: string },
+                    hasTooManyTenants?: "true",
                     headerNames: { Array<0>: string },
                     ignoreCase: boolean,
                     inFlight: number,
@@ -3281,6 +3340,7 @@ types:
                     parkedLost: number,
                     paused: boolean,
                     pausedFor: string,
+                    priorities?: { Array<0>: $FilterOptions },
                     redelivered: number,
                     releasedKeys: number,
                     secret: string,
@@ -3289,6 +3349,8 @@ types:
                     subtree?: { Array<0>: string },
                     tags?: { Array<0>: string },
                     templates?: { Array<0>: string },
+                    tenantCount?: number,
+                    tenants?: { Array<0>: $TenantInfo },
                     timeoutMs: number,
                     type: { Array<0>: string },
                     types?: { Array<0>: string },
@@ -3320,6 +3382,7 @@ types:
     backoffMaxMs?: number
     backoffMs?: number
     exclude?: [ string, { Array<0>: string } ]
+    fairness?: [ $Fairness, "null" ]
     format?: [ '"cloudevents"', '"json"' ]
     glob?: [ string, { Array<0>: string } ]
     headers?: { "[key]": string }
@@ -3330,6 +3393,7 @@ types:
     onUndeliverable?: [ '"park"', '"pause"' ]
     order?: [ '"all"', '"namespace"', '"none"' ]
     orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ]
+    priorities?: [ "null", { Array<0>: $FilterOptions } ]
     skipDotted?: boolean
     subtree?: [ string, { Array<0>: string } ]
     tags?: { Array<0>: string }
@@ -3344,6 +3408,7 @@ types:
     anyOf?: { Array<0>: $QueryItem }
     backlog: number
     backlogAgeMs: number
+    backlogByPriority?: { Array<0>: number }
     backlogComplete: boolean
     backlogCountedThrough: number
     backoffMaxMs: number
@@ -3352,8 +3417,10 @@ types:
     createdBy?: string
     exclude: { Array<0>: string }
     failing: number
+    fairness?: $Fairness
     format: [ '"cloudevents"', '"json"' ]
     glob: { Array<0>: string }
+    hasTooManyTenants?: "true"
     headerNames: { Array<0>: string }
     ignoreCase: boolean
     inFlight: number
@@ -3369,6 +3436,7 @@ types:
     parkedLost: number
     paused: boolean
     pausedFor: string
+    priorities?: { Array<0>: $FilterOptions }
     redelivered: number
     releasedKeys: number
     skipDotted?: boolean
@@ -3376,6 +3444,8 @@ types:
     subtree?: { Array<0>: string }
     tags?: { Array<0>: string }
     templates?: { Array<0>: string }
+    tenantCount?: number
+    tenants?: { Array<0>: $TenantInfo }
     timeoutMs: number
     type: { Array<0>: string }
     types?: { Array<0>: string }
@@ -3387,6 +3457,7 @@ types:
     backoffMaxMs?: number
     backoffMs?: number
     exclude?: [ string, { Array<0>: string } ]
+    fairness?: [ $Fairness, "null" ]
     format?: [ '"cloudevents"', '"json"' ]
     glob?: [ string, { Array<0>: string } ]
     headers?: { "[key]": string }
@@ -3397,6 +3468,7 @@ types:
     onUndeliverable?: [ '"park"', '"pause"' ]
     order?: [ '"all"', '"namespace"', '"none"' ]
     orderBy?: [ string, { Array<0>: $OrderKey }, { namespace?: string, tag?: string } ]
+    priorities?: [ "null", { Array<0>: $FilterOptions } ]
     secret?: string
     skipDotted?: boolean
     start?: [ '"beginning"', '"end"', { after: string }, { since: [ Date, number, string ] } ]

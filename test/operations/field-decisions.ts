@@ -287,7 +287,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
 /** By the route's `call`. Lists only the parameters for which that gRPC call has no field of the same name. */
 export const HTTP_FIELDS: Readonly<Record<string, Decisions>> = {
   'EventService/Append': {
-    checked: 'Append-Condition source subject glob subtree name',
+    checked: 'Append-Condition source subject glob subtree',
     stored: `dataBase64 deliverAt durable specversion id time datacontenttype dataschema flotillatags
       flotillaversion flotillametadata`,
     position: 'history',
@@ -316,7 +316,6 @@ export const HTTP_FIELDS: Readonly<Record<string, Decisions>> = {
   'GroupService/ResetGroup': { position: 'startAfter since fromNow' },
   'GroupService/WaitForJobs': { transport: 'waitMs' },
   'GroupService/Consume': {
-    target: 'name',
     checked: 'glob subtree',
     stored: 'acknowledge reason postpone',
     narrows: 'limit',
