@@ -144,6 +144,8 @@ async function sentBy(client: FlotillaClient, name: string, receiver: Receiver):
   await webhook.set({ url: receiver.url });
   await webhook.resume();
   await until(`${name} has sent its events`, async () => (await webhook.info()).lag === 0);
+  // Later events would reach the receiver of the next stream, which has the same port.
+  await webhook.pause();
   return receiver.requests.slice(earlier).map(({ headers }) => String(headers['webhook-id']));
 }
 
