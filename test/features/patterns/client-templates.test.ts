@@ -32,7 +32,7 @@ for await (const delivery of parking.deliveries()) {
 let names = 0;
 const newName = () => `n${++names}`;
 const idsOf = async (events) => (await toArray(events)).flat().map((each) => (each.event ?? each).id);
-const filterIn = ({ glob, exclude, templates, anyOf }) => ({ glob, exclude, templates, anyOf });
+const filterIn = ({ glob, exclude, templates, anyOf, priorities }) => ({ glob, exclude, templates, anyOf, priorities });
 const outcomeOf = (append: Promise<unknown>) =>
   append.then(
     () => 'appended',
@@ -121,7 +121,12 @@ test('every call and filter option that takes a pattern is tested', () => {
 });
 
 for (const [name, paths] of OPTIONS) {
-  const run = async (client, path, pattern: string) => await CALLS[name](client, optionsWith(path, pattern));
+  const run = async (client, path, pattern: string) => {
+    const options = optionsWith(path, pattern);
+    // These priorities would split the events of an order.
+    const unordered = path[0] === 'priorities' && { glob: '/orders/**', order: 'none' };
+    return await CALLS[name](client, unordered ? { ...unordered, ...options } : options);
+  };
 
   test(`a typed ${name} translates or refuses a template`, async () => {
     for (const path of paths) {

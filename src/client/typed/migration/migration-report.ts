@@ -40,7 +40,7 @@ export const PROBLEM_CODES = [
   'INVALID_EVENTS',
   /** For a stored event, `tags` throws, or returns invalid tags, too many, or different ones on each call. */
   'INVALID_TAGS',
-  /** The type changes, but a consumer, channel or webhook that the caller can list selects only the old one. */
+  /** The type changes, but a consumer, channel, webhook or priority visible to the caller selects only the old one. */
   'TYPE_IN_USE',
   /** A consumer group or webhook selects events by a tag that they only get now, or a projection has passed them. */
   'TAG_IN_USE',
