@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { filesHolding, newMarker } from '../../support/stored-markers.js';
@@ -10,7 +10,7 @@ import { until } from '../../support/until.js';
 const [BATCHES, BATCH_EVENTS, CUSTOMERS] = [60, 200, 100];
 
 test(
-  'a node of a secured cluster copies its lost index, serves from it, and purges an erasure from it',
+  'a replaced replica of a secured cluster copies its index, serves from it, and purges an erasure from it',
   withEmbeddedCluster({ isSecure: true, args: ['--segment-bytes', '1MiB'] }, async (cluster) => {
     const { ca, identity } = cluster.key;
     const [client, marker] = [cluster.client({ ca, identity }), newMarker()];
@@ -26,7 +26,8 @@ test(
     const [follower] = await cluster.followers();
     const index = join(cluster.dataDir, `node-${follower.actor}/groups/1/index`);
     await follower.kill('SIGTERM');
-    rmSync(index, { recursive: true });
+    // With its log, the node could build so small an index before a link to a peer opens.
+    rmSync(dirname(index), { recursive: true });
     await cluster.start();
     const log = (): string => readFileSync(follower.logPath, 'utf8');
     await until('the index is copied', () => log().includes('copied the index from a peer'));
