@@ -36,7 +36,7 @@ export interface Calls {
   import(events: readonly Input[]): Promise<unknown>;
   /** Loads the aggregate of an event, and appends the event if the aggregate is unchanged. */
   command(event: Input): Promise<unknown>;
-  /** Resolves once new events are passed on. */
+  /** Resolves when the subscription has started. */
   follow(glob: string, onEvent: () => void): Promise<Stop>;
   /** Creates a consumer group for the new events of {@link JOBS}. Default: the plain client creates it. */
   createGroup(group: string): Promise<Stop>;
