@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import {
   type Account,
   type Caller,
@@ -70,17 +71,19 @@ export class Revocations {
     const found = new Map<string, readonly AccountWebhook[]>();
     const stopped = new Map<string, readonly AccountSchedule[]>();
     const late = new AbortController();
-    const pending = streams.values();
+    const pending = [...streams];
     const work = async (): Promise<void> => {
-      for (const stream of pending) {
-        if (late.signal.aborted) return;
+      for (let stream = pending.shift(); stream !== undefined && !late.signal.aborted; stream = pending.shift()) {
         try {
           found.set(stream, await this.webhooks.ofAccount(caller, { stream, account, pause }, late.signal));
           stopped.set(stream, await this.schedulesOf(caller, stream, account, late.signal));
         } catch (error) {
           // The other streams must still be searched.
           ignoreFailure(error);
-          if (error instanceof FlotillaError && error.code === 'NOT_FOUND') stopped.set(stream, []);
+          if (!(error instanceof FlotillaError)) continue;
+          if (error.code === 'NOT_FOUND') stopped.set(stream, []);
+          // Outlast a change of leaders. The caller cannot repeat the search, because the account is gone.
+          if (error.retryable || error.uncertain) pending.push(await sleep(LIMITS.leaderPollMs, stream));
         }
       }
     };
