@@ -15,7 +15,8 @@ import type { Receipt } from '../produce/receipt.js';
 export interface EnqueueOptions extends AppendOptions {
   /**
    * Appends the one event only if its namespace has no job that is scheduled, waiting, running, retrying or declined.
-   * Otherwise the receipt has that job's id and `isDuplicate`, and an idempotency key stays unused.
+   * Otherwise the receipt has that job's id and `isDuplicate`. A retry with the same idempotency key gets that id too,
+   * even after the job has ended.
    */
   readonly unique?: boolean | undefined;
 }

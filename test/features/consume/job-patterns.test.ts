@@ -22,7 +22,7 @@ interface Page {
 
 function withPage(nodes: number, body: (page: Page) => Promise<void>): ReturnType<typeof withTestCluster> {
   return withTestCluster({ nodes }, async (cluster) => {
-    await cluster.client.createStream('jobs', { maxAgeMs: 7 * DAY_MS, maxBytes: 20 * 2 ** 30, keepUnfinished: true });
+    await cluster.client.createStream('jobs', { maxAgeMs: 7 * DAY_MS, maxBytes: 20 * 2 ** 30 });
     const jobs = cluster.client.forStream('jobs');
     const stop = new AbortController();
     const examples: Promise<string[]>[] = [];
@@ -112,13 +112,15 @@ test(
 );
 
 test(
-  'the steps of a process run in turn, with a sleep between them',
+  'the steps of a process run in turn, and a crash during the sleep between them repeats none',
   withPage(1, async ({ cluster, jobs }) => {
     const stop = new AbortController();
     const lines = linesOf('guides/processes.md', 'charge.enqueue(', { client: jobs, signal: stop.signal });
     await until('the second step is scheduled', async () => (await countOf(jobs, '/ship/*')) === 1);
+    await cluster.restart(1);
     await cluster.advanceTime(MINUTE_MS);
     assert.deepEqual(await lines.finally(() => stop.abort()), ['sent']);
+    assert.deepEqual([await countOf(jobs, '/ship/*'), await countOf(jobs, '/shipped')], [1, 1]);
   }),
 );
 
