@@ -2,6 +2,7 @@
 
 export { PeerIndexes } from './copy/peer-indexes.js';
 export { EventIndex } from './event-index.js';
+export { compareKeys, keyOf } from './keys/keys.js';
 export { FORMS, type Span } from './keys/posting.js';
 export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './keys/schedule-keys.js';
 export { hasTagNamed } from './keys/tag-names.js';

@@ -6,7 +6,7 @@ import type { LogBegin } from '../../state-machines/stream/index.js';
 import type { NamespaceCount, NamespaceCursor } from '../base/ports.js';
 import type { EventIndex, Span } from '../event-index/index.js';
 import { NamespaceSearch } from './namespace-search.js';
-import { RecordTally } from './namespace-tally.js';
+import { RecordTally, type TallyOptions } from './namespace-tally.js';
 
 export interface ListedLog {
   /** The start of the stream as readers see it. */
@@ -51,31 +51,32 @@ export async function* listNamespaces(
   const { last: to = commitIndex, beforeCounter = Number.POSITIVE_INFINITY } = range ?? {};
   const from = Math.max(range?.first ?? 0, first.index + 1);
   const afterCounter = counter(first.firstCounter - 1);
-  const tally = (spans: readonly Span[], name: string): NamespaceCursor =>
-    new RecordTally(spans, log, { namespaces, after: Buffer.from(name), afterCounter, beforeCounter, slices });
+  const terms = { namespaces, after: Buffer.from(after), afterCounter, beforeCounter, slices };
+  const tally = (spans: readonly Span[]): NamespaceCursor => new RecordTally(spans, log, terms);
   const covered = (await index.query(to, (view) => view.tail.index, slices)) ?? 0;
   const indexed = {
     from: await firstWhole({ first, index }, logIndex(from)),
     to: Math.min(covered, beforeCounter === Number.POSITIVE_INFINITY ? to : to - 1),
   };
-  if (indexed.from > indexed.to) return yield* merged([tally([{ from, to }], after)], slices);
-  const pages = indexedPages({ first, index }, listing, indexed, slices, (name) => tally([indexed], name));
+  if (indexed.from > indexed.to) return yield* merged([tally([{ from, to }])], slices);
+  const pages = indexedPages({ first, index }, listing, indexed, terms);
   const edges = [
     { from, to: indexed.from - 1 },
     { from: indexed.to + 1, to },
   ];
-  yield* merged([{ next: async () => (await pages.next()).value ?? [] }, tally(edges, after)], slices);
+  yield* merged([{ next: async () => (await pages.next()).value ?? [] }, tally(edges)], slices);
 }
 
-/** Yields no empty page. If the index fails, `tallyAfter` lists the remaining names. */
+/** Yields no empty page. If the index fails, the remaining names are counted in the log. */
 async function* indexedPages(
   { first, index }: ListedLog,
   { namespaces, after, expected, budget }: NamespaceListing,
   span: Span,
-  slices: TimeSlices,
-  tallyAfter: (name: string) => NamespaceCursor,
+  terms: TallyOptions & { readonly slices: TimeSlices },
 ): AsyncGenerator<readonly NamespaceCount[], undefined> {
+  const { slices } = terms;
   const page = { namespaces, after, slices, limit: LIMITS.listedNamespaces as number };
+  const remaining = (): typeof terms => ({ ...terms, after: Buffer.from(page.after) });
   let search: NamespaceSearch | undefined;
   for (let listed = 0, skipped = 0; ; ) {
     const missing = expected ? expected + LOOKAHEAD - listed : 0;
@@ -89,11 +90,18 @@ async function* indexedPages(
     skipped += counted.skipped;
     if (budget !== undefined) budget.names -= counted.skipped;
     if (budget !== undefined && budget.names < 0) return;
-    if (page.namespaces.names !== undefined || skipped <= SKIPPED_PER_NAME * listed) continue;
-    search ??= new NamespaceSearch(index, namespaces, span, slices);
-    page.namespaces = (await search.within(skipped)) ?? namespaces;
+    if (namespaces.names !== undefined || skipped <= SKIPPED_PER_NAME * listed) continue;
+    if (search?.isCurrent !== true) search = new NamespaceSearch(index, span, remaining());
+    const found = await search.within(skipped);
+    if (found === undefined) continue;
+    const passed = Buffer.from(page.after);
+    const rows = found.rows.filter(({ name }) => Buffer.compare(name, passed) > 0);
+    if (rows.length > 0) yield rows;
+    if (found.isWhole) return;
+    page.after = Buffer.from(rows.at(-1)?.name ?? passed).toString();
+    [search, listed, skipped] = [undefined, 0, 0];
   }
-  const tally = tallyAfter(page.after);
+  const tally = new RecordTally([span], index.log, remaining());
   for (let rows = await tally.next(); rows.length > 0; rows = await tally.next()) yield rows;
   return undefined;
 }

@@ -4,9 +4,9 @@ import { advanced, type Counter, counter, LIMITS, logIndex, type Work } from '..
 import { batchesOf, openingStoredBatch } from '../../codecs/index.js';
 import type { EventId, NamespaceFilter, StoredBatch } from '../../event/index.js';
 import { type CommittedLog, type NamespaceCount, type NamespaceCursor, UNSLICED } from '../base/ports.js';
-import type { Span } from '../event-index/index.js';
+import { compareKeys, keyOf, type Span } from '../event-index/index.js';
 
-interface TallyOptions {
+export interface TallyOptions {
   readonly namespaces: NamespaceFilter;
   readonly after: Buffer;
   readonly afterCounter: Counter;
@@ -36,15 +36,15 @@ export class RecordTally implements NamespaceCursor {
 
   async next(): Promise<readonly NamespaceCount[]> {
     if (this.ended) return [];
-    const { max = LIMITS.talliedNamespaces, slices = UNSLICED } = this.options;
-    const window = new Window(this.after, max);
+    const { slices = UNSLICED } = this.options;
+    const window = new TallyWindow({ ...this.options, after: this.after });
     for (const { from, to } of this.ranges) {
       for (let next = logIndex(from); next <= to; ) {
         const records = await this.log.read(next, logIndex(to), LIMITS.readChunkBytes);
         for (const record of records) {
           if (record.kind !== 'events') continue;
           for (const batch of batchesOf(record)) {
-            await runSliced(slices, this.counting(batch, window));
+            await runSliced(slices, window.counting(batch));
             if (slices.isDue) await slices.next();
           }
         }
@@ -56,8 +56,50 @@ export class RecordTally implements NamespaceCursor {
     this.after = Buffer.from(counted.at(-1)?.name ?? this.after);
     return counted;
   }
+}
 
-  private *counting(batch: StoredBatch, window: Window): Work<void> {
+/** The number of names to process between yields. */
+const NAMES_AT_ONCE = 16;
+
+/** The approximate memory overhead of a name, excluding its text. */
+const NAME_OVERHEAD_BYTES = 400;
+
+class Tally {
+  readonly text: string;
+  /** Sorts like the name's bytes, without a native call. */
+  readonly key: string;
+  count = 0;
+  first: EventId | undefined;
+  last: EventId | undefined;
+
+  constructor(text: string) {
+    this.text = text;
+    this.key = keyOf(text);
+  }
+
+  add(id: EventId): void {
+    this.count++;
+    this.first ??= id;
+    this.last = id;
+  }
+}
+
+/** The tallies of the first names after a given name, limited by count and by size. */
+export class TallyWindow {
+  isWhole = true;
+  private readonly options: TallyOptions;
+  private readonly afterKey: string;
+  private bytes = 0;
+  private readonly tallies = new Map<string, Tally>();
+  private readonly greatest = new TinyQueue<Tally>([], (left, right) => compareKeys(right.key, left.key));
+
+  constructor(options: TallyOptions) {
+    this.options = options;
+    this.afterKey = options.after.toString('latin1');
+  }
+
+  /** Events must be counted in log order. */
+  *counting(batch: StoredBatch): Work<void> {
     const { baseCounter, actor } = batch.header;
     const { namespaces, afterCounter, beforeCounter } = this.options;
     const count = Math.min(batch.header.count, beforeCounter - baseCounter);
@@ -69,7 +111,7 @@ export class RecordTally implements NamespaceCursor {
     for (let position = first; position < count; position++) met.add(body.namespaceIndexOf(position));
     const tallies: (Tally | undefined)[] = [];
     for (const [at, name] of body.namespaces.entries()) {
-      tallies.push(met.has(at) && namespaces.matches(name) ? window.tallyOf(name) : undefined);
+      tallies.push(met.has(at) && namespaces.matches(name) ? this.tallyOf(name) : undefined);
       if (at % NAMES_AT_ONCE === 0) yield;
     }
     if (tallies.every((tally) => tally === undefined)) return;
@@ -77,59 +119,19 @@ export class RecordTally implements NamespaceCursor {
       tallies[body.namespaceIndexOf(position)]?.add({ counter: counter(baseCounter + position), actor });
     }
   }
-}
-
-/** The number of names to process between yields. */
-const NAMES_AT_ONCE = 16;
-
-/** The approximate memory overhead of a name, excluding its text. */
-const NAME_OVERHEAD_BYTES = 400;
-
-class Tally {
-  readonly text: string;
-  readonly name: Buffer;
-  count = 0;
-  first: EventId | undefined;
-  last: EventId | undefined;
-
-  constructor(text: string) {
-    this.text = text;
-    this.name = Buffer.from(text);
-  }
-
-  add(id: EventId): void {
-    this.count++;
-    this.first ??= id;
-    this.last = id;
-  }
-}
-
-/** The tallies of the first names after a given name, limited by count and by size. */
-class Window {
-  isWhole = true;
-  private readonly after: Buffer;
-  private readonly max: number;
-  private bytes = 0;
-  private readonly tallies = new Map<string, Tally>();
-  private readonly greatest = new TinyQueue<Tally>([], (left, right) => Buffer.compare(right.name, left.name));
-
-  constructor(after: Buffer, max: number) {
-    this.after = after;
-    this.max = max;
-  }
 
   /** Returns undefined if the name is outside this window. */
   tallyOf(text: string): Tally | undefined {
     const known = this.tallies.get(text);
     if (known !== undefined) return known;
     const tally = new Tally(text);
-    const { name } = tally;
-    if (Buffer.compare(name, this.after) <= 0) return undefined;
-    if (!this.isWhole && Buffer.compare(name, this.greatest.peek()?.name ?? name) > 0) return undefined;
+    const { key } = tally;
+    const { max = LIMITS.talliedNamespaces } = this.options;
+    if (key <= this.afterKey || (!this.isWhole && key > (this.greatest.peek()?.key ?? key))) return undefined;
     this.tallies.set(text, tally);
     this.greatest.push(tally);
-    this.bytes += 2 * name.byteLength + NAME_OVERHEAD_BYTES;
-    while (this.tallies.size > this.max || (this.bytes > LIMITS.talliedNamespaceBytes && this.tallies.size > 1))
+    this.bytes += 2 * key.length + NAME_OVERHEAD_BYTES;
+    while (this.tallies.size > max || (this.bytes > LIMITS.talliedNamespaceBytes && this.tallies.size > 1))
       this.dropGreatest();
     return this.tallies.has(text) ? tally : undefined;
   }
@@ -140,15 +142,15 @@ class Window {
     const dropped = this.greatest.pop();
     if (dropped === undefined) return;
     this.tallies.delete(dropped.text);
-    this.bytes -= 2 * dropped.name.byteLength + NAME_OVERHEAD_BYTES;
+    this.bytes -= 2 * dropped.key.length + NAME_OVERHEAD_BYTES;
   }
 
   /** Empties the window. */
   *ascending(): Work<NamespaceCount[]> {
     const counted: NamespaceCount[] = [];
     for (let next = this.greatest.pop(); next !== undefined; next = this.greatest.pop()) {
-      const { name, count, first, last } = next;
-      if (first !== undefined && last !== undefined) counted.push({ name, count, first, last });
+      const { text, count, first, last } = next;
+      if (first !== undefined && last !== undefined) counted.push({ name: Buffer.from(text), count, first, last });
       if (counted.length % NAMES_AT_ONCE === 0) yield;
     }
     return counted.reverse();

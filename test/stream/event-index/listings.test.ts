@@ -101,6 +101,18 @@ for (const [kind, bytes] of Object.entries({ copied: 20, uncopied: 200 }))
     assert.ok(leaves <= 2 * before.leaves, `${leaves} leaves instead of ${before.leaves}`);
   });
 
+for (const talliedNamespaces of [7, 1000])
+  test(`a selective listing counts its events, ${talliedNamespaces} names at a time`, async (context) => {
+    limit(context, { talliedNamespaces });
+    const nameAt = (at: number) => (at % 100 === 0 ? `/orders/${at % 2500}/refunded` : `/orders/${at}/placed`);
+    const { stream } = await filled((at) => ({ namespace: nameAt(at), data: Buffer.alloc(8) }));
+    const rows = await list(stream, '/orders/*/refunded');
+    assert.deepEqual(
+      rows.map(({ name, count, first, last }) => [String(name), count, first.counter, last.counter]),
+      Array.from({ length: 25 }, (_, at) => [nameAt(100 * at), 4, 100 * at + 1, 100 * at + 7501]).sort(),
+    );
+  });
+
 test('a page of latest events does not walk the whole history of names that change often', async (context) => {
   limit(context, { latestNamespaces: 16, readChunkBytes: 4096 });
   const { stream, storage } = await filled((at) => ({ namespace: `/prices/${at % 50}`, data: Buffer.alloc(8) }));

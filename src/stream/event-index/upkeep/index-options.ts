@@ -31,6 +31,7 @@ export interface IndexedLog extends CountedLog {
     readonly appliedBytes: number;
     readonly machine: {
       readonly nextCounter: number;
+      readonly erasureIndex: number;
       readonly links?: LinkDirectory | undefined;
       readonly ancestry: Ancestry;
     };
