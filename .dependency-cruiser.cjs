@@ -100,7 +100,8 @@ const OWNERS = {
   '@grpc/reflection': 'src/grpc-transport',
   'grpc-health-check': 'src/grpc-transport',
   'classic-level': 'src/storage',
-  '@node-rs/crc32': 'src/storage',
+  // Besides LevelDB's CRC-32C, its CRC-32 of a block is two to three times as fast as zlib's.
+  '@node-rs/crc32': '(src/backup|src/stream|src/storage)',
   koffi: '(src/platform|src/node)',
   snappy: '(src/stream|src/storage)',
   croner: 'src/stream',

@@ -15,6 +15,7 @@ import {
 } from '../codecs/index.js';
 import { compileConditions } from '../event/index.js';
 import type { CallContext, ChannelSecurity, DuplexStream } from '../grpc-transport/index.js';
+import { noteDroppedBuffers } from '../platform/index.js';
 import type { Logger } from '../raft-group/index.js';
 import type { Proposed } from '../state-machines/index.js';
 import type { PeerEvents } from '../stream/index.js';
@@ -214,12 +215,14 @@ export class PeerServer {
       const records = await events.onFetch(group, logIndex(fromIndex), through, logIndex(erasureIndex));
       return await stream.send({ ...nothing, records: records.map(({ bytes }) => bytes) });
     }
-    for await (const part of events.onCopy({ group, after: logIndex(fromIndex - 1), through }))
+    for await (const part of events.onCopy({ group, after: logIndex(fromIndex - 1), through })) {
       await stream.send(
         part.kind === 'blocks'
           ? { ...nothing, blocks: { ...part, sizes: [...part.sizes] } }
           : { ...nothing, checkpoint: part },
       );
+      noteDroppedBuffers(part.data.byteLength);
+    }
   }
 
   /** Serves the files of indexes until the caller ends the stream, or is no longer a member. */

@@ -1,5 +1,6 @@
 import { promisify } from 'node:util';
-import { crc32, deflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib';
+import { deflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib';
+import { crc32 } from '@node-rs/crc32';
 import { FlotillaError } from '../../base/index.js';
 import { corruptionError } from '../model/chunks.js';
 

@@ -108,11 +108,28 @@ export interface ReceivedBlock extends TableBlock {
   readonly values: readonly Uint8Array[];
 }
 
+/** The records of so many blocks stay in the CPU's cache while they are checked, and their buffer dies young. */
+const BLOCKS_AT_ONCE = 32;
+
 /**
- * Verifies and decompresses blocks. Throws DATA_LOSS unless they hold exactly one value for each index from `first` on,
- * so that no replaced or deleted value is ever copied.
+ * Verifies and decompresses blocks, a few at a time. Throws DATA_LOSS unless they hold exactly one value for each index
+ * from `first` on, so that no replaced or deleted value is ever copied.
  */
-export async function openReceivedBlocks({ data, sizes }: StoredBlocks, first: number): Promise<ReceivedBlock[]> {
+export async function* openReceivedBlocks(
+  { data, sizes }: StoredBlocks,
+  first: number,
+): AsyncGenerator<ReceivedBlock[]> {
+  let [at, offset, next] = [0, 0, first];
+  do {
+    const some = sizes.slice(at, at + BLOCKS_AT_ONCE);
+    const end = some.reduce((sum, size) => sum + size, offset);
+    const blocks = await openSome({ data: data.subarray(offset, end), sizes: some }, next);
+    [at, offset, next] = [at + BLOCKS_AT_ONCE, end, (blocks.at(-1)?.last ?? 0) + 1];
+    yield blocks;
+  } while (at < sizes.length);
+}
+
+async function openSome({ data, sizes }: StoredBlocks, first: number): Promise<ReceivedBlock[]> {
   try {
     const opened = await openBlocks(Buffer.from(data), sizes, Number.POSITIVE_INFINITY);
     if (sizes.length === 0 || opened.length < sizes.length) throw new RangeError('checksum mismatch');

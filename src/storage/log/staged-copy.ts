@@ -103,7 +103,8 @@ export class StagedCopy implements LogCopy {
       const segmentBytes = staggeredSegmentBytes(settings.segmentBytes, origin.identity.group);
       if (!settings.repair.disk.hasSpaceFor(2 * bytesToOpen(segmentBytes)))
         throw new FlotillaError('DISK_NEARLY_FULL', "this node's disk is nearly full");
-      for (const block of await openReceivedBlocks(blocks, this.tail.index + 1)) this.addBlock(block);
+      for await (const opened of openReceivedBlocks(blocks, this.tail.index + 1))
+        for (const block of opened) this.addBlock(block);
       settings.countWritten?.(blocks.data.byteLength);
       // Ending where the peer's segment does keeps LevelDB's count of writes exact, which saves purges and copies work.
       if ((this.filling?.contents.bytes ?? 0) >= (blocks.endsSegment ? 0.5 : 1.5) * segmentBytes) await this.seal();

@@ -1,4 +1,4 @@
-import { crc32 } from 'node:zlib';
+import { crc32 } from '@node-rs/crc32';
 import { compressSync, uncompressSync } from 'snappy';
 import { ByteSink, ByteSource, messageOf, uint32At, viewOf } from '../../../base/index.js';
 import { relatedLength } from '../keys/keys.js';
