@@ -285,7 +285,6 @@ async function writeStream(
     });
     await writing;
     await indexWriter.finish();
-    await indexWriter.compact();
     await proof.finish(indexWriter);
     return outcome;
   } finally {

@@ -32,13 +32,6 @@ async function withRuns(sizes: readonly number[]) {
   return { log, writer, runs: () => namesIn(files, '.manifest').map((name) => name.replace('-0.manifest', '')) };
 }
 
-test('compacting a finished index merges its small runs, and leaves the large ones', async () => {
-  const { writer, runs } = await withRuns([200, 200, 5, 5, 5, 5, 5, 5]);
-  await writer.compact();
-  await writer.close();
-  assert.deepEqual(runs(), ['0-200', '200-400', '400-430']);
-});
-
 test('a build writes its tables itself if the thread fails', async (t) => {
   const { log, writer, runs } = await withRuns([5]);
   const writeInThread = t.mock.fn(() => Promise.reject(new IndexFault('unavailable', 'the thread has exited')));

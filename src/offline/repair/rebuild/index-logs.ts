@@ -21,7 +21,6 @@ export async function indexLogs(node: StoppedFolder, onIndexed?: OnIndexed): Pro
       try {
         await writer.addStored(tail.index, (index) => onIndexed?.((done + index - begin.index) / total));
         await writer.finish();
-        await writer.compact();
       } finally {
         await writer.close();
       }

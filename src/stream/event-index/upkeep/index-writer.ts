@@ -10,9 +10,6 @@ import { IndexTree } from '../tree/index-tree.js';
 import { plainBytesOf } from '../tree/merge-policy.js';
 import type { Run } from '../tree/run.js';
 
-/** The share of an index that a final merge may rewrite. The newest runs are the smallest, so it covers many. */
-const FINAL_MERGE_SHARE = 1 / 6;
-
 /** Larger tables than a node's let ten million commands fit into `WAITING_RUNS` runs that were merged only once. */
 const TABLE_SCALE = 2;
 /** This many large runs are not merged again, and this many small ones make the writer wait for their merge. */
@@ -76,14 +73,6 @@ export class IndexWriter {
       await this.flushing;
       // A node with too many runs would delay its first writes.
       if (tree.runs.length >= LIMITS.indexRuns) await this.merging;
-    });
-  }
-
-  /** Merges the newest runs of a finished index, because every command reads each run. This can take minutes. */
-  compact(): Promise<void> {
-    return this.attempt(async (tree) => {
-      await this.merging;
-      await this.merge(tree, FINAL_MERGE_SHARE * plainBytesOf(tree.runs));
     });
   }
 
@@ -172,16 +161,14 @@ export class IndexWriter {
     );
   }
 
-  /** With `finalBytes`, it merges thoroughly, but at most that much at a time. Never rejects. */
-  private async merge(tree: IndexTree, finalBytes?: number): Promise<void> {
+  /** Never rejects. */
+  private async merge(tree: IndexTree): Promise<void> {
     const removedThrough = this.begin.index;
-    const isBuilding = finalBytes === undefined;
     const isAllowed = (inputs: readonly Run[]): boolean =>
-      (isBuilding ? mayMergeEarly(inputs) : plainBytesOf(inputs) <= finalBytes) &&
-      this.log.indexFolder.hasSpaceFor(plainBytesOf(inputs));
+      mayMergeEarly(inputs) && this.log.indexFolder.hasSpaceFor(plainBytesOf(inputs));
     try {
       for (;;) {
-        const inputs = tree.planMerge({ removedThrough, isQuiet: !isBuilding, isBuilding, isAllowed });
+        const inputs = tree.planMerge({ removedThrough, isQuiet: false, isBuilding: true, isAllowed });
         if (inputs.length === 0) return;
         await tree.merge(inputs, { removedThrough, queue: this.budget.merges, signal: this.closing.signal });
       }
