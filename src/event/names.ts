@@ -111,3 +111,6 @@ function checkName(name: string, lengthMax: number, what: string, field: string)
     `${field}: ${excerpt(name)} is not ${what}: use 1 to ${lengthMax} of A-Z, a-z, 0-9, ".", "_" and "-"`,
   );
 }
+
+/** Matches a name with a component that wildcards skip. */
+export const LEADING_DOT = /(?:^|\/)\./;

@@ -8,6 +8,7 @@ import {
   isDefaultGlob,
   isLiteralGlob,
   isSystemNamespace,
+  LEADING_DOT,
   matchesQuery,
   type NamespaceFilter,
   type NamespaceTerms,
@@ -103,8 +104,6 @@ export function overlookedBy(terms: FilterTerms): Filter {
     },
   };
 }
-
-const LEADING_DOT = /(?:^|\/)\./;
 
 /** Wildcards match the substitute, and no namespace contains it. */
 function withoutLeadingDots(text: string): string {

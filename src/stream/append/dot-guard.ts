@@ -105,7 +105,7 @@ export class DotGuard {
     throw invalidArgument(`${field}: would overlook event ${id}, ${CAUSE}; ${remedy}`);
   }
 
-  /** Walks the names instead of the events, and then scans what was appended meanwhile. */
+  /** Walks the names instead of the events, unless none has a leading dot, and then scans the newest events. */
   private async findOverlooked(filter: Filter): Promise<string | undefined> {
     const { group, budget } = this.options;
     const log = { group, index: this.lookups.index, slices: budget.slices };
@@ -128,6 +128,11 @@ export class DotGuard {
       if (step === undefined || step.id !== undefined) return step?.id && formatEventId(step.id);
       from = step.through + 1;
     }
+    const unindexed = await log.index.query(group.state.appliedIndex, async (view) => {
+      const { nextCounter } = view.tail;
+      return (await view.matchesDotted(filter.namespaces, log.slices)) ? undefined : nextCounter;
+    });
+    if (unindexed !== undefined) return await firstIn(filter.namespaces, unindexed);
     const listed = group.state.machine.lastCounter;
     for await (const row of this.lookups.namespaces({ namespaces: filter.namespaces, after: '' }, budget.slices)) {
       const name = Buffer.from(row.name).toString();

@@ -1,4 +1,4 @@
-import { andThen } from '../../../async/index.js';
+import { andThen, type TimeSlices } from '../../../async/index.js';
 import { type ActorId, actorId, type CounterSet, type LogIndex, logIndex } from '../../../base/index.js';
 import type { EventRow, LogTail } from '../../../codecs/index.js';
 import { ANY_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
@@ -15,6 +15,7 @@ import { copyOf, type Found, pageOf } from '../tree/point-lookup.js';
 import { isAbsent } from './absence.js';
 import { childPostings, type Parents } from './children.js';
 import { CopyCollector, type CopyTerms, isErased } from './copy-collector.js';
+import { matchesDotted } from './dotted-names.js';
 import { type CountedNamespaces, countNamespaces, type NamespacePage } from './namespace-counts.js';
 import { PostingWindow, type WindowLimits, type WindowQuery } from './posting-window.js';
 import { type UntaggedRecords, UntaggedSearch, type UntaggedTerms } from './untagged-records.js';
@@ -124,6 +125,11 @@ export class IndexView {
   /** True proves that no indexed event matches. False proves nothing. */
   isAbsent(namespaces: NamespaceFilter): boolean {
     return isAbsent(this.tree, namespaces);
+  }
+
+  /** False proves that the filter matches no indexed event whose name has a leading dot. */
+  matchesDotted(namespaces: NamespaceFilter, slices: TimeSlices): Promise<boolean> {
+    return matchesDotted(this.tree, namespaces, slices);
   }
 
   /** Skips the snapshots from before an erasure, because their state may include its events. */
