@@ -25,7 +25,7 @@ export const JOB_STATES = [...LISTED_JOB_STATES, 'scheduled', 'parked', 'missed'
 
 /**
  * `scheduled`: its delivery time has not come. `missed`: the consumer group passed it before its filter matched it.
- * `finished`: it needs no delivery, because it was acknowledged, was dropped, or precedes the consumer group's start.
+ * `finished`: it needs no delivery, because it was acknowledged, or precedes the consumer group's start.
  */
 export type JobState = (typeof JOB_STATES)[number];
 export type JobReason = (typeof JOB_REASONS)[number];
