@@ -4,6 +4,7 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import * as v from 'valibot';
+import { checkExamples } from '../house/manual-examples.js';
 import { missingPages } from '../support/named-pages.js';
 import { packedPackage, ROOT, run } from './packed-package.js';
 
@@ -29,6 +30,15 @@ test('the exports of the installed package load', async () => {
   ].join(' ');
   const { stdout } = await run(process.execPath, ['--input-type=module', '--eval', program], { cwd: folder });
   assert.equal(stdout, 'function function function\n');
+});
+
+test('the examples of the manual compile against the packed declarations', async () => {
+  const { installed } = await packedPackage();
+  checkExamples({
+    flotilla: [join(installed, 'dist/src/node/index.d.ts')],
+    'flotilla/offline': [join(installed, 'dist/src/offline/index.d.ts')],
+    'flotilla/*': [join(installed, 'dist/*.d.cts')],
+  });
 });
 
 test('the package contains only the expected files', async () => {
