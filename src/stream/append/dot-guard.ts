@@ -38,6 +38,9 @@ export interface GlobOwner {
 /** Events get their ids only when the batch is appended, and no filter tests them. */
 const NO_ID = { counter: counter(1), actor: actorId(1) };
 
+/** A listing of a selective glob ends within this many names. For others, a pass over the index's files is faster. */
+const SHORT_LISTING_NAMES = 1024;
+
 const CAUSE = 'because wildcards do not match a component that starts with a dot';
 
 export class DotGuard {
@@ -107,8 +110,8 @@ export class DotGuard {
 
   /** Walks the names instead of the events, unless none has a leading dot, and then scans the newest events. */
   private async findOverlooked(filter: Filter): Promise<string | undefined> {
-    const { group, budget } = this.options;
-    const log = { group, index: this.lookups.index, slices: budget.slices };
+    const { group } = this.options;
+    const log = { group, index: this.lookups.index, slices: this.options.budget.slices };
     const firstIn = async (namespaces: NamespaceFilter, from: number): Promise<string | undefined> => {
       const range = [from, group.state.machine.lastCounter] as const;
       for await (const { events } of scanLog(log, { ...filter, namespaces }, range))
@@ -128,18 +131,27 @@ export class DotGuard {
       if (step === undefined || step.id !== undefined) return step?.id && formatEventId(step.id);
       from = step.through + 1;
     }
+    const listed = group.state.machine.lastCounter;
+    const firstListed = async (budget: { names: number }): Promise<string | undefined> => {
+      for await (const row of this.lookups.namespaces(
+        { namespaces: filter.namespaces, after: '', budget },
+        log.slices,
+      )) {
+        const name = Buffer.from(row.name).toString();
+        const id = await firstIn({ prefixes: [name], names: [name], matches: (each) => each === name }, 1);
+        if (id !== undefined) return id;
+      }
+      return budget.names < 0 ? undefined : await firstIn(filter.namespaces, listed + 1);
+    };
+    const short = { names: SHORT_LISTING_NAMES };
+    const id = await firstListed(short);
+    if (id !== undefined || short.names >= 0) return id;
     const unindexed = await log.index.query(group.state.appliedIndex, async (view) => {
       const { nextCounter } = view.tail;
       return (await view.matchesDotted(filter.namespaces, log.slices)) ? undefined : nextCounter;
     });
     if (unindexed !== undefined) return await firstIn(filter.namespaces, unindexed);
-    const listed = group.state.machine.lastCounter;
-    for await (const row of this.lookups.namespaces({ namespaces: filter.namespaces, after: '' }, budget.slices)) {
-      const name = Buffer.from(row.name).toString();
-      const id = await firstIn({ prefixes: [name], names: [name], matches: (each) => each === name }, 1);
-      if (id !== undefined) return id;
-    }
-    return await firstIn(filter.namespaces, listed + 1);
+    return await firstListed({ names: Number.POSITIVE_INFINITY });
   }
 
   private *checking(body: Uint8Array): Work<FlotillaError | undefined> {

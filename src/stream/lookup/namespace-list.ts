@@ -93,7 +93,7 @@ async function* indexedPages(
     if (namespaces.names !== undefined || skipped <= SKIPPED_PER_NAME * listed) continue;
     if (search?.isCurrent !== true) search = new NamespaceSearch(index, span, remaining());
     const found = await search.within(skipped);
-    if (found === undefined) continue;
+    if (found === undefined || !search.isCurrent) continue;
     const passed = Buffer.from(page.after);
     const rows = found.rows.filter(({ name }) => Buffer.compare(name, passed) > 0);
     if (rows.length > 0) yield rows;

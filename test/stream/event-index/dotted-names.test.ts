@@ -5,11 +5,14 @@ import { append, deposit, filled } from './filled-stream.js';
 const filterOf = (glob: string) => ({ globs: [glob], exclude: [], types: [], where: [], ignoreCase: false });
 
 test('new globs share one pass over the names', async () => {
-  const { stream, storage, files } = await filled();
-  assert.equal((await stream.dots.marked(filterOf('/accounts/*/deposited'))).guardsDots, true);
-  [storage.readRequests, files.reads] = [0, 0];
-  assert.equal((await stream.dots.marked(filterOf('/accounts/**'))).guardsDots, true);
-  assert.deepEqual([storage.readRequests, files.reads], [0, 0]);
+  const { stream, storage, files } = await filled((at) => ({ ...deposit(at), namespace: `/accounts/${at}/deposited` }));
+  const readsOf = async (glob: string) => {
+    [storage.readRequests, files.reads] = [0, 0];
+    assert.equal((await stream.dots.marked(filterOf(glob))).guardsDots, true);
+    return { index: files.reads, log: storage.readRequests };
+  };
+  const [first, second] = [await readsOf('/accounts/*/deposited'), await readsOf('/accounts/**')];
+  assert.ok(second.index < first.index / 2 && second.log < 10, JSON.stringify([first, second]));
 });
 
 for (const position of [0, 4321, 9999, 10_050])

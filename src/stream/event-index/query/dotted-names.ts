@@ -8,7 +8,7 @@ import type { RunFile } from '../tree/run-file.js';
 
 const POSTINGS_AT_ONCE = 1024;
 
-/** Files never change and tables only grow, so all searches and their retries share this work. */
+/** Files never change and tables only grow, so later searches and retries skip what has no such name. */
 const undottedFiles = new WeakSet<RunFile>();
 const undottedPostings = new WeakMap<MemoryTable, number>();
 
