@@ -137,10 +137,11 @@ export class World {
     const [timer] = history.open('timer');
     const removed = timer === undefined ? excess : Math.min(excess, retained.indexOf(timer));
     const maxEvents = retained.length - excess;
-    const { deletedEvents, deferredEvents, retainedEvents } = await client.setStream({ maxEvents }, { dryRun: true });
+    const limits = { maxEvents, keepUnfinished: false };
+    const { deletedEvents, deferredEvents, retainedEvents } = await client.setStream(limits, { dryRun: true });
     assert.deepEqual([deletedEvents, deferredEvents, retainedEvents], [excess, excess - removed, maxEvents]);
     if (removed === 0) return;
-    await client.setStream({ maxEvents });
+    await client.setStream(limits);
     await until('retention has run', async () => (await client.stream()).events < retained.length);
     await client.setStream({ maxEvents: null });
     history.expired += removed;
