@@ -5,6 +5,7 @@ import { findSubcommand, withAliases } from './aliases.js';
 import { type CommandWord, findCommandWord, similarName } from './command-word.js';
 import { addFlagChecks } from './flag-checks.js';
 import { COMMAND_HELP, overviewOf } from './help.js';
+import { fullName } from './io/environment.js';
 import { invalidUtf8Problem } from './io/invalid-utf8.js';
 import { COMMON_OPTIONS } from './io/options.js';
 import { EXIT, printError, reportError } from './io/output.js';
@@ -164,11 +165,6 @@ function withCompletions({ options }: Command, message: string): string {
   const [, flag] = /'(--[\w-]+)/.exec(message) ?? [];
   const flags = options.flatMap(({ long, hidden }) => (!hidden && long?.startsWith(`${flag}-`) ? long : []));
   return flags.length > 1 ? `${message.split('\n')[0]} (Did you mean ${flags.join(' or ')}?)` : message;
-}
-
-/** Returns the command's name as it is typed, including its parents. */
-function fullName(command: Command): string {
-  return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`;
 }
 
 async function run(command: Command, args: readonly string[]): Promise<number> {

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import { checkGroupName, checkNamespace } from '../../src/event/index.js';
+import { checkNamespace } from '../../src/event/index.js';
 import { addEventOptions, dataOf, fieldsOf } from '../events/event-options.js';
 import { printerFor } from '../events/event-printer.js';
 import { clientCommand, durationOf, Settings, withClient } from '../io/options.js';
 import { note, Output, printResult } from '../io/output.js';
-import { type Family, NOUNS } from './group-parked.js';
+import { checkName, type Family, NOUNS } from './group-parked.js';
 
 /** `flotilla group jobs enqueue`: appends jobs, and optionally waits for their results. */
 export function enqueueCommand(family: Family): Command {
@@ -20,7 +20,7 @@ Example:
     .option('--json', 'print one JSON object per job, or per event of a response');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
-    settings.checkedArgument('name', () => checkGroupName(name, 'name'));
+    checkName(settings, name);
     const namespace = settings.text('namespace') ?? settings.missing('namespace');
     settings.checkedText('namespace', (text) => checkNamespace(text, 'namespace'));
     const fields = fieldsOf(settings);

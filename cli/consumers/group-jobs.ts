@@ -1,13 +1,13 @@
 import { Command } from 'commander';
 import { FlotillaError, oneLine } from '../../src/base/index.js';
 import type { GroupJob, JobFailure } from '../../src/client/index.js';
-import { checkGroupName, parseEventId } from '../../src/event/index.js';
+import { parseEventId } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { printerFor } from '../events/event-printer.js';
 import { clientCommand, durationOf, Settings, withClient, withReader } from '../io/options.js';
 import { Output, printResult, tableOf } from '../io/output.js';
 import { enqueueCommand } from './enqueue-job.js';
-import { type Family, NOUNS } from './group-parked.js';
+import { checkName, type Family, NOUNS } from './group-parked.js';
 
 /** `flotilla group jobs …`: manages the jobs of a consumer group. */
 export function jobsCommand(family: Family = 'group'): Command {
@@ -36,7 +36,7 @@ Example:
     .option('--json', 'print a JSON array');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
-    settings.checkedArgument('name', () => checkGroupName(name, 'name'));
+    checkName(settings, name);
     const limit = settings.integer('limit', 0, Number.MAX_SAFE_INTEGER);
     const jobs = await withReader(settings, (client) => client.group(name).jobs({ limit }));
     await printResult(settings.flag('json') ? jobs : tableOf([TITLES, ...jobs.map(rowOf)]));
@@ -88,7 +88,7 @@ function changeCommand(family: Family, word: keyof typeof CHANGES): Command {
     .option('--json', 'print the result as JSON');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
-    settings.checkedArgument('name', () => checkGroupName(name, 'name'));
+    checkName(settings, name);
     const ids = settings.list('id') ?? [];
     settings.checked('id', () => ids.map((id) => parseEventId(id, 'id')));
     if (word === 'park' && ids.length === 0) settings.missing('id');
@@ -109,7 +109,7 @@ function jobCommand(family: Family, word: string, description: string, help: str
 
 function checkedJob(command: Command, name: string, id: string): Settings {
   const settings = new Settings(command);
-  settings.checkedArgument('name', () => checkGroupName(name, 'name'));
+  checkName(settings, name);
   settings.checkedArgument('id', () => parseEventId(id, 'id'));
   return settings;
 }

@@ -1,7 +1,7 @@
 import { Command } from 'commander';
-import { checkGroupName } from '../../src/event/index.js';
 import { clientCommand, Settings, withClient } from '../io/options.js';
 import { printResult } from '../io/output.js';
+import { checkName } from './group-parked.js';
 
 const CHANGES = {
   replay: { description: 'deliver the missed events, and repeat no others', done: 'Replaying', method: 'replayMissed' },
@@ -24,7 +24,7 @@ function changeCommand(word: keyof typeof CHANGES): Command {
     .option('--json', 'print the result as JSON');
   return command.action(async (name: string) => {
     const settings = new Settings(command);
-    settings.checkedArgument('name', () => checkGroupName(name, 'name'));
+    checkName(settings, name);
     const count = await withClient(settings, (client) => client.group(name)[method]());
     const text = `${done} ${count} missed ${count === 1 ? 'event' : 'events'} of group ${name}\n`;
     await printResult(settings.flag('json') ? { count } : text);

@@ -11,6 +11,10 @@ export const NOUNS = { group: 'consumer group', webhook: 'webhook' } as const;
 
 export type Family = keyof typeof NOUNS;
 
+export function checkName(settings: Settings, name: string): void {
+  settings.checkedArgument('name', () => checkGroupName(name, 'name'));
+}
+
 /** `flotilla group parked …`: manages the events that a consumer group failed to process. */
 export function parkedCommand(family: Family = 'group'): Command {
   return new Command('parked')
@@ -116,7 +120,7 @@ Examples:${examples}`,
 }
 
 async function selectionOf(settings: Settings, name: string, minLimit = 0): Promise<ParkedOptions> {
-  settings.checkedArgument('name', () => checkGroupName(name, 'name'));
+  checkName(settings, name);
   const glob = settings.list('glob');
   // Imported lazily, like the client, because loading it is slow.
   const { compileFilter } = await import('../../src/codecs/index.js');

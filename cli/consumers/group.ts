@@ -1,7 +1,6 @@
 import { Command } from 'commander';
 import { GROUP_ORDERS, GROUP_SETTING_NAMES, oneLine, shellCommand } from '../../src/base/index.js';
 import type { FlotillaClient, GroupInfo, GroupOptions } from '../../src/client/index.js';
-import { checkGroupName } from '../../src/event/index.js';
 import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
 import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
 import { printResult, tableOf } from '../io/output.js';
@@ -9,7 +8,7 @@ import { backlogAgeText, backlogText, parkedLossRows } from './backlog-text.js';
 import { confirmingLoss, LOSS_FLAG } from './confirm-loss.js';
 import { jobsCommand } from './group-jobs.js';
 import { missedCommand } from './group-missed.js';
-import { type Family, NOUNS, parkedCommand } from './group-parked.js';
+import { checkName, type Family, NOUNS, parkedCommand } from './group-parked.js';
 import { parseGroupStart, warnIfExisting } from './group-start.js';
 import { addLimitFlags, LIMIT_FLAGS, rateText, readLimitFlags } from './limit-flags.js';
 import { addOrderKeyFlags, ORDER_KEY_FLAGS, orderText, readOrderKeyFlags } from './order-flags.js';
@@ -280,8 +279,4 @@ function missedHint({ name, missed, missedGlobs }: GroupInfo): string {
     `\nEvents of ${oneLine(missedGlobs.join(', '))} were passed before the filter matched them.\n` +
     `Run "${replay}" or "${drop}".\n`
   );
-}
-
-function checkName(settings: Settings, name: string): void {
-  settings.checkedArgument('name', () => checkGroupName(name, 'name'));
 }

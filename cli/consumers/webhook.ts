@@ -1,7 +1,6 @@
 import { Command, Option } from 'commander';
 import { GROUP_ORDERS, LIMITS, oneLine, parseSecretFile, SHARED_SETTING_NAMES } from '../../src/base/index.js';
 import type { FlotillaClient, WebhookAttempt, WebhookChanges, WebhookInfo } from '../../src/client/index.js';
-import { checkGroupName } from '../../src/event/index.js';
 import { collect } from '../command-word.js';
 import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
 import {
@@ -19,7 +18,7 @@ import { backlogAgeText, backlogText, parkedLossRows } from './backlog-text.js';
 import { confirmingLoss, LOSS_FLAG } from './confirm-loss.js';
 import { resetCommand } from './group.js';
 import { jobsCommand } from './group-jobs.js';
-import { parkedCommand } from './group-parked.js';
+import { checkName, parkedCommand } from './group-parked.js';
 import { parseGroupStart } from './group-start.js';
 import { addOrderKeyFlags, ORDER_KEY_FLAGS, orderText, readOrderKeyFlags } from './order-flags.js';
 import { addQueueFlags, fairnessRows, QUEUE_FLAGS, queueTables, readQueueFlags } from './queue-flags.js';
@@ -346,8 +345,4 @@ function rowsOf(webhook: WebhookInfo): string[][] {
     ['max per minute', String(webhook.maxPerMinute || 'no limit')],
     ...fairnessRows(webhook),
   ];
-}
-
-function checkName(settings: Settings, name: string): void {
-  settings.checkedArgument('name', () => checkGroupName(name, 'name'));
 }

@@ -139,7 +139,7 @@ const NOT_A_CHANGE = `${CONNECTION} json yes dry-run`;
 
 /** `without-flags` is explained at {@link OPTED_IN_WITHOUT_FLAGS}. */
 export function variableUse(command: Command, option: string): 'always' | 'without-flags' | 'never' {
-  const name = nameOf(command).replace(/^flotilla /, '');
+  const name = fullName(command).replace(/^flotilla /, '');
   if (lists(CONNECTION, option) || lists(OPTED_IN[name], option)) return 'always';
   return lists(OPTED_IN_WITHOUT_FLAGS[name], option) ? 'without-flags' : 'never';
 }
@@ -179,6 +179,7 @@ function lists(options: string | undefined, option: string): boolean {
   return options?.split(/\s+/).includes(option) === true;
 }
 
-function nameOf(command: Command): string {
-  return command.parent === null ? command.name() : `${nameOf(command.parent)} ${command.name()}`;
+/** Returns the command's name as it is typed, including its parents. */
+export function fullName(command: Command): string {
+  return command.parent === null ? command.name() : `${fullName(command.parent)} ${command.name()}`;
 }

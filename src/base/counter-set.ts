@@ -23,6 +23,11 @@ export class CounterSet {
     return first > last ? CounterSet.EMPTY : new CounterSet([first], [last]);
   }
 
+  /** The ranges may be in any order, and may overlap. */
+  static ofRanges(ranges: readonly Range[]): CounterSet {
+    return CounterSet.union(ranges.map(([first, last]) => CounterSet.range(first, last)));
+  }
+
   /** The inverse of {@link encode}. */
   static decode(deltas: readonly number[]): CounterSet {
     const [firsts, lasts]: [number[], number[]] = [[], []];

@@ -414,6 +414,10 @@ export function toFlotillaError(error: unknown): FlotillaError {
   return error instanceof FlotillaError ? error : new FlotillaError('INTERNAL', messageOf(error), { cause: error });
 }
 
+export function hasCode(error: unknown, code: ErrorCode): error is FlotillaError {
+  return error instanceof FlotillaError && error.code === code;
+}
+
 /** Returns the message of any thrown value. */
 export function messageOf(error: unknown): string {
   return isError(error) ? error.message : String(error);

@@ -2,7 +2,7 @@
 
 export * from './batch/batch-body.js';
 export * from './batch/batch-events.js';
-export { compressBody, compressingBody, decompressBody } from './batch/compressed-body.js';
+export { compressBody, compressingBody } from './batch/compressed-body.js';
 export { digesting, digestingEarlierForm, TRACE_CONTEXT } from './batch/content-digest.js';
 export * from './batch/event-rows.js';
 export * from './batch/gathered-events.js';

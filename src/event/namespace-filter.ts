@@ -80,6 +80,11 @@ function compileSubtree(root: string, field: string): NamespaceFilter {
   // System namespaces can be read, so only their prefix is exempt from the check.
   checkNamespace(isSystemNamespace(root) ? root.replace(SYSTEM_NAMESPACE_PREFIX, '/_') : root, field);
   if (root.endsWith('/')) throw invalidArgument(`${field}: ${excerpt(root)} ends with a slash; is an id missing?`);
+  return subtreeOf(root);
+}
+
+/** Matches `root`, which is not validated, and every namespace below it. */
+export function subtreeOf(root: string): NamespaceFilter {
   const path = `${root}/`;
   return { prefixes: [root + NAME_END, path], matches: (name) => name === root || name.startsWith(path) };
 }

@@ -89,7 +89,7 @@ export class DirectoryStore implements ObjectStore {
       const key = prefix + name;
       const status = await this.unlessMissing(() => stat(join(this.root, key)));
       if (status?.isDirectory()) yield* this.walk(`${key}/`);
-      else if (status?.isFile()) yield { key, bytes: status.size, modifiedAt: Math.floor(status.mtimeMs) };
+      else if (status?.isFile()) yield { key, bytes: status.size };
     }
   }
 

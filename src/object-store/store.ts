@@ -4,8 +4,6 @@ export interface ObjectInfo {
   readonly key: string;
   /** The stored size, which includes the overhead of encryption. */
   readonly bytes: number;
-  /** Unix milliseconds, by the store's clock. */
-  readonly modifiedAt: number;
   /** Whether the object is in cold storage, from which it cannot be read directly. */
   readonly isArchived?: boolean;
 }

@@ -19,7 +19,6 @@ import {
 } from '../event/index.js';
 import {
   type Ancestry,
-  type CounterRange,
   decodeErasure,
   decodeScheduleUpdate,
   encodeErasure,
@@ -83,11 +82,11 @@ export class InheritedErasures {
     const ranges = [...without([...CounterSet.union([this.erased, foundCopies]).ranges()], [...excluded.ranges()])];
     const keys = [...this.scheduled.values()];
     const records: LogRecord[] = [];
-    let recurring = inherited && erasureOf(inherited, setOf(ranges), end.index);
+    let recurring = inherited && erasureOf(inherited, CounterSet.ofRanges(ranges), end.index);
     for (let tail = end; ranges.length + keys.length > 0 || recurring !== undefined; recurring = undefined) {
       const some = ranges.splice(0, LIMITS.erasureRecordEvents);
-      const counters = setOf(some);
-      const events = setOf(without(some, [...foundCopies.ranges()])).size;
+      const counters = CounterSet.ofRanges(some);
+      const events = CounterSet.ofRanges(without(some, [...foundCopies.ranges()])).size;
       const cancelled = keys.splice(0, LIMITS.erasureRecordEvents);
       const payload = encodeErasure({
         previous: records.at(-1)?.index ?? this.erasureIndex,
@@ -161,11 +160,7 @@ function erasureOf(
   const repeating = schedules.flatMap(({ last, eventIndex }) =>
     last && erased.has(last.id.counter) ? eventIndex : [],
   );
-  const listed = setOf(without([...records.ranges()], [[end + 1, Number.MAX_SAFE_INTEGER]]));
+  const listed = CounterSet.ofRanges(without([...records.ranges()], [[end + 1, Number.MAX_SAFE_INTEGER]]));
   const all = CounterSet.union([listed, CounterSet.of(repeating)]);
   return all.size === 0 ? undefined : { records: all.encode(), through: 0 };
-}
-
-function setOf(ranges: readonly CounterRange[]): CounterSet {
-  return CounterSet.union(ranges.map(([first, last]) => CounterSet.range(first, last)));
 }

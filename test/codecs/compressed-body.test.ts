@@ -10,19 +10,25 @@ import { BLOCK_BYTES } from '../../src/codecs/batch/data-blocks.js';
 import {
   checkPackedBody,
   compressBody,
-  decompressBody,
   eventsOf,
   namespacesIn,
   openBody,
   type PackedBody,
   packBody,
 } from '../../src/codecs/index.js';
-import { isCompressed, plainLengthOf, savedBytesIn } from '../../src/event/index.js';
+import { isCompressed, plainChecksumOf, plainLengthOf, savedBytesIn } from '../../src/event/index.js';
 import { anyNewEvent, storedBatch } from './event-arbitrary.js';
 
 const bodyOf = (...data: Uint8Array[]): PackedBody => packBody(data.map((each) => ({ namespace: '/a', data: each })));
 const text = (length: number, seed = 0): Buffer => Buffer.alloc(length, `event ${seed} of the test, `);
 const check = (packed: PackedBody): void => checkPackedBody(packed, LIMITS);
+
+/** The check decompresses the whole body, and compares the result with the checksum that it declares. */
+function assertHolds(compressed: PackedBody, plain: PackedBody): void {
+  check(compressed);
+  assert.equal(plainChecksumOf(compressed.body, compressed.checksum), plain.checksum);
+  assert.deepEqual(eventsOf(storedBatch(compressed)), eventsOf(storedBatch(plain)));
+}
 
 /** Two events that fill one block each. */
 const PLAIN = bodyOf(text(BLOCK_BYTES, 1), text(BLOCK_BYTES, 2));
@@ -48,9 +54,7 @@ test('compression preserves every event and the exact plain body', () => {
     const plain = packBody([...events, { namespace: '/last', data: text(2 * BLOCK_BYTES) }]);
     const compressed = compressBody(plain);
     assert.ok(isCompressed(compressed.body));
-    check(compressed);
-    assert.deepEqual(decompressBody(compressed), plain);
-    assert.deepEqual(eventsOf(storedBatch(compressed)), eventsOf(storedBatch(plain)));
+    assertHolds(compressed, plain);
     assert.equal(plainLengthOf(compressed.body), plain.body.length);
     assert.equal(savedBytesIn(storedBatch(compressed).bytes), plain.body.length - compressed.body.length);
   });
@@ -63,8 +67,7 @@ test('a stored compressed body stays readable', () => {
     'base64',
   );
   const stored = { body, count: 1, checksum: crc32(body) };
-  check(stored);
-  assert.deepEqual(decompressBody(stored), bodyOf(Buffer.alloc(20_000, 'ab')));
+  assertHolds(stored, bodyOf(Buffer.alloc(20_000, 'ab')));
 });
 
 test('small and incompressible batches stay plain', () => {
@@ -73,7 +76,7 @@ test('small and incompressible batches stay plain', () => {
     assert.equal(compressBody(plain), plain);
   const mostlyText = bodyOf(randomBytes(BLOCK_BYTES), text(5 * BLOCK_BYTES));
   assert.ok(isCompressed(compressBody(mostlyText).body));
-  assert.deepEqual(decompressBody(compressBody(mostlyText)), mostlyText);
+  assertHolds(compressBody(mostlyText), mostlyText);
 });
 
 test('a reader decompresses only the block that it needs', () => {
@@ -124,6 +127,6 @@ test('a flipped bit is rejected unless the events stay the same', () => {
       assert.match(error.code, /^(INVALID_ARGUMENT|MESSAGE_TOO_LARGE)$/);
       continue;
     }
-    assert.deepEqual(decompressBody(changed), PLAIN);
+    assertHolds(changed, PLAIN);
   }
 });

@@ -16,7 +16,6 @@ export async function checkStore(store: ObjectStore): Promise<void> {
   assert.deepEqual([await store.folders(''), await store.folders('a/')], [['a', 'a-b'], ['x']]);
   const [empty, full] = await store.list('a/');
   assert.equal(full.bytes - empty.bytes, large.byteLength);
-  assert.ok(Math.abs(full.modifiedAt - Date.now()) < 3_600_000);
   for (const key of ['a/1', 'a/1', 'never/there']) await store.delete(key);
   assert.deepEqual([await keys('a/'), await store.get('a/1')], [['a/0', 'a/x/k=1'], undefined]);
   for (const key of ['../out', 'a//b', '']) await assert.rejects(store.get(key), { code: 'INVALID_ARGUMENT' });

@@ -8,13 +8,10 @@ export class MemoryObjects implements ObjectStore {
   readonly objects = new Map<string, Buffer>();
   before: Hook | undefined;
   after: Hook | undefined;
-  now: () => number = Date.now;
-  private readonly modified = new Map<string, number>();
 
   put(key: string, body: Buffer): Promise<void> {
     return this.run('put', key, () => {
       this.objects.set(key, Buffer.from(body));
-      this.modified.set(key, this.now());
     });
   }
 
@@ -30,7 +27,6 @@ export class MemoryObjects implements ObjectStore {
       this.keys(prefix).map((key) => ({
         key,
         bytes: this.objects.get(key)?.byteLength ?? 0,
-        modifiedAt: this.modified.get(key) ?? 0,
       })),
     );
   }
@@ -43,7 +39,6 @@ export class MemoryObjects implements ObjectStore {
   delete(key: string): Promise<void> {
     return this.run('delete', key, () => {
       this.objects.delete(key);
-      this.modified.delete(key);
     });
   }
 

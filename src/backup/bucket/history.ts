@@ -1,4 +1,4 @@
-import { type CounterSet, FlotillaError, type LogIndex, messageOf } from '../../base/index.js';
+import { CounterSet, FlotillaError, type LogIndex, messageOf } from '../../base/index.js';
 import { batchesOf, type CatalogueCopy, type CopiedStream, type LogRecord } from '../../codecs/index.js';
 import { Ancestry, type RecurringErasure } from '../../state-machines/stream/index.js';
 import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
@@ -19,7 +19,7 @@ import {
   tailOfRun,
 } from './history-state.js';
 import { type Damage, damagesOf, type HistoryView } from './history-view.js';
-import { counterSetOf, erasuresWithin, inheritedErasures, isRepeated, lastSearchedOf } from './lineage.js';
+import { erasuresWithin, inheritedErasures, isRepeated, lastSearchedOf } from './lineage.js';
 import { clusterOfHistory } from './object-names.js';
 
 export interface HistorySummary {
@@ -31,8 +31,6 @@ export interface HistorySummary {
   readonly earliestMs: number | undefined;
   readonly replaces: string | undefined;
   readonly replacedBy: readonly string[];
-  /** Whether it has diverged from another history with the same cluster id. */
-  readonly isBranch: boolean;
   /** Whether the first upload of all streams has finished. */
   readonly isSeeded: boolean;
   /** The size of the records before compression. */
@@ -140,7 +138,6 @@ export class History {
       earliestMs: earliestMsOf(state, Date.now()),
       replaces: origin?.replaces,
       replacedBy: successors.filter((each) => each.view.origin?.replaces === id).map((each) => each.objects.id),
-      isBranch: id !== clusterOfHistory(id),
       isSeeded: state.isSeeded,
       bytes: bytesOf(this.streams.flatMap(({ runs }) => runs)),
       streams: state.listed.length,
@@ -259,7 +256,7 @@ export class History {
     const erasuresOf = (history: string, erasures: readonly StoredErasure[]): BackedUpErasure[] =>
       erasures.map((stored) => {
         const { ranges, ...erasure } = stored;
-        return { history, counters: counterSetOf(ranges), isRepeated: isRepeated(stored, stream), ...erasure };
+        return { history, counters: CounterSet.ofRanges(ranges), isRepeated: isRepeated(stored, stream), ...erasure };
       });
     return {
       name,

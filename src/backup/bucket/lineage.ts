@@ -35,10 +35,6 @@ export function isKeyMismatch(error: unknown): error is FlotillaError {
   return error instanceof FlotillaError && error.code === 'BACKUP_KEY_MISMATCH';
 }
 
-export function counterSetOf(ranges: readonly CounterRange[]): CounterSet {
-  return CounterSet.union(ranges.map(([first, last]) => CounterSet.range(first, last)));
-}
-
 interface InheritedErasure extends StoredErasure {
   readonly isRepeated: boolean;
 }
@@ -95,10 +91,10 @@ export function inheritedErasures(stream: StreamState, successor: Pick<HistorySt
     const purged: StoredErasure = { id: 'purged', uploadedMs: 0, ranges: other.purged };
     return [purged, ...pendingErasures(other)].flatMap((erasure) => {
       const { id, uploadedMs, ranges } = erasure;
-      const removal = Removal.listedBy([{ ...erasure, counters: counterSetOf(ranges) }]);
+      const removal = Removal.listedBy([{ ...erasure, counters: CounterSet.ofRanges(ranges) }]);
       const shared = sharedRemoval(identityOf(stream), identityOf(other), removal);
       const held = without(without([...shared.counters.ranges()], [beyond]), stream.purged);
-      const records = counterSetOf(without([...shared.recurring.ranges()], stream.purgedSchedules ?? []));
+      const records = CounterSet.ofRanges(without([...shared.recurring.ranges()], stream.purgedSchedules ?? []));
       if (held.length + records.size === 0) return [];
       const recurring = records.size > 0 && { recurring: { records: records.encode(), through: 0 } };
       return [{ id, uploadedMs, ranges: held, isRepeated: isRepeated(erasure, other), ...recurring }];

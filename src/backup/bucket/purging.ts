@@ -1,11 +1,10 @@
-import { logIndex } from '../../base/index.js';
+import { CounterSet, logIndex } from '../../base/index.js';
 import { encodeCheckpoint } from '../../codecs/index.js';
 import { type Erased, mergeRanges, recurringRecordsOf, without } from '../../state-machines/stream/index.js';
 import { backupVersionOf } from '../model/backup-version.js';
 import { mayHoldErased, purgeCheckpoint, purgingChunk } from '../model/chunk-purge.js';
 import type { Generation } from './generation.js';
 import { type Chunk, type Run, type StoredErasure, type StreamState, tailOfStream } from './history-state.js';
-import { counterSetOf } from './lineage.js';
 
 /** Rewrites the chunks that hold erased events. If one is corrupt, the erasures stay pending. */
 export async function purged(
@@ -17,7 +16,7 @@ export async function purged(
   const end = tailOfStream(stream).index + 1;
   const through = logIndex(due.reduce((highest, { index = end }) => Math.max(highest, index), 0));
   const ranges = mergeRanges(due.flatMap((erasure) => erasure.ranges));
-  const erased = { through, counters: counterSetOf(ranges), recurring: recurringRecordsOf(due) };
+  const erased = { through, counters: CounterSet.ofRanges(ranges), recurring: recurringRecordsOf(due) };
   const runs: Run[] = [];
   let isComplete = true;
   for (const run of stream.runs) {

@@ -1,4 +1,4 @@
-import { logIndex } from '../../base/index.js';
+import { CounterSet, logIndex } from '../../base/index.js';
 import { type Checkpoint, isSamePosition, type LogRecord, tailAfter } from '../../codecs/index.js';
 import { type Erased, recurringRecordsOf } from '../../state-machines/stream/index.js';
 import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
@@ -15,7 +15,6 @@ import {
   streamIn,
 } from './history-state.js';
 import { generationOf, type HistoryView, loadViewBefore } from './history-view.js';
-import { counterSetOf } from './lineage.js';
 import { parseName } from './object-names.js';
 
 const CACHED_VIEWS = 4;
@@ -123,7 +122,7 @@ function purgedSince(old: StreamState, { erasures, purged, purgedSchedules = [],
   const done = [...forgotten, ...erasures.filter(({ purgedIn }) => purgedIn !== undefined)];
   return {
     through,
-    counters: counterSetOf([...purged, ...done.flatMap(({ ranges }) => ranges)]),
-    recurring: counterSetOf([...purgedSchedules, ...recurringRecordsOf(done).ranges()]),
+    counters: CounterSet.ofRanges([...purged, ...done.flatMap(({ ranges }) => ranges)]),
+    recurring: CounterSet.ofRanges([...purgedSchedules, ...recurringRecordsOf(done).ranges()]),
   };
 }

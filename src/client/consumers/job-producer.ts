@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument } from '../../base/index.js';
+import { FlotillaError, hasCode, invalidArgument } from '../../base/index.js';
 import type { NewEvent } from '../../event/index.js';
 import { FEATURES } from '../../operations/index.js';
 import { requireFeature } from '../connection/call-with-retry.js';
@@ -81,10 +81,6 @@ export class JobProducer<In> {
     });
     await abortable(this.preparing, signal, 'CANCELLED');
   }
-}
-
-function hasCode(error: unknown, code: FlotillaError['code']): boolean {
-  return error instanceof FlotillaError && error.code === code;
 }
 
 /** Only the creation's outcome is unknown. The caller must not conclude that the job may run. */

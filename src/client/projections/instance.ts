@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { FlotillaError, LIMITS, messageOf, oneLine } from '../../base/index.js';
+import { FlotillaError, hasCode, LIMITS, messageOf, oneLine } from '../../base/index.js';
 import type { proto } from '../../codecs/index.js';
 import { callWithRetry } from '../connection/call-with-retry.js';
 import { CallbackFailure } from '../connection/resumable-read.js';
@@ -249,10 +249,6 @@ function textOf(error: unknown): string {
   } catch {
     return '';
   }
-}
-
-function hasCode(error: unknown, code: FlotillaError['code']): error is FlotillaError {
-  return error instanceof FlotillaError && error.code === code;
 }
 
 function isOutage(error: unknown): boolean {

@@ -1,8 +1,7 @@
 import { crc32 } from 'node:zlib';
-import { assert, finish, LIMITS, messageOf, type Work } from '../../base/index.js';
+import { finish, LIMITS, messageOf, type Work } from '../../base/index.js';
 import {
   COMPRESSED_PREFIX_BYTES,
-  isCompressed,
   PLAIN_CHECKSUM_OFFSET,
   PLAIN_LENGTH_OFFSET,
   plainChecksumOf,
@@ -11,13 +10,12 @@ import {
   BODY_VERSION,
   COMPRESSED_VERSION,
   dataColumnIn,
-  openBody,
   type PackedBody,
   PLAIN_PREFIX_BYTES,
   SUMMARY_BYTES,
 } from './batch-body.js';
 import { binaryHeader, malformed } from './body-cursor.js';
-import { compressingData, DataBlocks } from './data-blocks.js';
+import { compressingData, type DataBlocks } from './data-blocks.js';
 
 /** Smaller data is not worth the fixed cost of compression. */
 const DATA_BYTES_MIN = 2048;
@@ -44,15 +42,6 @@ export function* compressingBody(plain: PackedBody): Work<PackedBody> {
   const dataHeader = Buffer.from(binaryHeader(pieces.reduce((sum, piece) => sum + piece.byteLength, 0)));
   const body = Buffer.concat([prefix, front, dataHeader, ...pieces, back]);
   return body.byteLength > SHARE_MAX * byteLength ? plain : { body, count: plain.count, checksum: crc32(body) };
-}
-
-/** Restores the exact bytes that a checked body had before {@link compressBody}. */
-export function decompressBody(packed: PackedBody): PackedBody {
-  const { body, count, checksum } = packed;
-  if (!isCompressed(body)) return packed;
-  const { data } = openBody(body).columns;
-  assert(data instanceof DataBlocks, 'the compressed body has no blocks');
-  return { body: Buffer.concat([...plainPieces(body, data)]), count, checksum: plainChecksumOf(body, checksum) };
 }
 
 /** Decompresses one block at a time. Throws INVALID_ARGUMENT unless the result has the declared checksum. */

@@ -89,8 +89,7 @@ export class S3Store implements ObjectStore {
       for (const entry of page.Contents ?? []) {
         const key = entry.Key?.slice(this.location.prefix.length) ?? '';
         const isArchived = ARCHIVE_CLASSES.includes(entry.StorageClass ?? '');
-        if (isKey(key))
-          objects.set(key, { key, bytes: entry.Size ?? 0, modifiedAt: Number(entry.LastModified), isArchived });
+        if (isKey(key)) objects.set(key, { key, bytes: entry.Size ?? 0, isArchived });
       }
     return sortedByKey([...objects.values()]);
   }

@@ -156,9 +156,7 @@ function isLaterCopy({ isRepeated, index }: Erasures[number]): boolean {
 function withoutSkipped(erasure: Erasures[number], skipped: Erasures): Erasures[number] {
   if (!isLaterCopy(erasure) || skipped.length === 0) return erasure;
   const minus = (all: CounterSet, some: CounterSet): CounterSet =>
-    CounterSet.union(
-      without([...all.ranges()], [...some.ranges()]).map(([first, last]) => CounterSet.range(first, last)),
-    );
+    CounterSet.ofRanges(without([...all.ranges()], [...some.ranges()]));
   const counters = minus(erasure.counters, CounterSet.union(skipped.map((each) => each.counters)));
   const records = minus(recurringRecordsOf([erasure]), recurringRecordsOf(skipped));
   return { ...erasure, counters, recurring: { records: records.encode(), through: 0 } };

@@ -1,10 +1,9 @@
 import { type ActorId, FlotillaError, LIMITS, type LogIndex, present } from '../../base/index.js';
-import { decodeCheckpoint, type LogRecord } from '../../codecs/index.js';
+import { decodeCheckpoint, type LogRecord, sha256Hex } from '../../codecs/index.js';
 import { FEATURES } from '../../operations/index.js';
 import type { Append } from '../../raft/index.js';
 import type { GroupParts } from '../group-parts.js';
 import type { CheckpointPart, LogCopy, LogPart, RoundEnd, Timer } from '../ports.js';
-import { snapshotDigest } from './snapshot-transfers.js';
 
 /** In election timeouts: how long a peer may send nothing. */
 const SILENT_TIMEOUTS = 3;
@@ -180,7 +179,7 @@ class CheckpointReceiver {
     if (this.bytes > LIMITS.snapshotBytes) throw new FlotillaError('DATA_LOSS', 'its checkpoint is too large');
     if (digest === '') return;
     const whole = Buffer.concat(this.pieces);
-    if (snapshotDigest(whole) !== digest) throw new FlotillaError('DATA_LOSS', 'its checkpoint is corrupt');
+    if (sha256Hex(whole) !== digest) throw new FlotillaError('DATA_LOSS', 'its checkpoint is corrupt');
     this.end = { checkpoint: decodeCheckpoint(whole), isLast };
   }
 }

@@ -1,7 +1,6 @@
 import { LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { encodeCheckpoint } from '../../codecs/index.js';
+import { encodeCheckpoint, sha256Hex } from '../../codecs/index.js';
 import type { LogCopies, LogPart } from '../ports.js';
-import { snapshotDigest } from './snapshot-transfers.js';
 
 /**
  * Yields one round of a copy: the records after `after`, and then the checkpoint at which they end. Yields nothing if
@@ -19,7 +18,7 @@ export async function* partsOfRound(copies: LogCopies, after: LogIndex, through:
   const whole = encodeCheckpoint(checkpoint);
   for (let offset = 0; offset < whole.byteLength; offset += LIMITS.snapshotChunkBytes) {
     const data = whole.subarray(offset, offset + LIMITS.snapshotChunkBytes);
-    const digest = offset + data.byteLength === whole.byteLength ? snapshotDigest(whole) : '';
+    const digest = offset + data.byteLength === whole.byteLength ? sha256Hex(whole) : '';
     yield { kind: 'checkpoint', data, digest, isLast };
   }
 }

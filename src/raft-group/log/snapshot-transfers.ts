@@ -1,6 +1,5 @@
-import { createHash } from 'node:crypto';
 import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
-import { type Checkpoint, decodeCheckpoint, encodeCheckpoint } from '../../codecs/index.js';
+import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, sha256Hex } from '../../codecs/index.js';
 import type { RaftOutput, SnapshotChunk, SnapshotPlan } from '../../raft/index.js';
 import type { GroupParts } from '../group-parts.js';
 
@@ -91,7 +90,7 @@ export class SnapshotSender {
   begin(plan: SnapshotPlan, whole: Uint8Array): void {
     for (const [to, { plan: earlier }] of this.transfers)
       if (!this.options.core.isReceivingSnapshot(to, earlier.index)) this.transfers.delete(to);
-    this.transfers.set(plan.to, { plan, whole, digest: snapshotDigest(whole) });
+    this.transfers.set(plan.to, { plan, whole, digest: sha256Hex(whole) });
     this.sendFrom(plan.to, 0);
   }
 
@@ -142,7 +141,7 @@ export class SnapshotReceiver {
     if (receivedBytes < chunk.totalBytes) return { receivedBytes };
     const whole = Buffer.concat(this.pieces);
     this.expect(undefined, '');
-    return snapshotDigest(whole) === chunk.digest ? { receivedBytes, whole } : { receivedBytes: 0 };
+    return sha256Hex(whole) === chunk.digest ? { receivedBytes, whole } : { receivedBytes: 0 };
   }
 
   private expect(index: LogIndex | undefined, digest: string): void {
@@ -151,9 +150,4 @@ export class SnapshotReceiver {
     this.pieces = [];
     this.receivedBytes = 0;
   }
-}
-
-/** SHA-256, 64 hexadecimal digits. */
-export function snapshotDigest(whole: Uint8Array): string {
-  return createHash('sha256').update(whole).digest('hex');
 }

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Caller } from '../../base/index.js';
-import { type ActorId, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
+import { type ActorId, FlotillaError, type GroupId, hasCode, LIMITS } from '../../base/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import { IndexNotReady } from '../../stream/index.js';
 import type { RelayedCalls } from './relayed-calls.js';
@@ -61,7 +61,7 @@ export class LeaderLocator {
         return await ask(await this.leaderOf(caller, stream));
       } catch (error) {
         const isOver = performance.now() > endMs;
-        if (isOver || !(error instanceof FlotillaError && error.code === 'NOT_LEADER')) throw error;
+        if (isOver || !hasCode(error, 'NOT_LEADER')) throw error;
         this.leaders.delete(stream.group);
       }
     }
@@ -72,8 +72,9 @@ export class LeaderLocator {
     const { group } = stream;
     let leader = this.leaders.get(group);
     if (leader === undefined) {
+      // DATA_LOSS means that the stream's only replica is quarantined.
       leader = this.askFor(caller, stream, stream.holders).catch((error: unknown) =>
-        isDataLoss(error) ? Promise.reject(error) : this.askFor(caller, stream, stream.others),
+        hasCode(error, 'DATA_LOSS') ? Promise.reject(error) : this.askFor(caller, stream, stream.others),
       );
       this.leaders.set(group, leader);
       setTimeout(() => this.leaders.delete(group), LIMITS.leaderKnownMs).unref();
@@ -120,15 +121,10 @@ export class LeaderLocator {
     } catch (cause) {
       const [best] = [...named.values(), ...named.keys()].filter((actor) => actor !== undefined);
       if (best !== undefined) return best;
-      if (cause instanceof AggregateError && isDataLoss(cause.errors[0])) throw cause.errors[0];
+      if (cause instanceof AggregateError && hasCode(cause.errors[0], 'DATA_LOSS')) throw cause.errors[0];
       throw new FlotillaError('NO_LEADER', `${message}; none of them can be reached from here`, { cause });
     } finally {
       over.abort();
     }
   }
-}
-
-/** Whether the error means that the stream's only replica is quarantined. */
-function isDataLoss(error: unknown): boolean {
-  return error instanceof FlotillaError && error.code === 'DATA_LOSS';
 }

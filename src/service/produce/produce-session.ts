@@ -1,5 +1,13 @@
 import { Wakeup } from '../../async/index.js';
-import { type ActorId, type Caller, FlotillaError, type GroupId, invalidArgument, LIMITS } from '../../base/index.js';
+import {
+  type ActorId,
+  type Caller,
+  FlotillaError,
+  type GroupId,
+  hasCode,
+  invalidArgument,
+  LIMITS,
+} from '../../base/index.js';
 import { plainLengthOf } from '../../event/index.js';
 import { OPERATIONS } from '../../operations/index.js';
 import type { Stream } from '../../stream/index.js';
@@ -76,7 +84,7 @@ export class ProduceSession {
       await this.allSettled();
     } catch (error) {
       // An error that ends the whole call does not apply to earlier batches, so send their responses first.
-      if (!isCancelled(error)) await this.allSettled();
+      if (!hasCode(error, 'CANCELLED')) await this.allSettled();
       throw error;
     } finally {
       this.ending.abort();
@@ -281,17 +289,13 @@ export class ProduceSession {
   }
 
   private readonly onSendFailed = (error: unknown): void => {
-    if (!isCancelled(error)) throw error;
+    if (!hasCode(error, 'CANCELLED')) throw error;
     this.ending.abort();
   };
 }
 
 function routeTo({ group }: Stream): string {
   return `${group.term} ${group.leader}`;
-}
-
-function isCancelled(error: unknown): boolean {
-  return error instanceof FlotillaError && error.code === 'CANCELLED';
 }
 
 function mightGoInLater({ retryable, code }: FlotillaError): boolean {

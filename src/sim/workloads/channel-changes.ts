@@ -1,6 +1,7 @@
 import type { Random } from '../../base/index.js';
 import { channelCommand } from '../../state-machines/stream/index.js';
 import type { StreamGroup } from '../../stream/index.js';
+import { below } from '../draws.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 
 /** The share of runs that have channels. */
@@ -23,7 +24,7 @@ export class ChannelChanges {
 
   private next(): void {
     const { cluster } = this;
-    cluster.after(100 + this.below(1500), () => {
+    cluster.after(100 + below(this.random, 1500), () => {
       if (cluster.calm) return;
       this.next();
       cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => this.change(stream?.group));
@@ -31,16 +32,12 @@ export class ChannelChanges {
   }
 
   private change(group: StreamGroup | undefined): void {
-    const name = NAMES[this.below(NAMES.length)] ?? '';
-    const filter = { globs: [`/${this.below(9)}/**`], exclude: [], types: [], where: [], ignoreCase: false };
+    const name = NAMES[below(this.random, NAMES.length)] ?? '';
+    const filter = { globs: [`/${below(this.random, 9)}/**`], exclude: [], types: [], where: [], ignoreCase: false };
     const change =
       this.random() < 0.6 ? ({ action: 'create', name, filter } as const) : ({ action: 'delete', name } as const);
     group?.execute(channelCommand(group.self, change)).then(() => {
       this.cluster.stats.channelsChanged++;
     }, this.cluster.expectRefusal);
-  }
-
-  private below(count: number): number {
-    return Math.floor(this.random() * count);
   }
 }

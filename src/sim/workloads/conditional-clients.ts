@@ -2,6 +2,7 @@ import type { Random } from '../../base/index.js';
 import { type PackedBody, packBody } from '../../codecs/index.js';
 import { type AppendCondition, compileConditions, type EventId } from '../../event/index.js';
 import type { Stream } from '../../stream/index.js';
+import { below } from '../draws.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 
 /** The share of runs that have conditional appends, which change the log for all other workloads. */
@@ -29,7 +30,7 @@ export class ConditionalClients {
   }
 
   private actSoon(): void {
-    this.cluster.after(5 + this.below(120), () => {
+    this.cluster.after(5 + below(this.random, 120), () => {
       if (this.cluster.calm) return;
       this.actSoon();
       const host = this.random() < 0.7 ? this.cluster.anyLeader() : this.cluster.any();
@@ -41,7 +42,7 @@ export class ConditionalClients {
 
   private async append(stream: Stream): Promise<void> {
     const { acknowledgements, stats } = this.cluster;
-    const name = this.below(NAMES);
+    const name = below(this.random, NAMES);
     const conditions = this.conditionsFor(name);
     const body = this.newBody(name);
     acknowledgements.sent(body, conditions);
@@ -62,7 +63,7 @@ export class ConditionalClients {
   private conditionsFor(name: number): AppendCondition[] {
     const globs = [this.random() < 0.8 ? `/c/${name}` : `/c/${name % 3}*`];
     if (this.random() < 0.3) return compileConditions([{ globs }]);
-    const types = this.random() < 0.3 ? [TYPES[1 + this.below(2)] ?? ''] : [];
+    const types = this.random() < 0.3 ? [TYPES[1 + below(this.random, 2)] ?? ''] : [];
     return compileConditions([{ globs, types, after: this.seen }]);
   }
 
@@ -70,15 +71,11 @@ export class ConditionalClients {
     for (;;) {
       const event = {
         namespace: `/c/${name}`,
-        type: TYPES[this.below(TYPES.length)],
+        type: TYPES[below(this.random, TYPES.length)],
         data: Buffer.from(`conditional ${this.nonce++}`),
       };
       const body = packBody([event]);
       if (this.cluster.acknowledgements.isNew(body)) return body;
     }
-  }
-
-  private below(count: number): number {
-    return Math.floor(this.random() * count);
   }
 }

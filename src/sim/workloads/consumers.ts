@@ -11,6 +11,7 @@ import {
 import { type ConsumerHandle, type Delivery, type Stream, UNSLICED } from '../../stream/index.js';
 import { GROUP, ORDER_TEMPLATES, orderingKeyOf, RESPONSE_NAMESPACE } from '../checks/group-history.js';
 import { Violation } from '../checks/violation.js';
+import { below } from '../draws.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { Process } from '../runtime/process.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
@@ -99,7 +100,7 @@ class GroupMember {
   }
 
   begin(): void {
-    this.cluster.after(20 + this.below(150), () => this.look());
+    this.cluster.after(20 + below(this.random, 150), () => this.look());
   }
 
   end(): void {
@@ -182,13 +183,15 @@ class GroupMember {
       if (leader?.actor === host.actor && leader.group?.term === term) cluster.groupHistory.delivered(delivery);
     });
     if (!cluster.calm && this.random() < 0.03)
-      cluster.after(this.below(40), () => cluster.scheduler.inputAfter(0, host, () => void this.replay(stream)));
+      cluster.after(below(this.random, 40), () =>
+        cluster.scheduler.inputAfter(0, host, () => void this.replay(stream)),
+      );
     if (this.deployment !== undefined && this.deployment.random() < 0.05)
       cluster.scheduler.inputAfter(0, host, () => void this.reorder(stream));
     const isSilent = !cluster.calm && this.random() < 0.05;
     if (isSilent) handle.grant(1);
     else
-      cluster.after(this.below(40), () =>
+      cluster.after(below(this.random, 40), () =>
         cluster.scheduler.inputAfter(0, host, () => void this.answer(handle, delivery)),
       );
   }
@@ -278,9 +281,5 @@ class GroupMember {
       const body = packBody([{ namespace: RESPONSE_NAMESPACE, parentId, data: Buffer.from(`answer ${this.nonce++}`) }]);
       if (this.cluster.acknowledgements.isNew(body)) return body;
     }
-  }
-
-  private below(count: number): number {
-    return Math.floor(this.random() * count);
   }
 }

@@ -2,6 +2,7 @@ import type { ActorId, Random } from '../../base/index.js';
 import { compileErasureSelector, type PackedBody, packBody } from '../../codecs/index.js';
 import type { Stream } from '../../stream/index.js';
 import { markerOf } from '../checks/erasure-history.js';
+import { below } from '../draws.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { Inode } from '../runtime/disk-tree.js';
 import { SequencedClient } from './sequenced-client.js';
@@ -57,7 +58,7 @@ export class Erasures {
 
   private next(): void {
     const { cluster } = this;
-    cluster.after(10 + this.below(80), () => {
+    cluster.after(10 + below(this.random, 80), () => {
       if (cluster.calm) return;
       this.next();
       const erases = this.random() < 0.08;
@@ -98,15 +99,11 @@ export class Erasures {
 
   private newBody(): PackedBody {
     const newEvent = () => ({ namespace: this.somebody(), data: Buffer.from(markerOf(this.markers++)) });
-    return packBody(Array.from({ length: 1 + this.below(4) }, newEvent));
+    return packBody(Array.from({ length: 1 + below(this.random, 4) }, newEvent));
   }
 
   private somebody(): string {
-    return `/w/people/${this.below(PEOPLE)}`;
-  }
-
-  private below(count: number): number {
-    return Math.floor(this.random() * count);
+    return `/w/people/${below(this.random, PEOPLE)}`;
   }
 }
 

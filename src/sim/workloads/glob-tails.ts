@@ -3,6 +3,7 @@ import { batchesOf, eventsOf, type LogRecord, selectEvents } from '../../codecs/
 import { compileGlob, type Event, type Glob } from '../../event/index.js';
 import type { LogMatches, Stream } from '../../stream/index.js';
 import { Violation } from '../checks/violation.js';
+import { below } from '../draws.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { Process } from '../runtime/process.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
@@ -70,7 +71,7 @@ class GlobTail {
     this.random = options.random;
     this.expected = options.expected;
     this.restartsOnSwitch = options.restartsOnSwitch;
-    this.glob = compileGlob(GLOBS[this.below(GLOBS.length)] ?? '');
+    this.glob = compileGlob(GLOBS[below(this.random, GLOBS.length)] ?? '');
   }
 
   get hasAll(): boolean {
@@ -78,7 +79,7 @@ class GlobTail {
   }
 
   begin(): void {
-    this.cluster.after(30 + this.below(170), () => this.look());
+    this.cluster.after(30 + below(this.random, 170), () => this.look());
   }
 
   end(): void {
@@ -103,7 +104,7 @@ class GlobTail {
     // Prefer slow disks, where reads see records that are committed but not yet locally durable.
     const slow = running.filter(({ disk }) => disk.faults.syncDelayMs !== undefined);
     const hosts = slow.length > 0 && this.random() < 0.5 ? slow : running;
-    const host = hosts[this.below(hosts.length)];
+    const host = hosts[below(this.random, hosts.length)];
     if (this.restartsOnSwitch && !cluster.calm) this.next = logIndex(1);
     if (host !== undefined) cluster.scheduler.inputAfter(0, host, (process) => void this.follow(host, process, signal));
   }
@@ -161,10 +162,6 @@ class GlobTail {
   private eventsIn(found: LogMatches): Event[] {
     if (found.kind === 'records') return found.records.flatMap((record) => matchesIn(record, this.glob));
     return [...found.events];
-  }
-
-  private below(count: number): number {
-    return Math.floor(this.random() * count);
   }
 }
 

@@ -1,6 +1,7 @@
 import { actorId, counter, type Random } from '../../base/index.js';
 import { discardSnapshotsCommand, SkippedSnapshot, snapshotCommand } from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
+import { below } from '../draws.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 
 /** The share of runs that have aggregate snapshots. */
@@ -25,7 +26,7 @@ export class SnapshotSaves {
 
   private next(): void {
     const { cluster } = this;
-    cluster.after(100 + this.below(1000), () => {
+    cluster.after(100 + below(this.random, 1000), () => {
       if (cluster.calm) return;
       this.next();
       cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => stream && this.change(stream));
@@ -34,11 +35,11 @@ export class SnapshotSaves {
 
   private change({ group, state, aggregateSnapshots }: Stream): void {
     const snapshot = {
-      key: Uint8Array.of(this.below(4)),
+      key: Uint8Array.of(below(this.random, 4)),
       firstCounter: state.begin.firstCounter,
       lastId: { counter: counter(state.nextCounter - 1), actor: actorId(1) },
       lastIndex: state.appliedIndex,
-      state: new Uint8Array(this.below(300)),
+      state: new Uint8Array(below(this.random, 300)),
       account: 'cluster',
     };
     const command =
@@ -49,9 +50,5 @@ export class SnapshotSaves {
       () => void this.cluster.stats.aggregateSnapshots++,
       (error: unknown) => error instanceof SkippedSnapshot || this.cluster.expectRefusal(error),
     );
-  }
-
-  private below(count: number): number {
-    return Math.floor(this.random() * count);
   }
 }

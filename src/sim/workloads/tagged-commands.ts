@@ -11,6 +11,7 @@ import {
 import type { Stream } from '../../stream/index.js';
 import { isSelectedBy } from '../checks/query-model.js';
 import { Violation } from '../checks/violation.js';
+import { below } from '../draws.js';
 import type { SimulatedCluster } from '../runtime/cluster.js';
 import type { SimulatedHost } from '../runtime/simulated-host.js';
 
@@ -40,7 +41,7 @@ export class TaggedCommands {
   }
 
   private actSoon(): void {
-    this.cluster.after(5 + this.below(150), () => {
+    this.cluster.after(5 + below(this.random, 150), () => {
       if (this.cluster.calm) return;
       this.actSoon();
       const host = this.random() < 0.6 ? this.cluster.anyLeader() : this.cluster.any();
@@ -52,7 +53,7 @@ export class TaggedCommands {
 
   /** Never rejects. */
   private async run(host: SimulatedHost, stream: Stream): Promise<void> {
-    const anyOf = Array.from({ length: 1 + this.below(3) }, () => this.newItem());
+    const anyOf = Array.from({ length: 1 + below(this.random, 3) }, () => this.newItem());
     try {
       const after = await this.load(host, stream, anyOf);
       await this.append(stream, anyOf, after);
@@ -115,17 +116,17 @@ export class TaggedCommands {
   private newItem(): QueryItem {
     const types = this.random() < 0.4 ? [this.pick(TYPES)] : [];
     const tags = types.length > 0 && this.random() < 0.2 ? [] : this.newTags();
-    return { globs: this.random() < 0.2 ? [`/t/${this.below(3)}`] : [], types, tags };
+    return { globs: this.random() < 0.2 ? [`/t/${below(this.random, 3)}`] : [], types, tags };
   }
 
   private newTags(): string[] {
-    return Array.from({ length: 1 + this.below(2) }, () => this.pick(TAGS));
+    return Array.from({ length: 1 + below(this.random, 2) }, () => this.pick(TAGS));
   }
 
   private newBody(): PackedBody {
     for (;;) {
-      const events = Array.from({ length: 1 + this.below(3) }, () => ({
-        namespace: `/t/${this.below(3)}`,
+      const events = Array.from({ length: 1 + below(this.random, 3) }, () => ({
+        namespace: `/t/${below(this.random, 3)}`,
         type: this.pick(TYPES),
         tags: this.random() < 0.9 ? this.newTags() : [],
         data: Buffer.from(`tagged ${this.nonce++}`),
@@ -136,11 +137,7 @@ export class TaggedCommands {
   }
 
   private pick(texts: readonly string[]): string {
-    return texts[this.below(texts.length)] ?? '';
-  }
-
-  private below(count: number): number {
-    return Math.floor(this.random() * count);
+    return texts[below(this.random, texts.length)] ?? '';
   }
 }
 

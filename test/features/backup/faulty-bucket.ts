@@ -103,7 +103,7 @@ export class FaultyBucket {
         return body && this.random() < 0.5 ? this.flipped(body) : undefined;
       },
       list: async (prefix) =>
-        sortedByKey(keysBelow(prefix).map((key) => ({ key, bytes: objects.get(key)?.length ?? 0, modifiedAt: 0 }))),
+        sortedByKey(keysBelow(prefix).map((key) => ({ key, bytes: objects.get(key)?.length ?? 0 }))),
       folders: async (prefix) =>
         [...new Set(keysBelow(prefix).flatMap((key) => key.slice(prefix.length).split('/', 1)))].sort(),
     };

@@ -5,10 +5,9 @@ import {
   type Event,
   exactNamespace,
   moveOf,
-  NAME_END,
-  type NamespaceFilter,
   narrowed,
   type Ordering,
+  subtreeOf,
   tagOfKey,
 } from '../../../event/index.js';
 import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
@@ -83,12 +82,8 @@ export function queueFilter({ settings, ledger, start }: ConsumerGroup, queue: J
 
 function narrowedToKey(filter: Filter, key: string, isSubtree: boolean): Filter {
   const tag = tagOfKey(key);
-  if (tag === undefined) return { ...filter, namespaces: narrowed(filter.namespaces, namespacesOfKey(key, isSubtree)) };
+  if (tag === undefined)
+    return { ...filter, namespaces: narrowed(filter.namespaces, isSubtree ? subtreeOf(key) : exactNamespace(key)) };
   const { items = [{ namespaces: ANY_NAMESPACE, types: [], tags: [] }] } = filter;
   return { ...filter, items: items.map((item) => ({ ...item, tags: canonicalTags([...item.tags, tag]) })) };
-}
-
-function namespacesOfKey(key: string, isSubtree: boolean): NamespaceFilter {
-  if (!isSubtree) return exactNamespace(key);
-  return { prefixes: [key + NAME_END, `${key}/`], matches: (name) => name === key || name.startsWith(`${key}/`) };
 }

@@ -1,5 +1,5 @@
 import { type PackedBody, packBody } from '../../../codecs/index.js';
-import { type Event, NAME_END, type NamespaceFilter, PARKED_ROOT, parkedMetadata } from '../../../event/index.js';
+import { type Event, type NamespaceFilter, PARKED_ROOT, parkedMetadata, subtreeOf } from '../../../event/index.js';
 import type { CounterRange } from '../../../state-machines/stream/index.js';
 import { namespaceBelow, shortReason } from '../../base/system-copy.js';
 import { type ScannedLog, scanLog } from '../../lookup/log-scan.js';
@@ -17,11 +17,7 @@ export function parkedNamespaceOf(group: string, namespace: string): string {
 
 /** Matches all parked copies of a consumer group. A glob would miss namespace components that start with a dot. */
 export function parkedNamespaces(group: string): NamespaceFilter {
-  const parent = parkedNamespace(group);
-  return {
-    prefixes: [parent + NAME_END, `${parent}/`],
-    matches: (name) => name === parent || name.startsWith(`${parent}/`),
-  };
+  return subtreeOf(parkedNamespace(group));
 }
 
 /**
