@@ -6,11 +6,13 @@ import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { VERSION } from '../../src/node/version.js';
+import { codeOf } from '../support/docs.js';
 import { CommandProcess } from '../support/processes/command-process.js';
 import { freePort } from '../support/processes/free-ports.js';
 import { packedPackage, ROOT, run } from './packed-package.js';
 
 const PNPM = 'pnpm@12.31.0';
+const ZOD = `zod@${JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).devDependencies.zod}`;
 
 const PROGRAM = `
 import { open } from 'flotilla';
@@ -22,20 +24,20 @@ console.log((await client.get(id)).namespace, typeof open, typeof verifyBackup);
 await client.close();
 `;
 
-type Install = (cwd: string, specifier: string) => Promise<unknown>;
+type Install = (cwd: string, specifiers: readonly string[]) => Promise<unknown>;
 
-const withNpm: Install = (cwd, specifier) =>
-  run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', specifier], { cwd });
+const withNpm: Install = (cwd, specifiers) =>
+  run('npm', ['install', '--prefer-offline', '--no-audit', '--no-fund', ...specifiers], { cwd });
 
 /** Installs with pnpm as the manual describes, including its workaround for the error about a git URL. */
-const withPnpm: Install = async (cwd, specifier) => {
+const withPnpm: Install = async (cwd, specifiers) => {
   const tools = join(cwd, '..', 'pnpm');
   await run('npm', ['install', '--prefix', tools, '--prefer-offline', '--no-audit', '--no-fund', PNPM]);
   const [settings = ''] =
     /^allowBuilds:\n(?: .*\n)+/m.exec(readFileSync(join(ROOT, 'docs/getting-started.md'), 'utf8')) ?? [];
   const add = (more = '') => {
     writeFileSync(join(cwd, 'pnpm-workspace.yaml'), settings + more);
-    return run(join(tools, 'node_modules/.bin/pnpm'), ['add', specifier], { cwd });
+    return run(join(tools, 'node_modules/.bin/pnpm'), ['add', ...specifiers], { cwd });
   };
   await add().catch(({ stdout, stderr }) => {
     const [entry] = /"?flotilla@git\S+: true/.exec(`${stdout}${stderr}`) ?? assert.fail(`${stdout}${stderr}`);
@@ -47,7 +49,7 @@ async function installAndUse(cwd: string, specifier: string, install: Install): 
   mkdirSync(cwd);
   writeFileSync(join(cwd, 'package.json'), '{"private":true}');
   writeFileSync(join(cwd, 'program.mjs'), PROGRAM);
-  await install(cwd, specifier);
+  await install(cwd, [specifier, ZOD]);
   assert.equal((await run('npx', ['--offline', 'flotilla', '--version'], { cwd })).stdout, `${VERSION}\n`);
   // The output is a pipe, as under Docker or systemd.
   const port = String(await freePort());
@@ -56,6 +58,8 @@ async function installAndUse(cwd: string, specifier: string, install: Install): 
     await node.waitForOutput(/"msg":"ready"/);
     const { stdout } = await run(process.execPath, ['program.mjs', `127.0.0.1:${port}`], { cwd });
     assert.equal(stdout, '/installed function function\n');
+    writeFileSync(join(cwd, 'try.mjs'), await codeOf('../README.md', 'defineEvents', { address: `127.0.0.1:${port}` }));
+    assert.equal((await run(process.execPath, ['try.mjs'], { cwd })).stdout, 'pack 1 teapot\n');
   } finally {
     node.kill('SIGTERM');
     await node.result();
