@@ -7,5 +7,7 @@ export interface LogClient extends Pick<FlotillaClient, 'streams'> {
   /** @internal */
   readonly readCatalogue: FlotillaClient['readCatalogue'];
   /** @internal */
+  readonly streamNamed: FlotillaClient['streamNamed'];
+  /** @internal */
   readonly restoreLog: FlotillaClient['restoreLog'];
 }

@@ -141,6 +141,21 @@ test('a cluster backup rejects unsuitable directories, lists missing streams and
   }
 });
 
+test('a job that ends during a cluster backup is not stored as finished without its charge', async (t) => {
+  const directory = await scratchDirectory(t);
+  const { client } = await runNode(t, await scratchDirectory(t));
+  await client().createStream('ledger');
+  await client().createStream('jobs', { maxAgeMs: 86_400_000 });
+  const withClientOf = (stream, run) => run(client({ stream }));
+  const copied = {};
+  // Between any two streams, a job is charged and then answered.
+  for await (const result of backUpAll({ ...(await listForBackup(client())), withClientOf, directory })) {
+    copied[result.stream] = 'backup' in result ? result.backup.lastCounter : assert.fail(result.error);
+    for (const stream of ['ledger', 'jobs']) await client({ stream }).produce({ namespace: '/billed' });
+  }
+  assert.deepEqual(copied, { jobs: 0, default: 0, ledger: 2 });
+});
+
 test('dump includes system events, and export and import report how many they omit', async (t) => {
   const dataDir = await scratchDirectory(t);
   const node = await runNode(t, dataDir);

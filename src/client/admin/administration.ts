@@ -124,7 +124,11 @@ export abstract class Administration {
 
   /** Returns the stream's state and settings according to the responding node. */
   async stream(options: CallOptions = {}): Promise<StreamInfo> {
-    const { stream } = this.context;
+    return await this.streamNamed(this.context.stream, options);
+  }
+
+  /** @internal */
+  async streamNamed(stream: string, options: CallOptions = {}): Promise<StreamInfo> {
     return streamInfoFrom(
       await callWithRetry(this.context, STREAM, 'getStream', { stream }, { signal: signalOf(options) }),
     );

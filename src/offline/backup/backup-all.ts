@@ -21,11 +21,7 @@ import { unlessDataLoss } from '../../storage/disk/index.js';
 import type { LogClient } from '../log-client.js';
 import { type BackupRun, backUpAfter } from './backup.js';
 
-/**
- * Without a majority, each stream's backup first waits for a confirmation that never arrives, so several streams are
- * copied concurrently.
- */
-const UNCONFIRMED_STREAMS_AT_ONCE = 16;
+const STREAMS_AT_ONCE = 16;
 /**
  * The minimum interval between writes of the stream list, which can be too large to rewrite after every small stream.
  */
@@ -54,14 +50,34 @@ export interface CatalogueListing extends Pick<BackupAllOptions, 'streams' | 'ca
 export async function listForBackup(client: LogClient): Promise<CatalogueListing> {
   try {
     const catalogue = await client.readCatalogue();
-    return { streams: catalogue.streams, catalogue };
+    const { confirmed, streams } = catalogue;
+    return { streams: confirmed ? await expiringFirst(client, streams) : streams, catalogue };
   } catch (cause) {
     const error = toFlotillaError(cause);
     if (error.code !== 'PERMISSION_DENIED') throw error;
     const omission =
       'they need the admin permission for the whole cluster. Streams that the caller cannot read are also omitted';
-    return { streams: await client.streams(), omission };
+    return { streams: await expiringFirst(client, await client.streams()), omission };
   }
+}
+
+/**
+ * A job that expires has its permanent effects in another stream. If that stream were copied first, a restore would
+ * show the job as finished and lack its effects. In this order, the job runs again.
+ */
+async function expiringFirst(client: LogClient, streams: readonly StreamSummary[]): Promise<StreamSummary[]> {
+  const expiring: StreamSummary[] = [];
+  const permanent: StreamSummary[] = [];
+  for (let at = 0; at < streams.length; at += STREAMS_AT_ONCE) {
+    const some = streams.slice(at, at + STREAMS_AT_ONCE);
+    // The copy of an unavailable stream reports the error.
+    const infos = await Promise.all(some.map(({ name }) => client.streamNamed(name).catch(ignoreFailure)));
+    for (const [position, stream] of some.entries()) {
+      const { maxAgeMs, maxBytes, maxEvents } = infos[position]?.settings ?? {};
+      ((maxAgeMs ?? maxBytes ?? maxEvents) ? expiring : permanent).push(stream);
+    }
+  }
+  return [...expiring, ...permanent];
 }
 
 /**
@@ -81,7 +97,8 @@ export async function* backUpAll(options: BackupAllOptions): AsyncGenerator<Stre
     // This run replaces a corrupt list. The manifests still identify the cluster.
     const previous = await unlessDataLoss(readBackupList(directory));
     const backup = new ClusterBackup({ ...options, directory }, previous, await clustersByFolder(directory));
-    const atOnce = catalogue?.confirmed === false ? UNCONFIRMED_STREAMS_AT_ONCE : 1;
+    // Without a majority, each stream's backup first waits for a confirmation that never arrives.
+    const atOnce = catalogue?.confirmed === false ? STREAMS_AT_ONCE : 1;
     for (let at = 0, dueMs = 0; at < streams.length; at += atOnce) {
       const results = await Promise.all(streams.slice(at, at + atOnce).map((stream) => backup.copy(stream)));
       if (performance.now() >= dueMs || at + atOnce >= streams.length) {
