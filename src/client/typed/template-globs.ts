@@ -1,5 +1,6 @@
 import { invalidArgument, withinField } from '../../base/index.js';
 import { escapeParameter, excerpt, GLOB_KEYS, literalGlob, UNRESTRICTED } from '../../event/index.js';
+import { nameOf } from '../options/tag-terms.js';
 import type { TagValues } from '../options/tag-types.js';
 import { unknownTag } from './derived-tags.js';
 import { parameterOf, parameterValue } from './namespace-template.js';
@@ -46,6 +47,7 @@ export function withPlainTerms<Options>(events: Vocabulary, options: unknown): O
     changes['priorities'] = options['priorities'].map((filter, at) =>
       withinField(`priorities[${at}]`, () => withPlainTerms(events, filter)),
     );
+  checkTenantTag(events, options['fairness']);
   if (isRecord(options['tags'])) changes['tags'] = selectedTags(events, options['tags']);
   if (Object.keys(changes).length === 0) return options as Options;
   // The prototype is kept for callers whose options have getters or inherit defaults.
@@ -53,6 +55,13 @@ export function withPlainTerms<Options>(events: Vocabulary, options: unknown): O
     ...Object.getOwnPropertyDescriptors(options),
     ...Object.getOwnPropertyDescriptors(changes),
   });
+}
+
+/** With a misspelled name, all jobs would share one tenant and its limits. */
+function checkTenantTag(events: Vocabulary, fairness: unknown): void {
+  const prefix = isRecord(fairness) && isRecord(fairness['by']) ? fairness['by']['tag'] : undefined;
+  const name = typeof prefix === 'string' ? nameOf(prefix) : undefined;
+  if (name !== undefined && events.lacksTag(name)) throw unknownTag(name, 'fairness.by');
 }
 
 /**

@@ -127,6 +127,18 @@ test('a typed worker takes turns under the order of its definitions', async () =
   assertTurns(started);
 });
 
+test('a typed client refuses fairness by a tag that no definition derives', async () => {
+  const events = defineEvents({ [`${BY}/{id}`]: { tags: ({ params }) => ({ tenant: params.tenant }) } });
+  const typed = (await streamWithJobs('misspelled')).typed(events);
+  const [right, wrong] = ['tenant:', 'tennant:'].map((tag) => ({ fairness: { by: { tag } } }));
+  const refusal = { code: 'INVALID_ARGUMENT', message: /^fairness\.by: no definition derives the tag "tennant"/ };
+  assert.throws(() => typed.group('exports', wrong), refusal);
+  const group = typed.group('exports', { ...right, order: 'none', start: 'end' });
+  await group.create();
+  await assert.rejects(group.set(wrong), refusal);
+  assert.deepEqual((await group.info()).fairness?.by, { tag: 'tenant:' });
+});
+
 test('HTTP stores, shows and removes the settings, and its workers take turns through any node', async () => {
   await streamWithJobs('http');
   const path = 'http/groups/exports';
