@@ -151,6 +151,8 @@ export function securityOf(options: AccessOptions, url?: ConnectionString): Chan
   const fixed = typeof token === 'string' ? token.trim() : undefined;
   const problem = credentialProblem(fixed);
   if (problem !== undefined) throw invalidArgument(`${options.token === undefined ? 'apiKey' : 'token'}: ${problem}`);
+  if (ca && !ca.includes('-----BEGIN '))
+    throw invalidArgument("ca: must be the text of a PEM certificate, such as readFileSync('ca.pem', 'utf8')");
   const authorities = ca === undefined ? [] : [ca];
   return channelSecurity({ authorities, fingerprints: url?.fingerprints, apiKey: fixed, identity });
 }

@@ -75,7 +75,8 @@ export class JobChecks {
 }
 
 function missingGroup(name: string): FlotillaError {
-  return new FlotillaError('NOT_FOUND', `consumer group "${name}" not found; nothing was appended: create it first`);
+  const remedy = 'start a worker first, or create the group, which needs the consume permission';
+  return new FlotillaError('NOT_FOUND', `consumer group "${name}" not found; nothing was appended: ${remedy}`);
 }
 
 /** Does not quote the filter, which the caller may have no permission to read. */

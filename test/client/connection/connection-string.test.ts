@@ -61,6 +61,7 @@ test('a malformed string or a contradicting option is refused by name, without q
       },
       url,
     );
+  assert.throws(() => new FlotillaClient({ url: base, ca: 'ca.pem' }), /ca: must be the text of a PEM certificate/);
   for (const hosts of ['https://127.0.0.1:3000', base])
     assert.throws(() => new FlotillaClient({ hosts }), /is a URL; .* as url$/);
 });
