@@ -231,10 +231,6 @@ function storageMetrics({ counter, gauge, gaugeByStream, histogram, state }: Ins
     streamBytes: gaugeByStream('flotilla_stream_log_bytes', "Size of the stream's log records on this node."),
     logBeginIndex: gaugeByStream('flotilla_log_begin_index', 'Log index up to which this node has truncated its log.'),
     scheduledEvents: gaugeByStream('flotilla_scheduled_events', 'Scheduled events that are not yet due.'),
-    scheduledRemoved: counter(
-      'flotilla_scheduled_events_removed_total',
-      'Always 0, because retention keeps scheduled events until they are due.',
-    ),
     recurringSchedules: gaugeByStream('flotilla_recurring_schedules', 'Recurring schedules, including paused ones.'),
     recurringStopped: gaugeByStream(
       'flotilla_recurring_schedules_stopped',
