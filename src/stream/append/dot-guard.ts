@@ -22,6 +22,7 @@ import type { StreamOptions } from '../context/stream-options.js';
 import { type EventIndex, lacksIndex, Search } from '../event-index/index.js';
 import { scanLog } from '../lookup/log-scan.js';
 import type { NamespaceListing } from '../lookup/namespace-list.js';
+import { onlyNames } from '../lookup/namespace-search.js';
 import { selected } from '../lookup/selected.js';
 
 interface Lookups {
@@ -132,26 +133,18 @@ export class DotGuard {
       from = step.through + 1;
     }
     const listed = group.state.machine.lastCounter;
-    const firstListed = async (budget: { names: number }): Promise<string | undefined> => {
-      for await (const row of this.lookups.namespaces(
-        { namespaces: filter.namespaces, after: '', budget },
-        log.slices,
-      )) {
-        const name = Buffer.from(row.name).toString();
-        const id = await firstIn({ prefixes: [name], names: [name], matches: (each) => each === name }, 1);
-        if (id !== undefined) return id;
-      }
-      return budget.names < 0 ? undefined : await firstIn(filter.namespaces, listed + 1);
-    };
-    const short = { names: SHORT_LISTING_NAMES };
-    const id = await firstListed(short);
-    if (id !== undefined || short.names >= 0) return id;
-    const unindexed = await log.index.query(group.state.appliedIndex, async (view) => {
-      const { nextCounter } = view.tail;
-      return (await view.matchesDotted(filter.namespaces, log.slices)) ? undefined : nextCounter;
-    });
-    if (unindexed !== undefined) return await firstIn(filter.namespaces, unindexed);
-    return await firstListed({ names: Number.POSITIVE_INFINITY });
+    const budget = { names: SHORT_LISTING_NAMES };
+    for await (const row of this.lookups.namespaces({ namespaces: filter.namespaces, after: '', budget }, log.slices)) {
+      const id = await firstIn(onlyNames(new Set([Buffer.from(row.name).toString()])), 1);
+      if (id !== undefined) return id;
+    }
+    if (budget.names >= 0) return await firstIn(filter.namespaces, listed + 1);
+    const indexed = await log.index.query(group.state.appliedIndex, async (view) => ({
+      nextCounter: view.tail.nextCounter,
+      names: await view.dottedNames(filter.namespaces, log.slices),
+    }));
+    if (indexed?.names === undefined) return await firstIn(filter.namespaces, 1);
+    return (await firstIn(onlyNames(indexed.names), 1)) ?? (await firstIn(filter.namespaces, indexed.nextCounter));
   }
 
   private *checking(body: Uint8Array): Work<FlotillaError | undefined> {

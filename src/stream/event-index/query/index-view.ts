@@ -15,7 +15,7 @@ import { copyOf, type Found, pageOf } from '../tree/point-lookup.js';
 import { isAbsent } from './absence.js';
 import { childPostings, type Parents } from './children.js';
 import { CopyCollector, type CopyTerms, isErased } from './copy-collector.js';
-import { matchesDotted } from './dotted-names.js';
+import { dottedNames } from './dotted-names.js';
 import { type CountedNamespaces, countNamespaces, type NamespacePage } from './namespace-counts.js';
 import { PostingWindow, type WindowLimits, type WindowQuery } from './posting-window.js';
 import { type UntaggedRecords, UntaggedSearch, type UntaggedTerms } from './untagged-records.js';
@@ -127,9 +127,9 @@ export class IndexView {
     return isAbsent(this.tree, namespaces);
   }
 
-  /** False proves that the filter matches no indexed event whose name has a leading dot. */
-  matchesDotted(namespaces: NamespaceFilter, slices: TimeSlices): Promise<boolean> {
-    return matchesDotted(this.tree, namespaces, slices);
+  /** Finds candidates, which may be erased. Search for their events before revealing one. */
+  dottedNames(namespaces: NamespaceFilter, slices: TimeSlices): Promise<Set<string> | undefined> {
+    return dottedNames(this.tree, namespaces, slices);
   }
 
   /** Skips the snapshots from before an erasure, because their state may include its events. */
