@@ -3,11 +3,12 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { CounterSet, finish, LIMITS, logIndex, seededRandom } from '../../../src/base/index.js';
-import { packBody } from '../../../src/codecs/index.js';
+import { compileErasureSelector, packBody } from '../../../src/codecs/index.js';
 import { compileGlob, formatEventId } from '../../../src/event/index.js';
 import { Removal } from '../../../src/state-machines/stream/index.js';
 import { purgingRecord } from '../../../src/stream/erasure/purged-record.js';
 import type { Stream } from '../../../src/stream/index.js';
+import { NamespaceSearch } from '../../../src/stream/lookup/namespace-search.js';
 import { readWith } from '../../service/read-fixture.js';
 import { trackPromise } from '../../support/fakes/group-parts.js';
 import { TestCluster } from '../../support/fakes/test-cluster.js';
@@ -15,7 +16,7 @@ import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { referenceFilter } from '../../support/selection/reference-filter.js';
 import { toArray } from '../../support/to-array.js';
-import { filled } from './filled-stream.js';
+import { filled, finished } from './filled-stream.js';
 import { scanAll } from './scan-model.js';
 
 function limit(context: TestContext, limits: Partial<Record<keyof typeof LIMITS, number>>): void {
@@ -111,6 +112,25 @@ for (const talliedNamespaces of [7, 1000])
       rows.map(({ name, count, first, last }) => [String(name), count, first.counter, last.counter]),
       Array.from({ length: 25 }, (_, at) => [nameAt(100 * at), 4, 100 * at + 1, 100 * at + 7501]).sort(),
     );
+  });
+
+for (const isFinished of [false, true])
+  test(`a listing omits a name that is erased after it was counted, finished: ${isFinished}`, async (context) => {
+    limit(context, { skippedNamespaces: 16 });
+    const nameAt = (at: number) => (at % 20 === 0 ? `/orders/9${at % 100}/refunded` : `/orders/${at}/placed`);
+    const erased = '/orders/9z/refunded';
+    const { cluster, stream } = await filled((at) => ({ namespace: at ? nameAt(at) : erased, data: Buffer.alloc(8) }));
+    const erasure = { selector: compileErasureSelector({ ids: ['1.1'] }), account: '', reason: '' };
+    const { within } = NamespaceSearch.prototype;
+    context.mock.method(NamespaceSearch.prototype, 'within', async function (budget: number) {
+      const found = await within.call(this, budget);
+      if (!stream.state.erasureIndex && (found !== undefined) === isFinished)
+        await finished(cluster, stream.eraser.erase(erasure));
+      return found;
+    });
+    const names = (await list(stream, '/orders/*/refunded')).map(({ name }) => String(name));
+    assert.ok(stream.state.erasureIndex > 0, 'the listing did not search');
+    assert.deepEqual(names, [100, 20, 40, 60, 80].map(nameAt).sort());
   });
 
 test('a page of latest events does not walk the whole history of names that change often', async (context) => {
