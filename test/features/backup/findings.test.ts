@@ -6,6 +6,7 @@ import { ScopedClock } from '../../../src/node/embedded/scoped-clock.js';
 import { DirectoryStore } from '../../../src/object-store/directory-store.js';
 import { generateBackupKey } from '../../../src/object-store/index.js';
 import { listBackupHistories, previewRestore, restoreFrom } from '../../../src/offline/index.js';
+import { ClockMonitor } from '../../../src/raft-group/time/clock-monitor.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { freePorts } from '../../support/processes/free-ports.js';
 import { callCli } from '../../support/processes/in-process-cli.js';
@@ -270,8 +271,11 @@ test('a restore to a time works after the clock was a year ahead', async (contex
   await client.produce(EVENT);
   await untilBackedUp(client);
   const { now } = Date;
+  // A node that notices the jump deletes nothing for an hour. Skip that hour.
+  const trusted = context.mock.getter(ClockMonitor.prototype, 'warnings', () => []);
   const ahead = context.mock.method(Date, 'now', () => now() + 365 * 86_400_000);
   await until('data has expired', async () => (await listBackupHistories({ url }))[0].earliestAt !== null);
+  trusted.mock.restore();
   for (const name of 'ab') {
     await client.createStream(name);
     await untilBackedUp(client);
