@@ -50,7 +50,7 @@ export const CONSUMER_LIMITS = {
   knownDefinitions: 8192,
   /** A kind of event is no longer new once its first event is this old. */
   newKindMs: 7 * 24 * 60 * 60 * 1000,
-  /** How long a request searches the log for new kinds of event, or counts missed events. */
+  /** How long a request searches the log for new kinds of event or a webhook's backlog, or counts missed events. */
   missedSearchMs: 5000,
   /** How long a projection's first commit searches for a reason not to replay new kinds of event automatically. */
   replayCheckMs: 2000,

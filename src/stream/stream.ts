@@ -21,6 +21,7 @@ import { BASELINE, FEATURES } from '../operations/index.js';
 import { CommitWaiters } from '../raft-group/index.js';
 import type { Proposed } from '../state-machines/index.js';
 import {
+  type ConsumerGroup,
   type CounterRange,
   checkSettingsChanges,
   checkValidationChanges,
@@ -392,8 +393,8 @@ export class Stream {
   }
 
   /** See {@link findGained}. */
-  findGained(filter: Filter, afterCounter: number): Promise<Event | undefined> {
-    return findGained(this, filter, afterCounter, this.options.budget.slices);
+  findGained(filter: Filter, start: number | ConsumerGroup): Promise<Event | undefined> {
+    return findGained(this, filter, start, this.options.budget.slices);
   }
 
   /** See {@link untaggedEvents}. */

@@ -1,15 +1,23 @@
 import { invalidArgument } from '../../base/index.js';
 import { compileStoredFilter } from '../../codecs/index.js';
 import { formatEventId } from '../../event/index.js';
-import type { StoredFilter } from '../../state-machines/stream/index.js';
+import type { ConsumerGroup, StoredFilter } from '../../state-machines/stream/index.js';
 import type { Stream } from '../../stream/index.js';
 
-/** Refuses a new consumer group or webhook that would skip events, because it sees only their original tags. */
-export async function requireOriginalTags(stream: Stream, filter: StoredFilter, position: number): Promise<void> {
-  const event = await stream.findGained(compileStoredFilter(filter), position);
+/**
+ * Refuses a start or a filter with which a consumer group or webhook would skip events, because it sees only their
+ * original tags. `start` is the new position, or the consumer group whose filter changes.
+ */
+export async function requireOriginalTags(
+  stream: Stream,
+  filter: StoredFilter,
+  start: number | ConsumerGroup,
+): Promise<void> {
+  const event = await stream.findGained(compileStoredFilter(filter), start);
   if (event === undefined) return;
   throw invalidArgument(
     `tags: a consumer group or webhook would skip the events that got a tag later, as from migrate(), such as ` +
-      `${formatEventId(event.id)}; select by template or glob and test the data in the handler, or pass a later start`,
+      `${formatEventId(event.id)}; select by template or glob and test the data in the handler, or pass a later ` +
+      'start to create or reset',
   );
 }

@@ -122,6 +122,7 @@ async function grow(context: StreamContext, request: NewGroup): Promise<string |
   const grown = changesFor(stream, found, request)?.settings.filter;
   if (grown === undefined) return undefined;
   const { skipDotted, guardsDots } = await grownToStore(stream, grown, filter, request.settings.filter);
+  if (grown !== filter) await requireOriginalTags(stream, grown, found);
   // This search can take a while, so deliveries and other changes continue meanwhile.
   const newKinds = await findNewKinds(stream, { known, filter }, grown, request.definitions);
   await consumers.update(name, (group) => {

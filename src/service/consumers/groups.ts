@@ -16,6 +16,7 @@ import {
 import { findStream, type Streams } from '../context/streams.js';
 import type { AppendAdmission, Receipt } from '../produce/append-admission.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
+import { requireOriginalTags } from './added-tags.js';
 import { type CreatedGroup, create, type NewGroup } from './group-creation.js';
 import {
   changedSettings,
@@ -183,6 +184,7 @@ async function change(context: StreamContext, { name, settings, dropUnfinished }
   const scope = requireAccess(stream, name, context);
   const filter = settings.filter && filterWithin(settings.filter, scope);
   const marked = filter && (await filterToStore(stream, filter, requireOpenGroup(stream, name).settings.filter));
+  if (marked !== undefined) await requireOriginalTags(stream, marked, requireOpenGroup(stream, name));
   if (marked !== undefined && !dropUnfinished) {
     const wanted = changedSettings(requireOpenGroup(stream, name).settings, { ...settings, filter: marked });
     await stream.retention.requireNoLoss(name, { action: 'set', filter: wanted.filter });
@@ -217,6 +219,10 @@ async function reset(context: StreamContext, { name, start, dropUnfinished }: Gr
   const { stream } = context;
   requireAccess(stream, name, context);
   const position = await startOf(stream, start);
+  const { settings, settled, position: reached } = groupOf(stream, name);
+  // A move forward asks for no further events.
+  if (position.position <= Math.max(reached, settled.at(-1)?.[1] ?? 0))
+    await requireOriginalTags(stream, settings.filter, position.position);
   if (!dropUnfinished) await stream.retention.requireNoLoss(name, { action: 'reset', ...position });
   // A webhook may have taken the name in the meantime.
   requireAccess(stream, name, context);

@@ -60,7 +60,7 @@ export type WebhookSettings = Choices & { readonly [Name in keyof Target]?: Targ
 export interface NewWebhook extends GroupName {
   readonly settings: WebhookSettings;
   readonly start: GroupStart;
-  /** Refuse if a retained event matches, because the caller has not chosen a start. */
+  /** Refuse if a retained event may match, because the caller has not chosen a start. */
   readonly refuseBacklog?: boolean;
   /** Generated if empty. */
   readonly secret?: string;
@@ -163,9 +163,9 @@ const DEFAULTS: Target = {
  */
 const OWN = { ackTimeoutMs: 24 * 60 * 60 * 1000, maxInFlight: LIMITS.webhookEvents };
 
-const NO_START =
-  "start: is required, because the stream has events that this webhook matches. Pass start: 'end' to skip them, or " +
-  "'beginning' to send them (CLI: --start end or --start beginning; HTTP: fromNow true or false)";
+const CHOOSE_START =
+  "Pass start: 'end' to skip them, or 'beginning' to send them (CLI: --start end or --start beginning; HTTP: fromNow " +
+  'true or false)';
 
 async function create(
   context: StreamContext,
@@ -203,8 +203,9 @@ async function create(
       `the stream has reached its limit of ${LIMITS.consumerGroups} consumer groups; delete one first`,
     );
   const origin = await startOf(stream, start);
-  if (refuseBacklog && (await stream.consumers.hasMatch(groupSettings.filter, origin.position)))
-    throw invalidArgument(NO_START);
+  const matches = refuseBacklog === true && (await stream.consumers.hasMatch(groupSettings.filter, origin.position));
+  const why = matches ? 'has events that this webhook matches' : 'is too long to rule out events that match';
+  if (matches !== false) throw invalidArgument(`start: is required, because the stream ${why}. ${CHOOSE_START}`);
   const filter = await filterToStore(stream, groupSettings.filter);
   await requireOriginalTags(stream, filter, origin.position);
   await stream.consumers.change({ action: 'create', name, settings: { ...groupSettings, filter }, ...origin, webhook });
@@ -219,6 +220,7 @@ async function change(
   const { stream } = context;
   const filter =
     settings.filter && (await filterToStore(stream, settings.filter, webhookOf(stream, name).settings.filter));
+  if (filter !== undefined) await requireOriginalTags(stream, filter, webhookOf(stream, name));
   if (filter !== undefined && !dropUnfinished) await stream.retention.requireNoLoss(name, { action: 'set', filter });
   await stream.consumers.update(webhookOf(stream, name).name, () => {
     const before = webhookOf(stream, name);

@@ -1,37 +1,65 @@
 import { runSliced, type TimeSlices } from '../../async/index.js';
 import type { Work } from '../../base/index.js';
-import type { Filter } from '../../codecs/index.js';
+import { compileStoredFilter, type Filter } from '../../codecs/index.js';
 import { type Event, matchesItems } from '../../event/index.js';
-import type { StreamGroup } from '../base/stream-group.js';
+import type { ConsumerGroup } from '../../state-machines/stream/index.js';
+import { firstOf, type StreamGroup } from '../base/stream-group.js';
+import { outcomesIn } from '../consumers/base/ledger-filter.js';
+import { EventSet } from '../consumers/base/tally.js';
 import { decodeLinks, type EventIndex, eventsAt, type Links, withAdded } from '../event-index/index.js';
 
-/** Finds a retained event after a counter that matches a filter only through added tags. It needs no index. */
+/**
+ * Finds a retained event that matches a filter only through added tags. It needs no index. `start` is a counter, or the
+ * consumer group that is to get the filter. The events that it has settled, or skips already, then do not count.
+ */
 export async function findGained(
   { group, index }: { readonly group: StreamGroup; readonly index: EventIndex },
   filter: Filter,
-  afterCounter: number,
+  start: number | ConsumerGroup,
   slices: TimeSlices,
 ): Promise<Event | undefined> {
   const wanted = new Set(filter.items?.flatMap(({ tags }) => tags));
   if (wanted.size === 0) return undefined;
-  for await (const { payload } of index.links.records(afterCounter + 1, group.state.machine.lastCounter)) {
-    const links = decodeLinks(payload, (counter) => counter > afterCounter);
+  const { lastCounter } = group.state.machine;
+  const isNew = typeof start === 'number';
+  const open = isNew
+    ? new EventSet([[start + 1, lastCounter]], lastCounter)
+    : EventSet.unsettled(start, firstOf(group).firstCounter, lastCounter);
+  const outcomeOf = outcomesIn(isNew ? undefined : start.ledger);
+  const stored = isNew ? undefined : compileStoredFilter(start.settings.filter);
+  const [[first] = [lastCounter + 1]] = open.extent;
+  for await (const { payload } of index.links.records(first, lastCounter)) {
+    if (slices.isDue) await slices.next();
+    const bytes = Buffer.from(payload.buffer, payload.byteOffset, payload.byteLength);
+    if (![...wanted].some((tag) => bytes.includes(tag))) continue;
+    const links = decodeLinks(payload, (counter) => counter >= first);
     const counters = [...links].filter(([, tags]) => tags.some((tag) => wanted.has(tag))).map(([counter]) => counter);
     for await (const { events } of eventsAt(group, counters, slices)) {
-      const gained = await runSliced(slices, firstGained(events, links, filter));
+      const pending = events.filter((event) => open.has(event) && outcomeOf(event) === 'open');
+      const gained = await runSliced(slices, firstGained(pending, links, filter, stored));
       if (gained !== undefined) return gained;
     }
-    if (slices.isDue) await slices.next();
   }
   return undefined;
 }
 
-function* firstGained(events: readonly Event[], links: Links, filter: Filter): Work<Event | undefined> {
-  const { namespaces, items = [], condition } = filter;
+function* firstGained(
+  events: readonly Event[],
+  links: Links,
+  filter: Filter,
+  stored?: Filter,
+): Work<Event | undefined> {
   for (const event of events) {
     yield;
-    if (!namespaces.matches(event.namespace) || matchesItems(items, event)) continue;
-    if (condition && (yield* condition(withAdded(event, links.get(event.id.counter))))) return event;
+    if (!lacksTags(event, filter)) continue;
+    const skipping = stored && lacksTags(event, stored) ? stored : undefined;
+    withAdded(event, links.get(event.id.counter));
+    if (skipping?.condition && (yield* skipping.condition(event))) continue;
+    if (filter.condition && (yield* filter.condition(event))) return event;
   }
   return undefined;
+}
+
+function lacksTags(event: Event, { namespaces, items }: Filter): boolean {
+  return items !== undefined && namespaces.matches(event.namespace) && !matchesItems(items, event);
 }

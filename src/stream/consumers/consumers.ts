@@ -45,7 +45,7 @@ import type { ConsumerHandle, ConsumerPort, Delivery, WorkerJoin } from './base/
 import { groupFilter } from './base/group-filters.js';
 import type { Job } from './base/jobs.js';
 import type { AppendProgress } from './base/progress-committer.js';
-import { type CountedLog, findsMatch } from './base/tally.js';
+import type { CountedLog } from './base/tally.js';
 import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
 import { JobFailures } from './job-failures.js';
 import { LeaseHolders } from './lease-holders.js';
@@ -188,11 +188,14 @@ export class Consumers {
     return { ...stats, ...(heldKeys > 0 && { heldKeys }), ...(postponed > 0 && { postponed }) };
   }
 
-  /** Whether a new consumer group with this filter would deliver a retained event after a counter. */
-  async hasMatch(filter: StoredFilter, afterCounter: number): Promise<boolean> {
-    const { lastCounter } = this.options.group.state.machine;
-    if (afterCounter >= lastCounter) return false;
-    return await findsMatch(this.log, groupFilter(filter), [afterCounter + 1, lastCounter]);
+  /** Whether a new consumer group would deliver a retained event after a counter. Undefined if the search times out. */
+  async hasMatch(filter: StoredFilter, afterCounter: number): Promise<boolean | undefined> {
+    const { group } = this.options;
+    const range = [afterCounter + 1, group.state.machine.lastCounter] as const;
+    const { event, first } = await this.passed.findFirst(groupFilter(filter), range, LIMITS.missedSearchMs);
+    if (event !== undefined || first > range[1]) return event !== undefined;
+    if (group.role === 'leader') return undefined;
+    throw new FlotillaError('NO_LEADER', 'the leader changed during a search; nothing was done: try again');
   }
 
   /** `stats` is the result of {@link count}. */

@@ -99,18 +99,6 @@ export async function scanToCount(
   }
 }
 
-/** Stops at the first matching event. Throws NO_LEADER if this node loses the leadership before it knows. */
-export async function findsMatch(log: CountedLog, filter: GroupFilter, range: CounterRange): Promise<boolean> {
-  let last: ScanStep = { events: [], through: range[0] - 1 };
-  await scanToCount(log, filter, range, (step) => {
-    last = step;
-    return step.events.length === 0;
-  });
-  if (last.events.length > 0) return true;
-  if (last.through >= range[1]) return false;
-  throw new FlotillaError('NO_LEADER', 'the leader changed during a search; nothing was done: try again');
-}
-
 export interface Count {
   readonly count: number;
   /** The earliest timestamp, or infinity. */
