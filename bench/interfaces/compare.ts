@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type * as Client from '../../src/client/index.js';
-import { type Cluster, SECOND_PORT_OFFSET, startCluster } from '../harness/cluster.js';
+import { type Cluster, requireFree, SECOND_PORT_OFFSET, startCluster } from '../harness/cluster.js';
 import { ownCpuTimeUs } from '../harness/cpu-time.js';
 import { median, print, rounded, sum } from '../harness/figures.js';
 import { choices, count, defineBenchmark, type Settings, seconds } from '../harness/options.js';
@@ -61,6 +61,7 @@ export const benchmark = defineBenchmark(
 );
 
 async function compare(settings: Chosen): Promise<void> {
+  await requireFree(settings.port);
   const bin = process.env['POSTGRES_BIN'];
   const schemas = [WARM_UP, ...settings.sizes].map(tablesIn).join('');
   await using database = bin ? await startDatabase(bin, settings.port + SECOND_PORT_OFFSET, schemas) : undefined;

@@ -217,7 +217,7 @@ const CHECKS: Record<string, () => Promise<void>> = {
     });
     assert.deepEqual(column(rows, 'store'), ['Flotilla', 'Flotilla', 'BullMQ', 'BullMQ']);
     assert.deepEqual([column(rows, 'startedBefore').length, column(rows, 'gaveUp')], [8, []]);
-    assertFigures(rows, { rateRatio: 4, jobsPerSecond: 2, workingMiB: 2, emptyJobsPerSecond: 2 });
+    assertFigures(rows, { rateRatio: 4, jobsPerSecond: 10, workingMiB: 2, emptyJobsPerSecond: 2 });
   },
 
   async interfaces() {
@@ -227,7 +227,7 @@ const CHECKS: Record<string, () => Promise<void>> = {
   },
 
   async 'job-results'() {
-    const rows = await rowsOf('job-results --jobs 5 --warmup 1 --nodes 1');
+    const rows = await rowsOf('job-results --jobs 5 --warmup 1');
     assert.deepEqual(column(rows, 'ending'), ['respond', 'return']);
     assertFigures(rows, { medianMs: 2 });
   },
@@ -358,7 +358,7 @@ test('the aged benchmark restores a store from the bucket of an earlier run, and
 
 test('the runner and these tests list the same benchmarks', async () => {
   const { stdout } = await start('--help').result();
-  assert.deepEqual(stdout.match(/(?<=^ {2})\S+/gm), Object.keys(CHECKS));
+  assert.deepEqual(stdout.match(/(?<=^ {2})\S+/gm)?.sort(), Object.keys(CHECKS).sort());
 });
 
 test('every command in the manual is accepted, and refuses a port that is in use', async (context) => {

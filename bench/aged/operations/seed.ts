@@ -18,7 +18,8 @@ export async function cachedAgedCluster(
   state: DeploymentState,
   signal: AbortSignal,
 ): Promise<string> {
-  const path = `${store}-cluster`;
+  // Two copies of one cluster refuse to run at the same time.
+  const path = `${store}-cluster-${options.port}`;
   if (existsSync(path)) return path;
   const directory = mkdtempSync(`${path}.unfinished-`);
   const remove = (): void => rmSync(directory, { recursive: true, force: true, maxRetries: 5 });
