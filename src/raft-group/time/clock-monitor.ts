@@ -52,11 +52,10 @@ export class ClockMonitor {
       if (findings.length > 0) break;
     }
     const step = this.options.clocks.lastStep;
-    if (step !== undefined && step.agoMs < LIMITS.clockTrustMs)
-      findings.push({
-        subject: 'step',
-        text: `this node's clock was set ${offset(step.byMs)}, ${duration(step.agoMs)} ago`,
-      });
+    if (step !== undefined && step.agoMs < LIMITS.clockTrustMs) {
+      const change = `${duration(Math.abs(step.byMs))} ${step.byMs > 0 ? 'ahead' : 'back'}`;
+      findings.push({ subject: 'step', text: `this node's clock was set ${change}, ${duration(step.agoMs)} ago` });
+    }
     return findings;
   }
 
@@ -66,7 +65,7 @@ export class ClockMonitor {
     const { verdict, toleranceMs } = time;
     if (verdict.kind === 'off') {
       const text =
-        `this node's clock is ${offset(verdict.byMs)} of a majority of the members; ` +
+        `this node's clock is ${offset(verdict.byMs)} a majority of the members; ` +
         "correct it. As leader, it uses the majority's time for timestamps";
       return [{ subject: 'own', text }];
     }
@@ -74,7 +73,7 @@ export class ClockMonitor {
       .filter(([, skewMs]) => Math.abs(skewMs) > toleranceMs)
       .map(([peer, skewMs]) => ({
         subject: `peer ${peer}`,
-        text: `the clock of actor ${peer} is ${offset(skewMs)} of this node's`,
+        text: `the clock of actor ${peer} is ${offset(skewMs)} this node's`,
       }));
     if (verdict.kind === 'divided') {
       const apart = duration(verdict.apartMs);
@@ -86,7 +85,7 @@ export class ClockMonitor {
     if (tail.timeMs > now.latestMs + toleranceMs) {
       const ahead = offset(tail.timeMs - now.latestMs);
       const text =
-        `the stream's time is ${ahead} of the members' clocks, ` +
+        `the stream's time is ${ahead} the members' clocks, ` +
         `which are or were wrong; if this persists, it is reset within ${duration(LIMITS.clockTrustMs)}`;
       findings.push({ subject: 'log time', text });
     }
@@ -107,9 +106,9 @@ function latestByVoters(groups: Iterable<Timed>): Iterable<Timed> {
   return latest.values();
 }
 
-/** Formats an offset, such as `12.0 s ahead`. */
+/** Formats an offset, such as `12.0 s ahead of`. */
 function offset(ms: number): string {
-  return `${duration(Math.abs(ms))} ${ms > 0 ? 'ahead' : 'behind'}`;
+  return `${duration(Math.abs(ms))} ${ms > 0 ? 'ahead of' : 'behind'}`;
 }
 
 function duration(ms: number): string {

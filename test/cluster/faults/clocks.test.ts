@@ -92,13 +92,13 @@ test(
     }
     await until('the skewed node reports its skew', async () => {
       const { status, text } = (await wrong.http('/readyz')) ?? {};
-      return status === 200 && /this node's clock is 30(\.0)? days ahead/.test(text ?? '');
+      return status === 200 && /this node's clock is 30\.0 d ahead of a majority/.test(text ?? '');
     });
     const skew = /^flotilla_clock_skew_seconds\{peer="1"\} (-?[\d.]+)/m.exec(
       (await wrong.http('/metrics'))?.text ?? '',
     );
     assert.ok(Math.abs(Number(skew?.[1]) + DAYS_30_MS / 1000) < SLACK_MS / 1000, `skew ${skew?.[1]}`);
-    assert.match(cluster.logs(), /this node's clock is 30(\.0)? days ahead/);
+    assert.match(cluster.logs(), /this node's clock is 30\.0 d ahead of a majority/);
   }),
 );
 
