@@ -16,7 +16,9 @@ const dashboard = read('monitoring/dashboard.json');
 
 test('every alert passes its rule test and links to a runbook section', async () => {
   await outputOf('promtool', 'test', 'rules', join(EXAMPLES, 'monitoring/alerts.test.yml'));
-  const tested = read('monitoring/alerts.test.yml').tests.map((each) => each.alert_rule_test[0].alertname);
+  const tested = read('monitoring/alerts.test.yml').tests.flatMap((each) =>
+    each.alert_rule_test.map(({ alertname }) => alertname),
+  );
   for (const { alert, annotations } of rules) {
     assert.ok(tested.includes(alert), alert);
     const [path, anchor] = annotations.runbook_url.split('#');

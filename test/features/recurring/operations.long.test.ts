@@ -1,5 +1,4 @@
 import assert from 'node:assert/strict';
-import { once } from 'node:events';
 import { test } from 'node:test';
 import { chooseHistory } from '../../../src/backup/index.js';
 import { LIMITS } from '../../../src/base/index.js';
@@ -14,7 +13,6 @@ import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { newMarker } from '../../support/stored-markers.js';
 import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
 import { backupFixture, untilBackedUp } from '../backup/fixture.js';
 import { assertGone, assertStored, populate, versionIsActive } from '../erasure/fixture.js';
 
@@ -86,10 +84,9 @@ test(
     const tenant = await clientWith('tenant', { actions: ['append', 'read', 'manage'], namespaces: ['/tenant'] });
     const browser = cluster.client({ ca, apiKey: (await next.access.createToken({ permissions: [reports] })).token });
     const options = { everyMs: 1000, event };
-    const warned = once(process, 'warning');
-    for (const timeZone of ['Asia/Tokyo', undefined])
-      await app.recurring('job').set({ cron: '30 2 29 2 *', timeZone, event });
-    assert.match(String(await warned), /from Asia\/Tokyo to UTC/, 'the warning needs no read permission');
+    const yearly = { cron: '30 2 29 2 *', event };
+    await app.recurring('job').set({ ...yearly, timeZone: 'Asia/Tokyo' });
+    await assert.rejects(app.recurring('job').set(yearly), /runs in Asia\/Tokyo/, 'this needs no read permission');
     assert.equal((await app.recurring('job').set(options)).owner, 'key:app');
     for (const call of [
       () => tenant.recurring('own').set(options),
@@ -194,7 +191,7 @@ test(
     const flags = ['--cron', '30 2 29 2 *', '--time-zone', 'Europe/Berlin', '-n', '/a', '--tag', 'b'];
     const setInUtc = () => run('set', 'leap', '--cron', '30 2 29 2 *', '-n', '/a');
     assert.doesNotMatch((await setInUtc()) + (await run('set', 'leap', ...flags)), /warning/);
-    assert.match(await setInUtc(), /^warning: .*"leap".* from Europe\/Berlin to UTC/m);
+    await assert.rejects(setInUtc(), /runs in Europe\/Berlin; specify that zone \(--time-zone\)/);
     assert.match(await run('set', 'leap', ...flags), /"tags":\["b"\].*next run +\d+-02-29T01:30:00/s);
     const data = '{"id":12345678901234567890}';
     const answer = await post('daily', `{"everyMs":${DAY},"event":{"namespace":"/a","data":${data}}}`);
@@ -231,11 +228,9 @@ test(
   }),
 );
 
-test('set() warns only if it drops a time zone other than UTC', async (context) => {
+test('set() needs the time zone again only if it is not UTC', async () => {
   await using cluster = await startTestCluster();
-  const warnings = captureWarnings(context);
-  const schedule = cluster.client.recurring('zoned');
-  for (const timeZone of [undefined, 'Etc/UTC', undefined, 'Europe/Paris', 'UTC', 'Asia/Tokyo', undefined])
-    await schedule.set({ cron: '30 2 29 2 *', timeZone, event });
-  assert.match(warnings.join('\n'), /^.*"zoned".* from Asia\/Tokyo to UTC.*$/);
+  const set = (timeZone) => cluster.client.recurring('zoned').set({ cron: '30 2 29 2 *', timeZone, event });
+  for (const timeZone of [undefined, 'Etc/UTC', undefined, 'Europe/Paris', 'UTC', 'Asia/Tokyo']) await set(timeZone);
+  await assert.rejects(set(undefined), { code: 'INVALID_ARGUMENT', message: /runs in Asia\/Tokyo/ });
 });
