@@ -76,6 +76,7 @@ async function appendUnless(node: ClusterNode): Promise<void> {
       after: '',
       erasureGeneration: 0,
       retainedFrom: 0,
+      derivedTags: [],
     },
   ];
   try {
