@@ -125,6 +125,10 @@ async function grow(context: StreamContext, request: NewGroup): Promise<string |
   if (grown !== filter) await requireOriginalTags(stream, grown, found);
   // This search can take a while, so deliveries and other changes continue meanwhile.
   const newKinds = await findNewKinds(stream, { known, filter }, grown, request.definitions);
+  if (newKinds !== undefined) {
+    const rewoundTo = Math.max(found.start ?? 0, newKinds.first - 1);
+    await requireOriginalTags(stream, { ...grown, globs: [], subtrees: [], templates: newKinds.templates }, rewoundTo);
+  }
   await consumers.update(name, (group) => {
     // The consumer group may have been recreated in the meantime.
     if (group.webhook !== undefined || !isVisible(group, scope)) return undefined;

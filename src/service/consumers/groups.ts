@@ -16,7 +16,7 @@ import {
 import { findStream, type Streams } from '../context/streams.js';
 import type { AppendAdmission, Receipt } from '../produce/append-admission.js';
 import { Reader, type ReadResources } from '../read/read-resources.js';
-import { requireOriginalTags } from './added-tags.js';
+import { requireOriginalTags, requireReplayable } from './added-tags.js';
 import { type CreatedGroup, create, type NewGroup } from './group-creation.js';
 import {
   changedSettings,
@@ -138,12 +138,10 @@ export class GroupUseCases {
       );
     this.replay = dispatcher.register(OPERATIONS.replayParked, unparking(true));
     this.drop = dispatcher.register(OPERATIONS.dropParked, unparking(false));
-    const resolving =
-      (isReplay: boolean) =>
-      (context: StreamContext, { name }: GroupName) =>
-        context.stream.consumers.resolveMissed(name, isReplay, () => requireAccess(context.stream, name, context));
-    this.replayMissed = dispatcher.register(OPERATIONS.replayMissed, resolving(true));
-    this.dropMissed = dispatcher.register(OPERATIONS.dropMissed, resolving(false));
+    this.replayMissed = dispatcher.register(OPERATIONS.replayMissed, (call, { name }) =>
+      resolveMissed(call, name, true),
+    );
+    this.dropMissed = dispatcher.register(OPERATIONS.dropMissed, (call, { name }) => resolveMissed(call, name, false));
     this.parked = iterated(
       dispatcher.registerStreaming(OPERATIONS.listParked, (...call) => sendParked(options, ...call)),
     );
@@ -228,6 +226,13 @@ async function reset(context: StreamContext, { name, start, dropUnfinished }: Gr
   requireAccess(stream, name, context);
   await stream.consumers.change({ action: 'reset', name, ...position });
   return await countedInfoOf(context, name);
+}
+
+async function resolveMissed(context: StreamContext, name: string, isReplay: boolean): Promise<number> {
+  const { stream } = context;
+  requireAccess(stream, name, context);
+  if (isReplay) await requireReplayable(stream, groupOf(stream, name));
+  return await stream.consumers.resolveMissed(name, isReplay, () => requireAccess(stream, name, context));
 }
 
 async function setPaused(context: StreamContext, name: string, isPaused: boolean): Promise<GroupInfo> {

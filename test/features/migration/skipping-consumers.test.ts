@@ -1,7 +1,7 @@
 /** A reset or a new filter is refused exactly if it makes a consumer skip an event that has an added tag. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
+import { defineEvents, type FlotillaClient } from '../../../src/client/index.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 
@@ -65,6 +65,59 @@ test(
     }
     await client.group('mail').waitFor(id);
     await client.group('mail').set({ tags });
+  }),
+);
+
+async function settleFirst(client: FlotillaClient, name: string): Promise<string> {
+  for await (const delivery of client.group(name).deliveries()) {
+    await delivery.acknowledge();
+    await client.group(name).waitFor(delivery.event.id);
+    return delivery.event.namespace;
+  }
+  throw new Error('no delivery');
+}
+
+test(
+  'a replay of missed events is refused if it would skip such an event',
+  withTestCluster({}, async ({ client }) => {
+    const mail = (glob: string) => client.group('mail', { tags, glob, growFilter: true });
+    await mail('/orders/*').create();
+    await produceTaggedLater(client);
+    await client.append(['/users/2', '/notes/1', '/orders/1'].map((namespace) => ({ namespace, tags })));
+    await settleFirst(client, 'mail');
+    assert.equal((await mail('/users/*').create()).missed, 1);
+    await assert.rejects(mail('/users/*').replayMissed(), SKIPS);
+    assert.equal(await mail('/users/*').dropMissed(), 1);
+    await mail('/notes/*').create();
+    assert.equal(await mail('/notes/*').replayMissed(), 1);
+  }),
+);
+
+test(
+  'a worker is refused if the rewind for its new kind would skip such an event',
+  withTestCluster({}, async ({ client }) => {
+    const city = { tags: () => ({ city: 'Köln' }) };
+    const first = defineEvents({ '/orders/{id}': city });
+    const mail = (events = first) => client.typed(events).group('mail', { tags: { city: 'Köln' } });
+    await mail().create();
+    await produceTaggedLater(client);
+    await client.append(['/notes/1', '/orders/1'].map((namespace) => ({ namespace, tags })));
+    await settleFirst(client, 'mail');
+    await assert.rejects(mail(first.merge(defineEvents({ '/users/{id}': city })) as never).create(), SKIPS);
+    await mail(first.merge(defineEvents({ '/notes/{id}': city })) as never).create();
+    assert.equal(await settleFirst(client, 'mail'), '/notes/1');
+  }),
+);
+
+test(
+  'an event that gets a tag before it is due is delivered with that tag',
+  withTestCluster({}, async (cluster) => {
+    const { client } = cluster;
+    const { id } = await client.produce({ namespace: '/users/1', deliverAt: new Date(Date.now() + 3_600_000) });
+    await client.addTags([{ id, tags }]);
+    await client.group('mail', { tags, start: 'end' }).create();
+    await cluster.advanceTime(2 * 3_600_000);
+    assert.equal(await settleFirst(client, 'mail'), '/users/1');
   }),
 );
 
