@@ -368,8 +368,9 @@ test('every command in the manual is accepted, and refuses a port that is in use
   const pages = read(ROOT, 'docs/reference/benchmarks.md') + read(ROOT, 'docs/internals/testing.md');
   const lines = pages.match(/(?<=npm run bench -- )[^`#\n]+/g);
   assert.ok(lines !== null);
+  const env = { POSTGRES_BIN: folder, REDIS_BIN: redisFolder() };
   for (const line of lines.filter((each) => !each.includes('--help'))) {
-    const { code, stderr } = await start(line.trim().replace('../before', '.'), { POSTGRES_BIN: folder }).result();
+    const { code, stderr } = await start(line.trim().replace('../before', '.'), env).result();
     assert.match(stderr, new RegExp(`cannot use port ${port} `), line);
     assert.equal(code, 2);
   }
