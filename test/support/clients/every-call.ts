@@ -94,6 +94,7 @@ export function everyCall(client: FlotillaClient): Calls {
       removeMember: [2],
       drainMember: [2],
       endDrain: [2],
+      streamNamed: ['default'],
       createStream: ['other'],
       deleteStream: ['other'],
       setStream: [{ maxEvents: 1000 }],
