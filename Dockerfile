@@ -1,9 +1,9 @@
-# The Flotilla container image. The package supports Node.js ^20.19 || >=22.12; the image uses the LTS release.
+# The Flotilla container image.
 #
 #   docker build -t flotilla .
 #   docker run -p 127.0.0.1:3000:3000 -v flotilla:/data flotilla --host 0.0.0.0 --advertise localhost:3000 --insecure
 
-FROM node:24-bookworm-slim AS build
+FROM node:26-bookworm-slim AS build
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --include=dev --ignore-scripts
@@ -15,12 +15,12 @@ COPY cli cli
 COPY web web
 RUN node scripts/build.mjs
 
-FROM node:24-bookworm-slim AS packages
+FROM node:26-bookworm-slim AS packages
 WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --omit=dev --ignore-scripts
 
-FROM node:24-bookworm-slim
+FROM node:26-bookworm-slim
 # jemalloc returns freed memory to the operating system. See docs/operations/deployment.md, "Memory".
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends libjemalloc2 tini \

@@ -147,8 +147,10 @@ function prepared(command: Command): Command {
     .configureOutput({
       outputError: (message, write) => {
         const isUnknown = message.startsWith('error: unknown option');
-        // The value of a misspelled option may be a password.
-        const shown = isUnknown ? withCompletions(command, message.replace(/=.*'/s, `=${MASK}'`)) : message;
+        // The value of a misspelled option, or an excess argument, may be a password.
+        const shown = isUnknown
+          ? withCompletions(command, message.replace(/=.*'/s, `=${MASK}'`))
+          : message.replace(/^(error: too many arguments.*? but got \d+): .*/s, '$1.');
         const hint = usageHint(command) ?? (isUnknown ? `${fullName(command)} --help lists them` : '');
         write(`${oneLine(maskSecrets(shown.trim()))}${hint && ` (${hint})`}\n`);
       },

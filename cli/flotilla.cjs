@@ -13,13 +13,12 @@ const { pathToFileURL } = require('node:url');
 // By default, SIGUSR1 makes Node.js open its debugger port to every user of the host.
 process.on('SIGUSR1', () => undefined);
 
-// This is only a warning, because most commands work on versions whose `require` cannot load ES modules.
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-if (!(major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19)))
-  process.stderr.write(`warning: Flotilla requires Node.js ^20.19 || >=22.12; found ${process.versions.node}\n`);
-
 const main = join(__dirname, '../dist/bin/main.js');
-if (existsSync(main)) {
+if (major < 26 || (major === 26 && minor < 10)) {
+  process.stderr.write(`error: Flotilla requires Node.js >=26.10; found ${process.versions.node}\n`);
+  process.exitCode = 1;
+} else if (existsSync(main)) {
   process.env.UV_THREADPOOL_SIZE ??= '8';
   void import(pathToFileURL(main).href);
 } else {

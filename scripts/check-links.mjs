@@ -33,6 +33,7 @@ function parsePage(file) {
   const links = tokens
     .flatMap(({ children }) => children ?? [])
     .flatMap((token) => token.attrGet('href') ?? token.attrGet('src') ?? [])
+    .map(String)
     .filter((link) => !/^[a-z][a-z\d+.-]*:/i.test(link));
   return { anchors, links };
 }

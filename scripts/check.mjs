@@ -12,11 +12,13 @@ import { fileURLToPath } from 'node:url';
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 /** @param {string} name */
 const tool = (name) => join(ROOT, 'node_modules', '.bin', name);
+/** Both installed versions of TypeScript have a command named tsc. */
+const TSC = 'node_modules/typescript-native/bin/tsc';
 
 /** @type {Check[]} */
 const CHECKS = [
   { name: 'types', command: [process.execPath, 'scripts/check-types.mjs'] },
-  { name: 'console types', command: [tool('tsc'), '-p', 'web'] },
+  { name: 'console types', command: [process.execPath, TSC, '-p', 'web'] },
   {
     name: 'console API types are up to date',
     command: [process.execPath, '--import', 'tsx', 'scripts/console-types.ts', '--check'],
@@ -25,7 +27,7 @@ const CHECKS = [
   { name: 'format and lint', command: [tool('biome'), 'check', '--error-on-warnings'], remedy: 'npm run fix' },
   {
     name: 'pure modules compile without Node.js types',
-    command: [tool('tsc'), '-p', 'tsconfig.pure.json', '--noEmit'],
+    command: [process.execPath, TSC, '-p', 'tsconfig.pure.json', '--noEmit'],
   },
   {
     name: 'imports follow the layer rules',

@@ -44,15 +44,14 @@ function licenseComment(path) {
 }
 
 function manifest() {
-  const { version, license, peerDependencies, peerDependenciesMeta } = JSON.parse(read('package.json'));
+  const { version, license, engines, peerDependencies, peerDependenciesMeta } = JSON.parse(read('package.json'));
   const entry = { types: './client.d.cts', default: './client.cjs' };
   return {
     name: 'flotilla-client',
     version,
     description: 'The client of the Flotilla event store, without the server.',
     license,
-    // Unlike a node, the client does not need `require` to load ES modules.
-    engines: { node: '>=20.19.0' },
+    engines,
     type: 'commonjs',
     main: entry.default,
     types: entry.types,
@@ -79,7 +78,7 @@ try {
     logOverride: { 'empty-import-meta': 'silent' },
     format: 'cjs',
     platform: 'node',
-    target: 'node20.19',
+    target: 'es2025',
   });
   for (const path of ['dist/client.d.cts', 'LICENSE']) copyFileSync(join(ROOT, path), join(folder, basename(path)));
   copyFileSync(join(ROOT, 'scripts/release/client-readme.md'), join(folder, 'README.md'));

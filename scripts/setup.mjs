@@ -47,8 +47,8 @@ export async function setup({ packagesOnly = false, declarations = false } = {})
 
 function checkNodeVersion() {
   const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  if (major > 22 || (major === 22 && minor >= 12) || (major === 20 && minor >= 19)) return;
-  throw new Error(`Flotilla requires Node.js ^20.19 || >=22.12; found ${process.versions.node}`);
+  if (major > 26 || (major === 26 && minor >= 10)) return;
+  throw new Error(`Flotilla requires Node.js >=26.10; found ${process.versions.node}`);
 }
 
 /** @param {string} message */

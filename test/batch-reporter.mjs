@@ -7,7 +7,7 @@ export const FILE_MARKER = '(next file)';
 
 export function send(message) {
   const bytes = Buffer.from(`${JSON.stringify(message)}\n`);
-  for (let sent = 0; sent < bytes.length; ) sent += writeSync(3, bytes, sent);
+  for (let sent = 0; sent < bytes.length;) sent += writeSync(3, bytes, sent);
 }
 
 export default async function* report(events) {

@@ -11,8 +11,7 @@ import { FILE_MARKER, send } from './batch-reporter.mjs';
 
 const files = JSON.parse(process.env['TEST_BATCH']);
 Reflect.deleteProperty(process.env, 'TEST_BATCH');
-// Node.js 20 has no compile cache.
-module.enableCompileCache?.(join(process.env['COMPILED_TESTS'], 'v8'));
+module.enableCompileCache(join(process.env['COMPILED_TESTS'], 'v8'));
 
 // The test harness reports an error outside a test only at exit, and without its stack.
 for (const event of ['uncaughtExceptionMonitor', 'unhandledRejection']) {

@@ -3,7 +3,6 @@
  * bundles the built command and its JavaScript dependencies into one script for support/processes/run-bundle.cjs.
  * The tests of the package, the examples and the docs, and all soak tests, run the command as it ships.
  */
-import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
   existsSync,
@@ -42,24 +41,6 @@ export async function bundleCommand(root) {
   return path;
 }
 
-/**
- * Returns arguments of `node` that save CPU time in a short-lived command. conda-forge builds Node.js without a startup
- * snapshot, so each process would compile Node's own modules; the snapshot of an empty script contains them. It is
- * valid for one set of V8 flags. This flag delays optimization, like `OPTIMISE_LATE` in cluster-node.ts on Node.js 20.
- */
-export function quickStartArguments(bundle) {
-  if (process.features.cached_builtins || !/^2[46]\./.test(process.versions.node)) return [];
-  const flag = '--invocation-count-for-turbofan=10000';
-  const path = `${bundle}.snapshot-${process.version}`;
-  if (!existsSync(path)) {
-    const [script, blob] = [`${bundle}.empty.js`, `${path}.${process.pid}`];
-    writeFileSync(script, '');
-    execFileSync(process.execPath, [flag, `--snapshot-blob=${blob}`, '--build-snapshot', script]);
-    renameSync(blob, path);
-  }
-  return [flag, `--snapshot-blob=${path}`];
-}
-
 /** Returns the command of a built checkout as one script. Its worker threads must be in dist/bin. */
 export async function scriptOf(root) {
   const { outputFiles } = await build({
@@ -72,7 +53,7 @@ export async function scriptOf(root) {
     legalComments: 'none',
     format: 'cjs',
     platform: 'node',
-    target: 'node20.19',
+    target: 'node26',
     supported: { 'dynamic-import': false },
     external: ['@aws-sdk/*', '@smithy/*', 'classic-level', '@node-rs/crc32', 'koffi', 'msgpackr', 'snappy', 'tinypool'],
     define: { 'import.meta.url': 'mainUrl' },

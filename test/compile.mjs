@@ -63,7 +63,7 @@ async function compileFile(source, tsconfigRaw) {
     : `import.meta.url = new URL(${JSON.stringify(sourcefile)}, import.meta.url).href;`;
   const { code, map } = await transform(readFileSync(join(ROOT, source), 'utf8'), {
     loader: 'ts',
-    target: 'node20.19',
+    target: 'node26',
     sourcemap: true,
     sourcesContent: false,
     sourcefile,

@@ -14,7 +14,7 @@ import { join, relative, resolve, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onParentGone } from '../scripts/parent.mjs';
 import { runBatch } from './batch-process.mjs';
-import { bundleCommand, quickStartArguments } from './bundle-command.mjs';
+import { bundleCommand } from './bundle-command.mjs';
 import { changedTests, ciSet, defaultBase } from './ci-set.mjs';
 import { compile, compiledPath, withSourcePositions } from './compile.mjs';
 import { recordDurations } from './durations.mjs';
@@ -54,7 +54,6 @@ async function main([first, ...rest]) {
   if (args[0] === 'soak') process.env['SOAK'] = '1';
   const [bundle = ''] = await Promise.all([process.env['SOAK'] ? undefined : bundleCommand(ROOT), compile()]);
   process.env['COMMAND_BUNDLE'] = bundle;
-  process.env['QUICK_START'] = JSON.stringify(bundle === '' ? [] : quickStartArguments(bundle));
 
   const results = [];
   const onResult = (result) => {

@@ -28,7 +28,7 @@ export const SETS = {
   standard: (file) => !isLong(file),
   slow: (file) => !isLong(file) && !SETS.quick(file),
   long: isLong,
-  release: (file) => !SETS.slow(file),
+  release: (file) => !SETS.quick(file),
   unit: (file) => UNIT.test(file) && !isLong(file),
   soak: (file) => SCALABLE.test(readFileSync(file, 'utf8')),
 };

@@ -5,7 +5,7 @@
  */
 const hooks = require('node:async_hooks');
 
-if (/^2[0246]\./.test(process.versions.node) && process.argv[1]?.endsWith('batch.mjs')) {
+if (process.versions.node.startsWith('26.') && process.argv[1]?.endsWith('batch.mjs')) {
   const { AsyncResource, createHook } = hooks;
   let onResource;
   hooks.createHook = ({ init }) => {

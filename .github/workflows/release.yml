@@ -37,7 +37,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: "24"
+          node-version: "26"
       - uses: mamba-org/setup-micromamba@v3
       - run: micromamba create --yes --quiet --prefix "$PWD/.setup/helm" --channel conda-forge kubernetes-helm
       - run: npm audit --omit=dev
@@ -143,7 +143,7 @@ jobs:
           name: release
       - uses: actions/setup-node@v5
         with:
-          node-version: "24"
+          node-version: "26"
       # npm needs no token, because each package has this file and environment as its trusted publisher.
       - name: Publish the package
         env:

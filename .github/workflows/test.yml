@@ -20,8 +20,8 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-latest, macos-latest, windows-latest]
-        # The oldest supported version, the version in the Dockerfile, and the newest tested one.
-        node: ["20.19", "24", "26"]
+        # The oldest supported version, and the version in the Dockerfile.
+        node: ["26.10", "26"]
         include:
           - { os: ubuntu-latest, node: latest }
     runs-on: ${{ matrix.os }}
@@ -48,7 +48,7 @@ jobs:
           fetch-depth: 0
       - uses: actions/setup-node@v5
         with:
-          node-version: "20.19"
+          node-version: "26"
           cache: npm
       - run: npm run setup
       - run: npm run check
@@ -61,7 +61,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-node@v5
         with:
-          node-version: "20.19"
+          node-version: "26"
           cache: npm
       - uses: mamba-org/setup-micromamba@v3
       - run: micromamba create --yes --quiet --prefix "$PWD/.setup/s3" --channel conda-forge seaweedfs=4.18 rclone=1.73

@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startCluster } from '../harness/cluster.js';
 import { cpuTimeUs } from '../harness/cpu-time.js';
-import { disposingAll } from '../harness/disposal.js';
 import { median, print, sum } from '../harness/figures.js';
 import { collect, INSTANCES, Instance } from '../harness/instance.js';
 import { takeTurns, times } from '../harness/load.js';
@@ -47,7 +46,8 @@ async function run(settings: Settings<typeof OPTIONS>): Promise<void> {
   await using cluster = await startCluster(settings);
   const options: InstanceOptions = { checkout: settings.checkout, hosts: cluster.hosts };
   const instances = await Promise.all(times(INSTANCES, () => Instance.start<Steps>(PROGRAM, options)));
-  await using _instances = disposingAll(instances);
+  await using running = new AsyncDisposableStack();
+  for (const instance of instances) running.use(instance);
   const admin = cluster.connect();
   for (const shape of shapes) {
     await admin.createStream(shape);

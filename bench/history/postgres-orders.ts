@@ -29,7 +29,7 @@ export async function startPostgres(bin: string, port: number): Promise<OrderSto
     // With literals, the planner knows how rare the kinds are.
     const filter = kinds === 'any' ? '' : `AND kind IN ('${kinds.join("', '")}')`;
     const text = `SELECT * FROM events WHERE position > $1 ${filter} ORDER BY position ${last ? 'DESC' : ''} LIMIT $2`;
-    for (let total = 0, position = query.startAfter; ; ) {
+    for (let total = 0, position = query.startAfter; ;) {
       const { rows } = await pool.query<Row>(text, [position ?? 0, limit ?? last ?? PAGE_ROWS]);
       for (const { data } of rows) total += (validates ? v.parse(ORDER_DATA, data) : data).amount;
       if (rows.length < PAGE_ROWS) return total;

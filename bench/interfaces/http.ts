@@ -74,7 +74,7 @@ export function httpApi(base: string): Api {
       return () => [lines.close(), input.destroy()];
     },
     async work(group, jobs) {
-      for (let left = jobs; left > 0; ) {
+      for (let left = jobs; left > 0;) {
         const acknowledge = idsOf(await call(`groups/${group}/pull`, { limit: CONCURRENCY, waitMs: 5000 }));
         await call(`groups/${group}/ack`, { acknowledge });
         left -= acknowledge.length;

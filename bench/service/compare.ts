@@ -3,7 +3,6 @@
  * requests at random times. Unlike the requests of one busy client, these rarely share a message or an fsync.
  */
 import { scratchKey } from '../harness/cluster-key.js';
-import { disposingAll } from '../harness/disposal.js';
 import { median, print, quantile } from '../harness/figures.js';
 import { takeTurns } from '../harness/load.js';
 import { defineBenchmark, UsageError } from '../harness/options.js';
@@ -108,20 +107,19 @@ async function compare(trial: Trial, stores: readonly StoreName[], settings: Ser
   const { load, consumers = 0 } = trial;
   const isTyped = load === 'recommended';
   const key = isTyped ? scratchKey() : undefined;
-  const running: AsyncDisposable[] = [];
-  await using _running = disposingAll(running);
+  await using running = new AsyncDisposableStack();
   const started: (Omit<Contender, 'service'> & { readonly checkout: string })[] = [];
   for (const store of stores) {
     const checkout = (store === 'against' && settings.against) || settings.checkout;
     const servers = await startServers(store, { ...settings, checkout }, key);
-    running.push(servers);
+    running.use(servers);
     started.push({ store, servers, checkout });
   }
   const contenders = await Promise.all(
     started.map(async ({ store, servers, checkout }): Promise<Contender> => {
       const address = { store, checkout, hosts: servers.hosts, credentials: servers.credentials };
       const service = await Deployment.start(address, { ...settings, isTyped });
-      running.push(service);
+      running.use(service);
       await service.prepare(load, consumers);
       return { store, servers, service };
     }),

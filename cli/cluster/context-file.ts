@@ -1,8 +1,9 @@
+import { statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { containsSecret, messageOf } from '../../src/base/index.js';
 import { type Context, type Contexts, loadContexts } from '../../src/node/config/index.js';
-import { permissionsOf, statusIfPresent } from '../../src/platform/index.js';
+import { permissionsOf } from '../../src/platform/index.js';
 import { warn } from '../io/output.js';
 import { readTextFile } from '../io/text-file.js';
 
@@ -18,7 +19,7 @@ export function contextFilePath(): string {
 /** Returns undefined if the file does not exist. Errors include the file's path. */
 export async function readContexts(): Promise<(Contexts & { readonly text: string }) | undefined> {
   const path = contextFilePath();
-  if (statusIfPresent(path) === undefined) return undefined;
+  if (statSync(path, { throwIfNoEntry: false }) === undefined) return undefined;
   const text = readTextFile(path);
   const { parseContexts } = await loadContexts();
   try {

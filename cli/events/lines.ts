@@ -1,10 +1,9 @@
-import { createReadStream, open } from 'node:fs';
+import { createReadStream, fstatSync, open } from 'node:fs';
 import { Socket } from 'node:net';
 import { addAbortSignal, PassThrough, pipeline, type Readable } from 'node:stream';
 import { promisify } from 'node:util';
 import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../src/base/index.js';
 import { asUtf8 } from '../../src/codecs/text/index.js';
-import { statusOf } from '../../src/platform/index.js';
 import { LineBuffer } from './line-buffer.js';
 
 const LINE_FEED = 0x0a;
@@ -29,12 +28,12 @@ export async function openInput(file?: string): Promise<Readable> {
   } catch (error) {
     throw new Error(`the input can't be read: ${messageOf(error)}`, { cause: error });
   }
-  return statusOf(fd).isFIFO() ? new Socket({ fd, writable: false }) : createReadStream('', { fd });
+  return fstatSync(fd).isFIFO() ? new Socket({ fd, writable: false }) : createReadStream('', { fd });
 }
 
 /** Returns stdin. For a directory or block device, Node.js returns an empty stream, so those are read as files. */
 export function standardInput(): Readable {
-  const kind = statusOf(0);
+  const kind = fstatSync(0);
   return kind.isDirectory() || kind.isBlockDevice() ? createReadStream('', { fd: 0 }) : process.stdin;
 }
 
@@ -77,7 +76,7 @@ export async function* linesOf(
 
 function split(block: Buffer | undefined): Uint8Array[] {
   const lines: Uint8Array[] = [];
-  for (let start = 0; block !== undefined && start <= block.length; ) {
+  for (let start = 0; block !== undefined && start <= block.length;) {
     const found = block.indexOf(LINE_FEED, start);
     const end = found < 0 ? block.length : found;
     lines.push(block.subarray(start, block[end - 1] === CARRIAGE_RETURN ? end - 1 : end));

@@ -1,6 +1,5 @@
-import type { BigIntStats } from 'node:fs';
+import { type BigIntStats, fstatSync, statSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
-import { statusOf } from '../../src/platform/index.js';
 
 /**
  * Whether stdin holds data that the command is about to ignore. It never waits, and never reads a stream that the
@@ -8,7 +7,7 @@ import { statusOf } from '../../src/platform/index.js';
  * other data.
  */
 export async function pipedInput(isExpected: boolean): Promise<'present' | 'absent' | 'unknown'> {
-  const input = statusOf(0);
+  const input = fstatSync(0, { bigint: true });
   if (!(input.isFIFO() || input.isSocket() || (input.isFile() && input.size > 0))) return 'absent';
   if (mayBeShared(input)) return 'unknown';
   if (input.isFile()) return 'present';
@@ -28,7 +27,7 @@ export async function pipedInput(isExpected: boolean): Promise<'present' | 'abse
 
 function mayBeShared({ dev, ino }: BigIntStats): boolean {
   try {
-    const parent = statusOf(`/proc/${process.ppid}/fd/0`);
+    const parent = statSync(`/proc/${process.ppid}/fd/0`, { bigint: true });
     return parent.dev === dev && parent.ino === ino;
   } catch {
     // Only Linux has this file.

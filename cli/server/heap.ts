@@ -79,8 +79,8 @@ function youngSpace(): HeapSpaceInfo | undefined {
 }
 
 /**
- * Returns the capacity of one semi-space. The young generation's size is no measure of it, because Node.js 26 adds
- * pages only as they fill. Node.js 20 and 22 exclude the page headers, so the result is rounded to whole MiB.
+ * Returns the capacity of one semi-space. The young generation's size is no measure of it, because V8 adds pages only
+ * as they fill. The result is rounded to whole MiB.
  */
 function semiSpaceBytes(): number {
   const { space_used_size: usedBytes = 0, space_available_size: availableBytes = 0 } = youngSpace() ?? {};
@@ -92,8 +92,7 @@ function semiSpaceBytes(): number {
  * hundreds of small functions once per log entry, so it would need minutes of full load to reach its speed.
  */
 export function optimiseEarly(): void {
-  setV8Flag('--interrupt-budget=12000', [20]);
-  setV8Flag('--invocation-count-for-turbofan=600', [22, 24, 26]);
+  setV8Flag('--invocation-count-for-turbofan=600');
 }
 
 const SAMPLE_MS = 8000;

@@ -1,3 +1,4 @@
+import { statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Command, Option } from 'commander';
 import { FlotillaError, LIMITS, messageOf } from '../../src/base/index.js';
@@ -11,7 +12,7 @@ import {
   type ServerConfig,
 } from '../../src/node/config/index.js';
 import type { RunningNode } from '../../src/node/node-supervisor.js';
-import { permissionsOf, statusOf, systemCodeOf } from '../../src/platform/index.js';
+import { permissionsOf, systemCodeOf } from '../../src/platform/index.js';
 import type { Logging, Metrics } from '../../src/telemetry/index.js';
 import { collect } from '../command-word.js';
 import { acceptSupervision } from '../dev/supervised-node.js';
@@ -77,7 +78,7 @@ function flagsOf(command: Command): Flags {
 /** Kubernetes and systemd provide secrets as root-owned, group-readable files (0440), so treat those as private. */
 function modeOf(path: string): number {
   const mode = permissionsOf(path);
-  return statusOf(path).uid === 0n && mode === 0o440 ? 0o400 : mode;
+  return statSync(path).uid === 0 && mode === 0o440 ? 0o400 : mode;
 }
 
 async function serve(flags: Flags): Promise<number> {

@@ -37,7 +37,7 @@ export async function groupWork(
   const members = Array.from({ length: MEMBERS }, () => join(cluster));
 
   async function fill(): Promise<void> {
-    for (let next = 0; next < count; ) {
+    for (let next = 0; next < count;) {
       const batches = [];
       for (let at = 0; at < BATCHES_AT_ONCE && next < count; at++, next += BATCH) {
         const size = Math.min(BATCH, count - next);
@@ -102,7 +102,7 @@ export async function pausedConsumer(
     const next = () => ({ namespace: `/jobs/${count % NAMESPACES}`, data: String(count++) });
     for (let tenth = 1; tenth <= 10; tenth++) {
       for (const endMs = performance.now() + seconds * 100; performance.now() < endMs; await sleep(200))
-        for (const { acknowledged } = await group.info(); count < acknowledged + 4 * NAMESPACES; )
+        for (const { acknowledged } = await group.info(); count < acknowledged + 4 * NAMESPACES;)
           await client.append(Array.from({ length: BATCH }, next));
       const { acknowledged, redelivered } = await group.info();
       print({

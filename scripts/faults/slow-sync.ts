@@ -149,7 +149,7 @@ async function watch(
   tails: readonly GlobTail[],
 ): Promise<number> {
   let slowest = 0;
-  for (const endMs = performance.now() + ROUND_MS; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + ROUND_MS; performance.now() < endMs;) {
     const before = tails.map(({ ids }) => ids.length);
     const beganMs = performance.now();
     for (const node of cluster.nodes) {

@@ -78,7 +78,7 @@ async function transpile(root, made) {
     outbase: '.',
     // Named explicitly, because esbuild ignores tsconfig.json in a checkout below node_modules.
     tsconfig: 'tsconfig.build.json',
-    target: 'es2023',
+    target: 'es2025',
   });
 }
 
@@ -100,7 +100,7 @@ async function bundleCommand(root, made) {
       packages: 'external',
       format: 'esm',
       platform: 'node',
-      target: 'node20.19',
+      target: 'node26',
     });
   // Each worker thread is a separate entry point, located next to the file that starts it.
   await bundle(['cli/main.js', 'src/node/watchdog-thread.js', 'src/node/threads/pool-worker.js']);
@@ -168,7 +168,7 @@ async function bundleClient(root, made) {
     alias: { msgpackr: 'msgpackr/index-no-eval' },
     format: 'cjs',
     platform: 'node',
-    target: 'node20.19',
+    target: 'es2025',
     // This warning comes from server modules, which are parsed but not included.
     logOverride: { 'empty-import-meta': 'silent' },
   });
@@ -209,7 +209,7 @@ async function bundleNode(root, made) {
     },
     format: 'cjs',
     platform: 'node',
-    target: 'node20.19',
+    target: 'node26',
   });
 }
 

@@ -28,7 +28,7 @@ export function hasDeclarations(root) {
  */
 export async function addDeclarations(root, children) {
   const dist = join(root, 'dist');
-  const compiler = join(root, 'node_modules', 'typescript', 'bin', 'tsc');
+  const compiler = join(root, 'node_modules', 'typescript-native', 'bin', 'tsc');
   const options = ['-p', join(root, 'tsconfig.build.json'), '--emitDeclarationOnly', '--noEmitOnError'];
   const code = await run(process.execPath, [compiler, ...options], { cwd: root, children });
   if (code !== 0) throw new Error('the type check failed; see the compiler output above');

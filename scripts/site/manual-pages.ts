@@ -47,7 +47,8 @@ function linksIn(text: string): Set<string> {
   const links = markdown
     .parse(text, {})
     .flatMap(({ children }) => children ?? [])
-    .flatMap((token) => token.attrGet('href') ?? token.attrGet('src') ?? []);
+    .flatMap((token) => token.attrGet('href') ?? token.attrGet('src') ?? [])
+    .map(String);
   return new Set(links.filter((link) => !/^(#|[a-z][a-z\d+.-]*:)/i.test(link)));
 }
 

@@ -50,7 +50,7 @@ function groupsOf(page: string, folder: string): Item[] {
   for (const [at, { content, children }] of tokens.entries()) {
     if (tokens[at - 1]?.type === 'heading_open' && tokens[at - 1]?.tag === 'h2')
       groups.push({ text: content, items: [] });
-    const href = children?.[0]?.attrGet('href');
+    const href = children?.[0]?.attrGet('href')?.toString();
     if (!children || !href) continue;
     const label = children.slice(
       0,

@@ -4,7 +4,6 @@ export { andThen } from './and-then.js';
 export { BackgroundSlices } from './background-slices.js';
 export { CallScheduler } from './call-scheduler.js';
 export { CoalescedTask } from './coalesced-task.js';
-export { type Deferred, deferred } from './deferred.js';
 export { type EventLoop, systemLoop } from './event-loop.js';
 export { everyInTurn } from './in-turn.js';
 export { Semaphore } from './semaphore.js';

@@ -1,8 +1,6 @@
-import { type Deferred, deferred } from './deferred.js';
-
 /** A condition variable. All waiters share one promise, which exists only while someone waits. */
 export class Wakeup {
-  private next: Deferred<void> | undefined;
+  private next: PromiseWithResolvers<void> | undefined;
 
   get isAwaited(): boolean {
     return this.next !== undefined;
@@ -10,7 +8,7 @@ export class Wakeup {
 
   /** Resolves at the next {@link wake}. Never rejects. */
   wait(): Promise<void> {
-    this.next ??= deferred();
+    this.next ??= Promise.withResolvers();
     return this.next.promise;
   }
 

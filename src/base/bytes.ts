@@ -105,7 +105,7 @@ export class ByteSink {
     let to = this.extend(end - start);
     const { memory } = this;
     // Creating a view costs more than copying a few bytes, and a Node.js buffer needs none.
-    if (end - start <= 64) for (let at = start; at < end; ) memory[to++] = source[at++] ?? 0;
+    if (end - start <= 64) for (let at = start; at < end;) memory[to++] = source[at++] ?? 0;
     else if (source.copy === undefined) memory.set(source.subarray(start, end), to);
     else source.copy(memory, to, start, end);
   }

@@ -157,7 +157,7 @@ export function offsetOfCounter(payload: Uint8Array, sought: number): number {
 /** Returns the bodies of the consumer group progress batches in an events record. */
 export function progressIn(payload: Uint8Array): Uint8Array[] {
   const found: Uint8Array[] = [];
-  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.length; ) {
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.length;) {
     const bodyAt = offset + BATCH_HEADER_BYTES;
     const end = bodyAt + uint32At(payload, offset + 44);
     if (payload[offset + 1] === PROGRESS_FLAG) found.push(payload.subarray(bodyAt, end));

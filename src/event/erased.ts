@@ -15,7 +15,7 @@ export type OriginalDigest = readonly [baseCounter: number, bodyLength: number, 
 
 /** Returns undefined if no event in this events record was ever purged. */
 export function originalDigestsIn(payload: Uint8Array): OriginalDigest[] | undefined {
-  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength;) {
     const bodyAt = offset + BATCH_HEADER_BYTES;
     const end = bodyAt + uint32At(payload, offset + 44);
     const isDigests = payload[offset + 1] === DIGESTS_FLAG && uint32At(payload, offset + 4) === 0;

@@ -80,7 +80,7 @@ export class GlobAutomaton {
     states.fill(0);
     setBit(states, 0);
     let isComponentStart = true;
-    for (let at = 0; at < name.length; ) {
+    for (let at = 0; at < name.length;) {
       const codePoint = name.codePointAt(at) ?? 0;
       at += codePoint > 0xffff ? 2 : 1;
       const isSlash = codePoint === SLASH;

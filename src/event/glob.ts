@@ -190,7 +190,7 @@ function parseClass(characters: readonly string[]): GlobToken {
   const negated = characters[0] === '!';
   const members = (negated ? characters.slice(1) : characters).map(codePointOf);
   const ranges: number[] = [];
-  for (let at = 0; at < members.length; ) {
+  for (let at = 0; at < members.length;) {
     const first = members[at] ?? 0;
     const last = members[at + 2];
     if (characters[at + (negated ? 2 : 1)] === '-' && last !== undefined) {

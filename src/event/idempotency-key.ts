@@ -103,7 +103,7 @@ export function encodeKeyBody(
 /** The idempotency keys in the payload of an events record. */
 export function keysIn(payload: Uint8Array): StoredKey[] {
   const keys: StoredKey[] = [];
-  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.length; ) {
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.length;) {
     const bodyAt = offset + BATCH_HEADER_BYTES;
     if (payload[offset + 1] === KEY_FLAG)
       keys.push({
@@ -128,7 +128,7 @@ function jobAt(payload: Uint8Array, bodyAt: number): Omit<StoredKey, 'hash' | 'd
 export function idempotencyKeysIn(record: { readonly kind: string; readonly payload: Uint8Array }): Uint8Array[] {
   const { kind, payload } = record;
   const hashes: Uint8Array[] = [];
-  for (let offset = 0; kind === 'events' && offset + BATCH_HEADER_BYTES <= payload.length; ) {
+  for (let offset = 0; kind === 'events' && offset + BATCH_HEADER_BYTES <= payload.length;) {
     const bodyAt = offset + BATCH_HEADER_BYTES;
     if (payload[offset + 1] === KEY_FLAG) hashes.push(payload.subarray(bodyAt + 1, bodyAt + COUNT_OFFSET));
     offset = bodyAt + uint32At(payload, offset + 44);

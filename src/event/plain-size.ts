@@ -37,7 +37,7 @@ export function plainChecksumOf(body: Uint8Array, checksum: number): number {
 /** The bytes that compression saves in an events record. It is positive if any batch is compressed. */
 export function savedBytesIn(payload: Uint8Array): number {
   let saved = 0;
-  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength;) {
     const bodyAt = offset + BATCH_HEADER_BYTES;
     const length = uint32At(payload, offset + BODY_LENGTH_OFFSET);
     if (payload[bodyAt + 1] === BINARY && uint32At(payload, offset + COUNT_OFFSET) > 0)
@@ -53,7 +53,7 @@ export function savedBytesIn(payload: Uint8Array): number {
  */
 export function stampedBatches(payload: Uint8Array): BatchHeader[] {
   const found: BatchHeader[] = [];
-  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength;) {
     const producerAt = offset + PRODUCER_OFFSET;
     const isStamped = uint32At(payload, producerAt) !== 0 || uint32At(payload, producerAt + 4) !== 0;
     const header = isStamped ? readBatchHeader(payload, offset) : undefined;

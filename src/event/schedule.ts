@@ -84,7 +84,7 @@ export function scheduledIn({ header, body }: StoredBatch): ScheduleKey[] {
 /** The parts of an events record that change the schedule: batches with delivery times, and schedule updates. */
 export function schedulePartsIn(payload: Uint8Array): StoredBatch[] {
   const found: StoredBatch[] = [];
-  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength;) {
     const flags = payload[offset + 1];
     const hasTimes = flags !== PROGRESS_FLAG && isScheduledHeader(payload[offset + BATCH_HEADER_BYTES]);
     const part = hasTimes || flags === SCHEDULE_FLAG ? readBatch(payload, offset) : undefined;

@@ -152,7 +152,7 @@ export class Inbound {
   /** Replaces the grpc-js stream listener on `server`, and passes it an {@link InboundStream} for each call. */
   intercept(server: Http2Server): void {
     const handle = takeStreamListener(server);
-    server.on('stream', (stream, headers) => {
+    server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
       // There is no other error listener while the stream is queued.
       stream.on('error', () => undefined);
       const session = stream.session as ServerHttp2Session | undefined;

@@ -189,7 +189,7 @@ export class RpcServer {
     this.local.close();
     this.listener?.stop();
     this.inbound.announceClosing();
-    // The callback is unreliable: since Node.js 24, it fires immediately even with calls in flight.
+    // The callback is unreliable: it fires immediately even with calls in flight.
     this.server.tryShutdown(() => undefined);
     await this.listener?.connectionsEnded(graceMs);
     // After a GOAWAY, gRPC clients can report a connection that just closes as INTERNAL.

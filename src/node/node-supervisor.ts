@@ -1,4 +1,3 @@
-import { deferred } from '../async/index.js';
 import { FlotillaError, ignoreFailure, LIMITS, messageOf } from '../base/index.js';
 import { ClusterReplicaLost, MACHINES } from '../cluster/index.js';
 import { isCopyError } from '../peer/index.js';
@@ -80,7 +79,7 @@ export class NodeSupervisor {
   readonly stopped: Promise<{ readonly error?: unknown }>;
   private readonly parts: SharedParts;
   private readonly volume: Volume;
-  private readonly outcome = deferred<{ readonly error?: unknown }>();
+  private readonly outcome = Promise.withResolvers<{ readonly error?: unknown }>();
   private run: NodeRun = {};
   private restarting: Promise<void> = Promise.resolve();
   private stopping = false;

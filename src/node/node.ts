@@ -1,4 +1,4 @@
-import { deferred, withTimeout } from '../async/index.js';
+import { withTimeout } from '../async/index.js';
 import { DESCRIPTOR_LIMIT_MIN, FlotillaError, LIMITS, type Member, unrestricted } from '../base/index.js';
 import { CLUSTER_GROUP, ClusterReplicaLost } from '../cluster/index.js';
 import { NodeKey, SUPPORTED_VERSIONS, vouch } from '../codecs/index.js';
@@ -64,7 +64,7 @@ export class FlotillaNode implements NodeBackend {
   private initialAdminPassword: (() => string) | undefined;
   private leaderWatch: NodeJS.Timeout | undefined;
   private boundHttpPort: number | undefined;
-  private readonly outcome = deferred<{ readonly error?: unknown }>();
+  private readonly outcome = Promise.withResolvers<{ readonly error?: unknown }>();
 
   constructor(parts: NodeParts) {
     const { config, logging, directory } = parts;

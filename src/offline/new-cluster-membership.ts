@@ -130,7 +130,7 @@ export async function clusterStateIn(log: GroupLog): Promise<ClusterState> {
 
 /** Yields the records after `after`, up to and including `to`. */
 export async function* recordsBetween(log: GroupLog, after: LogIndex, to: LogIndex): AsyncGenerator<LogRecord> {
-  for (let last = after; last < to; ) {
+  for (let last = after; last < to;) {
     const records = await log.read(logIndex(last + 1), to, LIMITS.readChunkBytes);
     yield* records;
     last = advanced(last, records.at(-1)?.index ?? last, 'reading a log');

@@ -1,4 +1,3 @@
-import { deferred } from '../async/index.js';
 import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type Member } from '../base/index.js';
 import { NodeKey, type proto, type VersionRange, voucherFromProto } from '../codecs/index.js';
 import { type ChannelSecurity, problemOfFailure } from '../grpc-transport/index.js';
@@ -99,7 +98,7 @@ export class Formation {
   private lastRound: Round | undefined;
   /** Addresses that an operator has marked as optional. */
   private without: readonly string[] = [];
-  private readonly announced = deferred<void>();
+  private readonly announced = Promise.withResolvers<void>();
   private members: readonly Member[] = [];
   private pins: KeyPins = {};
   private waiting: readonly string[] = [];

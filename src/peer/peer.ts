@@ -1,4 +1,3 @@
-import { type Deferred, deferred } from '../async/index.js';
 import { type FlotillaError, LIMITS, type Member, type NodeInstance, present } from '../base/index.js';
 import { isFromLeaderOrCandidate, type Message } from '../raft/index.js';
 import type { LinkState } from '../raft-group/index.js';
@@ -195,7 +194,7 @@ export class Peer {
   readonly addresses: PeerAddresses;
   readonly control: PeerConnection;
   readonly bulk: PeerConnection;
-  private awaited: Deferred<void> | undefined = deferred();
+  private awaited: PromiseWithResolvers<void> | undefined = Promise.withResolvers();
 
   constructor(member: Member, connect: (link: LinkKind, peer: Peer) => PeerConnection) {
     this.member = member;

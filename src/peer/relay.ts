@@ -1,4 +1,3 @@
-import { deferred } from '../async/index.js';
 import { type ActorId, type ErrorCode, FlotillaError, LIMITS } from '../base/index.js';
 import { decodePlainData, encodePlainData, type proto } from '../codecs/index.js';
 import type { CallContext, ClientDuplex, DuplexStream, OnMessage, RpcClient } from '../grpc-transport/index.js';
@@ -47,7 +46,7 @@ export class OutboundRelay {
   private isSent = false;
   /** Set once the call has failed. The stream is reset slightly later, so headers may still arrive in between. */
   private hasFailed = false;
-  private readonly sent = deferred<void>();
+  private readonly sent = Promise.withResolvers<void>();
 
   constructor(call: RelayedCall, options: OutboundRelayOptions) {
     const { client, handshake, vouchers, isLasting, signal } = options;

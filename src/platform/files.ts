@@ -1,4 +1,4 @@
-import { type BigIntStats, fstatSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
 import { copyFile, rename, rm, statfs, symlink } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { hasSystemCode, isWindows } from './system.js';
@@ -19,7 +19,7 @@ export function removePath(path: string): Promise<void> {
 }
 
 async function whenNotInUse(change: () => Promise<void>): Promise<void> {
-  for (let waitedMs = 0; ; ) {
+  for (let waitedMs = 0; ;) {
     try {
       return await change();
     } catch (error) {
@@ -44,22 +44,9 @@ export async function linkOrCopy(from: string, to: string): Promise<void> {
   await copyFile(from, to);
 }
 
-/**
- * Use this for any file that may be a pipe or a socket. Without `bigint`, Node.js 20 keeps the result in an array that
- * its module loader also reads, and the loader stops following symbolic links while that array describes a pipe.
- */
-export function statusOf(file: number | string): BigIntStats {
-  return typeof file === 'number' ? fstatSync(file, { bigint: true }) : statSync(file, { bigint: true });
-}
-
-/** Like {@link statusOf}, but returns undefined if the file does not exist. */
-export function statusIfPresent(path: string): BigIntStats | undefined {
-  return statSync(path, { bigint: true, throwIfNoEntry: false });
-}
-
 /** Returns a file's permission bits. Windows has access lists instead, so only the owner's bits are reported there. */
 export function permissionsOf(path: string): number {
-  return Number(statusOf(path).mode) & (isWindows() ? 0o700 : 0o777);
+  return statSync(path).mode & (isWindows() ? 0o700 : 0o777);
 }
 
 /** The size and free space of a file system. */
@@ -70,8 +57,6 @@ export interface DiskSpace {
 }
 
 export async function diskSpaceOf(path: string): Promise<DiskSpace> {
-  const space: { bavail: number; blocks: number; bsize: number; frsize?: number } = await statfs(path);
-  // The counts are in units of `frsize`, which older versions of Node.js omit. `bsize` is usually the same.
-  const unitBytes = space.frsize || space.bsize;
-  return { freeBytes: space.bavail * unitBytes, totalBytes: space.blocks * unitBytes };
+  const { bavail, blocks, frsize } = await statfs(path);
+  return { freeBytes: bavail * frsize, totalBytes: blocks * frsize };
 }

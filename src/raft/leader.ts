@@ -97,9 +97,7 @@ function forgetFormerMembers(server: ServerState, role: LeaderRole, configuratio
 
 /** The reason why a membership change cannot start now. */
 export type ChangeRejection =
-  | 'leadership transfer in progress'
-  | 'no entry committed in this term yet'
-  | 'another change is in progress';
+  'leadership transfer in progress' | 'no entry committed in this term yet' | 'another change is in progress';
 
 /**
  * A change may start only after the previous one is committed, which a leader knows only after committing an entry in

@@ -11,7 +11,6 @@ import { createRequire } from 'node:module';
 import { isIP } from 'node:net';
 import type * as Asn1 from '@peculiar/asn1-schema';
 import type * as X509 from '@peculiar/asn1-x509';
-import { invalidArgument } from '../base/index.js';
 import { AUTHORITY_NAME, type Identity, NODE_NAME } from '../grpc-transport/index.js';
 
 const COMMON_NAME = '2.5.4.3';
@@ -125,13 +124,7 @@ export class CertificateAuthority {
 /** Loaded on first use, so that a node without a cluster key starts faster. */
 function libraries(): { readonly asn1: typeof Asn1; readonly x509: typeof X509 } {
   const load = createRequire(import.meta.url);
-  try {
-    return { asn1: load('@peculiar/asn1-schema'), x509: load('@peculiar/asn1-x509') };
-  } catch (cause) {
-    if ((cause as NodeJS.ErrnoException).code !== 'ERR_REQUIRE_ESM') throw cause;
-    const needed = 'Node.js ^20.19 || >=22.12, whose require() loads ES modules';
-    throw invalidArgument(`a cluster key needs ${needed}; found ${process.versions.node}`, { cause });
-  }
+  return { asn1: load('@peculiar/asn1-schema'), x509: load('@peculiar/asn1-x509') };
 }
 
 function nameOf(commonName: string): X509.Name {

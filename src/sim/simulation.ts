@@ -294,7 +294,7 @@ export class Simulation {
 
   private async readAll(host: SimulatedHost): Promise<void> {
     const { stream } = host;
-    for (let next = (stream?.group.begin.index ?? 0) + 1; stream !== undefined && next <= stream.group.commitIndex; ) {
+    for (let next = (stream?.group.begin.index ?? 0) + 1; stream !== undefined && next <= stream.group.commitIndex;) {
       if (next <= stream.group.begin.index) {
         // Retention can advance during the read.
         next = stream.group.begin.index + 1;

@@ -422,7 +422,7 @@ export class Stream {
 
   /** Lists namespaces in byte order. If retention overtakes the listing, it continues after the last name. */
   async *namespaces(listing: NamespaceListing, slices: TimeSlices = UNSLICED): AsyncGenerator<NamespaceCount> {
-    for (let last = listing.after; ; ) {
+    for (let last = listing.after; ;) {
       const { firstCounter } = this.first;
       try {
         for await (const row of listNamespaces(this, { ...listing, after: last }, slices)) {

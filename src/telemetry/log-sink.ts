@@ -1,6 +1,6 @@
-import { closeSync, constants, openSync, writeSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, statSync, writeSync } from 'node:fs';
 import { LIMITS } from '../base/index.js';
-import { isWindows, statusIfPresent, statusOf, systemCodeOf } from '../platform/index.js';
+import { isWindows, systemCodeOf } from '../platform/index.js';
 
 /** The retry interval while the reader is stalled. */
 const RETRY_MS = 20;
@@ -111,7 +111,7 @@ export class LogSink {
  */
 function openFile(path: string): number {
   const { O_RDWR, O_WRONLY, O_APPEND, O_CREAT, O_NONBLOCK } = constants;
-  const access = statusIfPresent(path)?.isFIFO() === true ? O_RDWR : O_WRONLY;
+  const access = statSync(path, { throwIfNoEntry: false })?.isFIFO() === true ? O_RDWR : O_WRONLY;
   return openSync(path, access | O_APPEND | O_CREAT | O_NONBLOCK, FILE_MODE);
 }
 
@@ -124,7 +124,7 @@ function openFile(path: string): number {
  */
 function withoutBlocking(descriptor: number): number {
   if (isWindows()) return descriptor;
-  const kind = statusOf(descriptor);
+  const kind = fstatSync(descriptor);
   if (kind.isSocket() && descriptor === 1) Reflect.get(process, 'stdout');
   if (!kind.isFIFO() && !kind.isCharacterDevice()) return descriptor;
   try {

@@ -71,7 +71,7 @@ export class Timeline {
     this.handlerWaitMs = HANDLER_WAIT_MS;
     await this.awaitReconnects();
     await this.settle();
-    for (let leftMs = ms; leftMs > 0 && !this.isInterrupted; ) {
+    for (let leftMs = ms; leftMs > 0 && !this.isInterrupted;) {
       const { records } = this;
       if (records !== quiet.records) quiet = { records, steps: 0, ms: 0 };
       const minMs = quiet.steps++ < EXACT_STEPS ? 0 : quiet.ms / 100;

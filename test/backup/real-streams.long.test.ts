@@ -13,7 +13,6 @@ import { versionIsActive } from '../features/erasure/fixture.js';
 import { linesOf, runNode } from '../offline/rescue-fixture.js';
 import { scratchDirectory } from '../storage/fixture.js';
 import { runCli } from '../support/processes/cli.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 
 /** An object that disappears meanwhile counts, because its replacement may not be listed. */
@@ -95,7 +94,9 @@ test("a mirror is restorable after each command of the manual's recipe", async (
   for (const name of ['ann', 'bob']) {
     await client.produce({ namespace: `/${name}` });
     if (name === 'bob') await client.erase({ glob: '/ann' });
-    await toArray(backUpAll({ ...(await listForBackup(client)), directory, withClientOf: (_, run) => run(client) }));
+    await Array.fromAsync(
+      backUpAll({ ...(await listForBackup(client)), directory, withClientOf: (_, run) => run(client) }),
+    );
     for (const line of recipe) {
       await promisify(execFile)(
         rclone,

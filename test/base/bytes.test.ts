@@ -3,10 +3,10 @@ import { test } from 'node:test';
 import { ByteSink, ByteSource } from '../../src/base/index.js';
 import { fc } from '../support/fast-check.js';
 
-test('values round-trip, and varints use the minimum number of bytes', () => {
+test('values round-trip, and varints use the minimum number of bytes', async () => {
   const bits = fc.integer({ min: 0, max: 53 });
   const number = fc.tuple(bits, fc.maxSafeNat()).map(([width, value]) => Math.floor(value / 2 ** width));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(number, fc.nat(2 ** 32 - 1), fc.uint8Array())), (items) => {
       const sink = new ByteSink(1);
       for (const [varint, word, content] of items) {
@@ -35,14 +35,14 @@ test('throws on reading past the end and on writing a negative varint', () => {
   assert.throws(() => sink.varint(-1), /outside the range/);
 });
 
-test('a range is replaced by shorter or longer content', () => {
+test('a range is replaced by shorter or longer content', async () => {
   const sinkOf = (content: Uint8Array): ByteSink => {
     const sink = new ByteSink(1);
     sink.append(content, 0, content.length);
     return sink;
   };
   const bytes = fc.uint8Array();
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, bytes, bytes, bytes, (before, old, after, next) => {
       const sink = sinkOf(Buffer.concat([before, old, after]));
       sink.replace(before.length, before.length + old.length, sinkOf(next));

@@ -20,9 +20,9 @@ test('parses common notations and rejects ambiguous ones', () => {
   assert.deepEqual(parseRateLimits(['Append=10k/min']), [{ action: 'append', amount: 10_000, per: 'm' }]);
 });
 
-test('parses decimal sizes exactly, regardless of case and spacing', () => {
+test('parses decimal sizes exactly, regardless of case and spacing', async () => {
   const unit = fc.mixedCase(fc.constantFrom('kb', 'mb', 'gb', 'tb'));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(999_999), unit, fc.constantFrom('', ' '), (thousandths, name, space) => {
       const bytes = thousandths * 1000 ** 'kmgt'.indexOf(name.charAt(0).toLowerCase());
       assert.equal(parseQuantity(`${(thousandths / 1000).toFixed(3)}${space}${name}`, SIZE_UNITS), bytes);
@@ -31,8 +31,8 @@ test('parses decimal sizes exactly, regardless of case and spacing', () => {
   );
 });
 
-test('a duration is the sum of its parts in every notation', () => {
-  fc.assert(
+test('a duration is the sum of its parts in every notation', async () => {
+  await fc.assert(
     fc.property(fc.nat(999), fc.nat(99), fc.nat(99), fc.nat(99_999), (d, h, m, ms) => {
       const s = ms / 1000;
       for (const text of [`${d}d${h}h${m}m${ms}ms`, `${d} days ${h} hr ${m} min ${s} sec`, `P${d}DT${h}H${m}M${s}S`])
@@ -42,9 +42,9 @@ test('a duration is the sum of its parts in every notation', () => {
   );
 });
 
-test('arbitrary text is either rejected or parsed to an integer, and trailing junk is rejected', () => {
+test('arbitrary text is either rejected or parsed to an integer, and trailing junk is rejected', async () => {
   const text = fc.string({ unit: fc.constantFrom(...'0159.,_ -ehmskbPT'), maxLength: 6 });
-  fc.assert(
+  await fc.assert(
     fc.property(text, fc.constantFrom(SIZE_UNITS, DURATION_UNITS, COUNT_UNITS), (each, units) => {
       const value = parseQuantity(each, units) ?? 0;
       assert.ok(Number.isInteger(value) && value >= 0);

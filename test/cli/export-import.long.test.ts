@@ -70,7 +70,9 @@ test('export writes the same output as consume --json and leaves no partial file
 });
 
 test('the version and any metadata survive import and export', async () => {
-  const all = fc.sample(anyMetadata, 100).map((metadata) => Object.fromEntries(metadata.set('flotilla-version', '2')));
+  const all = (await fc.sample(anyMetadata, { numRuns: 100 })).map((metadata) =>
+    Object.fromEntries(metadata.set('flotilla-version', '2')),
+  );
   await callCli(at('import'), { stdin: all.map((metadata) => line({ namespace: '/a', metadata })).join('') });
   const exported = (await callCli(at('export'))).stdout.trimEnd().split('\n');
   assert.deepEqual(

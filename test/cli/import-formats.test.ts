@@ -48,11 +48,11 @@ test('a table gives the same events however it was saved, and wherever its chunk
   ]);
 });
 
-test('the fast path splits a row as the CSV parser does', () => {
+test('the fast path splits a row as the CSV parser does', async () => {
   const dialect = { delimiter: ',', isPadded: false };
   const rows = fc.array(fc.constantFrom('"', '""', ',', 'a', ' ', 'é', '\r', '","')).map((parts) => parts.join(''));
   const isSame = (row: string): void => assert.deepEqual(cellsOf(row, dialect), parsedCells(row, dialect));
-  fc.assert(fc.property(rows, isSame), { numRuns: 2000 });
+  await fc.assert(fc.property(rows, isSame), { numRuns: 2000 });
 });
 
 test('a bad row is reported with its line and column, after the rows before it', async () => {

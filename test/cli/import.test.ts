@@ -7,7 +7,7 @@ import { fc } from '../support/fast-check.js';
 
 const idOf = (count: number, actor: number): EventId => ({ counter: counter(count), actor: actorId(actor) });
 
-test('maps the old id of each imported event to its new id, and no other ids', () => {
+test('maps the old id of each imported event to its new id, and no other ids', async () => {
   const steps = fc.array(
     fc.record({
       gap: fc.integer({ min: 1, max: 3 }),
@@ -16,7 +16,7 @@ test('maps the old id of each imported event to its new id, and no other ids', (
     }),
     { maxLength: 60 },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (events) => {
       const ids = new ImportedIds();
       const expected = new Map<string, EventId>();

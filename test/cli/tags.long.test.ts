@@ -4,7 +4,6 @@ import { test } from 'node:test';
 import { firstBatchId } from '../support/ids.js';
 import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.js';
 import { flotilla } from '../support/processes/command-process.js';
-import { toArray } from '../support/to-array.js';
 
 const QUERY = '[{"tags":["b"]},{"glob":"/3"}]';
 
@@ -64,7 +63,9 @@ test(
     await client.channel('tagged').create({ tags: ['b'] });
     const all = ['/1 a,b', '/2 a', '/3 '];
     const stored = async (stream: string, options = {}): Promise<string[]> =>
-      (await toArray(cluster.client({ stream }).read(options))).map(({ namespace, tags }) => `${namespace} ${tags}`);
+      (await Array.fromAsync(cluster.client({ stream }).read(options))).map(
+        ({ namespace, tags }) => `${namespace} ${tags}`,
+      );
 
     const exported = await run('export');
     assert.deepEqual(eventsIn(await run('export --tag b')), ['/1 a,b']);

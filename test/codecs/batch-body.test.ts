@@ -23,8 +23,8 @@ function readAll(reader: BodyReader): NewEvent[] {
 const plain = (namespace: string, data: string): NewEvent => ({ namespace, data: Buffer.from(data) });
 
 describe('batch body', () => {
-  test('any events round-trip through a packed body', () => {
-    fc.assert(
+  test('any events round-trip through a packed body', async () => {
+    await fc.assert(
       fc.property(anyBatch, (events) => {
         const packed = packBody(events);
         assert.equal(packed.count, events.length);
@@ -169,13 +169,13 @@ describe('malformed batch bodies', () => {
     readAll(reader);
   }
 
-  test('random bytes are either readable or rejected', () => {
-    fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), open), { numRuns: 1000 });
+  test('random bytes are either readable or rejected', async () => {
+    await fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), open), { numRuns: 1000 });
   });
 
-  test('a body with changed, removed or inserted bytes is either readable or rejected', () => {
+  test('a body with changed, removed or inserted bytes is either readable or rejected', async () => {
     const change = fc.record({ at: fc.nat(), remove: fc.nat(3), insert: fc.uint8Array({ maxLength: 3 }) });
-    fc.assert(
+    await fc.assert(
       fc.property(anyBatch, fc.array(change, { minLength: 1, maxLength: 4 }), (events, changes) => {
         let bytes = Buffer.from(packBody(events.slice(0, 12)).body);
         for (const { at, remove, insert } of changes) {

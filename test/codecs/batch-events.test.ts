@@ -30,8 +30,8 @@ describe('events of a stored batch', () => {
     assert.ok(events.every(({ timestampMs }) => timestampMs === 1234));
   });
 
-  test('returns the events that were packed', () => {
-    fc.assert(
+  test('returns the events that were packed', async () => {
+    await fc.assert(
       fc.property(anyBatch, (events) =>
         assert.deepEqual(eventsOf(storedBatch(packBody(events))).map(normalised), events.map(normalised)),
       ),
@@ -84,9 +84,9 @@ describe('events of a stored batch', () => {
     assert.deepEqual(selectEvents(plain, { namespaces: compileGlob('/*') }, 10), [1]);
   });
 
-  test('selection equals filtering the decoded events, for any batch, glob and position', () => {
+  test('selection equals filtering the decoded events, for any batch, glob and position', async () => {
     const glob = fc.constantFrom('/**/*', '/*', '/a', '**', '/c/**', '/é*');
-    fc.assert(
+    await fc.assert(
       fc.property(anyBatch, glob, fc.integer({ min: -1, max: 14 }), (events, pattern, after) => {
         const stored = storedBatch(packBody(events), { baseCounter: 5 });
         const compiled = compileGlob(pattern);
@@ -128,8 +128,8 @@ describe('events of a stored batch', () => {
   });
 });
 
-test('interruptible selection gives the same result, and yields often for batches with many long strings', () => {
-  fc.assert(
+test('interruptible selection gives the same result, and yields often for batches with many long strings', async () => {
+  await fc.assert(
     fc.property(
       anyBatch,
       fc.constantFrom('/**/*', '/*', '/a/**', '/none'),

@@ -43,7 +43,7 @@ describe('CloudEvents', () => {
     });
   });
 
-  test('any CloudEvent is returned unchanged, apart from flotillaid', () => {
+  test('any CloudEvent is returned unchanged, apart from flotillaid', async () => {
     const optional = { requiredKeys: [] };
     const attributes = fc.record(
       {
@@ -61,7 +61,7 @@ describe('CloudEvents', () => {
       fc.record({ datacontenttype: otherType, data: fc.string() }, optional),
       fc.record({ datacontenttype: fc.oneof(jsonType, otherType), ['data_base64']: base64 }, optional),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(attributes, content, (some, more) => {
         const sent = JSON.parse(JSON.stringify({ ...REQUIRED, ...some, ...more }));
         assert.deepEqual(JSON.parse(give(take(sent))), { ...sent, flotillaid: '0000000000000000000700001' });
@@ -129,7 +129,7 @@ describe('CloudEvents', () => {
       assert.throws(() => take(attributes), message);
     });
 
-  test('namespace, type and data round-trip through a CloudEvent', () => {
+  test('namespace, type and data round-trip through a CloudEvent', async () => {
     const anyText = fc.string({ unit: 'binary', minLength: 1 });
     const anyEvent = fc.record({
       namespace: anyText,
@@ -140,7 +140,7 @@ describe('CloudEvents', () => {
         fc.json().map((text) => Uint8Array.from(Buffer.from(text))),
       ),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(anyEvent, (event) => {
         const { namespace, type, data } = newEventFromCloudEvent(give(event), 'events[0]');
         assert.deepEqual([namespace, type, Buffer.from(data)], [event.namespace, event.type, Buffer.from(event.data)]);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { pack, unpack } from 'msgpackr';
 import { FlotillaError, LIMITS } from '../../src/base/index.js';
 import { compressBlock } from '../../src/codecs/batch/block-codec.js';
@@ -46,7 +46,7 @@ function withBlocks(...blocks: Uint8Array[]): PackedBody {
   return withColumns({ 5: Buffer.concat([lengths, ...blocks]) });
 }
 
-test('compression preserves every event and the exact plain body', () => {
+test('compression preserves every event and the exact plain body', async () => {
   const edges = fc.constantFrom(0, 1, BLOCK_BYTES - 1, BLOCK_BYTES, BLOCK_BYTES + 1, 3 * BLOCK_BYTES);
   const sized = fc.tuple(anyNewEvent, fc.oneof(edges, fc.nat(3000)), fc.constantFrom(undefined, 50));
   const property = fc.property(fc.array(sized, { maxLength: 12 }), (rows) => {
@@ -58,7 +58,7 @@ test('compression preserves every event and the exact plain body', () => {
     assert.equal(plainLengthOf(compressed.body), plain.body.length);
     assert.equal(savedBytesIn(storedBatch(compressed).bytes), plain.body.length - compressed.body.length);
   });
-  fc.assert(property, { numRuns: 50 });
+  await fc.assert(property, { numRuns: 50 });
 });
 
 test('a stored compressed body stays readable', () => {

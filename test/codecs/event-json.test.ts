@@ -70,8 +70,8 @@ describe('event as JSON', () => {
     assert.deepEqual(newEventFromJson(line, 'line 1').metadata, new Map([['__proto__', 'x']]));
   });
 
-  test('an exported line imports as the same event, except for its id and timestamp', () => {
-    fc.assert(
+  test('an exported line imports as the same event, except for its id and timestamp', async () => {
+    await fc.assert(
       fc.property(anyBatch, (events) => {
         for (const each of eventsOf(storedBatch(packBody(events.slice(0, 5))))) {
           assert.deepEqual(normalised(newEventFromJson(JSON.stringify(eventToJson(each)), 'line 1')), normalised(each));

@@ -44,8 +44,8 @@ describe('event mapping', () => {
     });
   });
 
-  test('an event round-trips through protobuf', () => {
-    fc.assert(
+  test('an event round-trips through protobuf', async () => {
+    await fc.assert(
       fc.property(anyBatch, (events) => {
         for (const event of eventsOf(storedBatch(packBody(events.slice(0, 5)), { baseCounter: 77, actor: 65535 }))) {
           const back = eventFromProto(proto.Event.decode(proto.Event.encode(eventToProto(event)).finish()));

@@ -30,7 +30,7 @@ const fullyEncoded = binary(encodeURIComponent);
 const minimallyEncoded = binary((text) => text.replace(/[^!-~]|["%]/gu, encodeURIComponent));
 const unencoded = binary(String);
 
-test('the version, tags and metadata survive any series of exports and CloudEvents', () => {
+test('the version, tags and metadata survive any series of exports and CloudEvents', async () => {
   const trip = fc.constantFrom(
     (event: NewEvent) => exportedEventFromJson(JSON.stringify(stored(event)), 'line 1').event,
     ...[structured, fullyEncoded, minimallyEncoded].map((send) => (event: NewEvent) => send(cloudOf(event))),
@@ -39,7 +39,7 @@ test('the version, tags and metadata survive any series of exports and CloudEven
     { 'flotilla-version': fc.constantFrom('2', '10', 'one', ''), 'flotilla-compatible-since': fc.constant('1') },
     { requiredKeys: [] },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(anyMetadata, versions, anyTags, fc.array(trip, { maxLength: 3 }), (own, version, tags, trips) => {
       const metadata = new Map([...own, ...Object.entries(version)]);
       const copy = trips.reduce<NewEvent>((event, next) => next(event), { namespace: '/a', data, metadata, tags });

@@ -76,12 +76,12 @@ test('ignoreCase matches namespaces case-insensitively', () => {
   assert.ok(!selects({ globs: ['/ORDERS/**'] }));
 });
 
-test('every namespace that a filter matches starts with one of its prefixes', () => {
+test('every namespace that a filter matches starts with one of its prefixes', async () => {
   const part = fc.constantFrom('/a', '/A', '/b', '/ab', '/*', '/**', '/a/b');
   const glob = fc.array(part, { minLength: 1, maxLength: 3 }).map((parts) => parts.join(''));
   const terms = fc.record({ globs: fc.array(glob, { maxLength: 3 }), ignoreCase: fc.boolean() });
   const name = fc.array(fc.constantFrom('/a', '/A', '/b', '/ab', '/'), { minLength: 1, maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(terms, name, (each, parts) => {
       const { prefixes, matches } = compileNamespaces(each);
       const namespace = parts.join('');
@@ -108,10 +108,10 @@ test('rejects an invalid term and names it in the error', () => {
     assert.throws(() => compileFilter(terms), { code: 'INVALID_ARGUMENT', message });
 });
 
-test('"like" agrees with the equivalent regular expression', () => {
+test('"like" agrees with the equivalent regular expression', async () => {
   const character = fc.constantFrom('a', 'b', '%', '_', '\\', '😀', '.');
   const text = fc.array(character, { maxLength: 10 }).map((characters) => characters.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, (value, pattern) => {
       const source = pattern.replace(/\\?[\s\S]/gu, (unit) => {
         if (unit === '%') return '[^]*';

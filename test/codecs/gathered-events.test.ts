@@ -39,8 +39,8 @@ const anyEvents: fc.Arbitrary<Event[]> = fc
 const comparable = (events: readonly Event[]): unknown[] =>
   events.map((event) => [event.id, event.timestampMs, normalised(event)]);
 
-test('gathered events round-trip through packing', () => {
-  fc.assert(
+test('gathered events round-trip through packing', async () => {
+  await fc.assert(
     fc.property(anyEvents, anyEvents, (first, second) => {
       const bytes = Buffer.concat([packGathered(first), packGathered(second)]);
       const one = GatheredEvents.open(bytes);

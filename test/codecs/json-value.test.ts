@@ -35,9 +35,9 @@ const json = fc.letrec((tie) => ({
   ),
 }));
 
-test('finds the same value as JSON.parse, regardless of the surrounding JSON', () => {
+test('finds the same value as JSON.parse, regardless of the surrounding JSON', async () => {
   const path = fc.array(fc.constantFrom(...KEYS), { minLength: 1, maxLength: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(json.value, path, fc.constantFrom(undefined, 1, '\t'), (value, keys, indent) => {
       const text = JSON.stringify(value, undefined, indent);
       assert.deepEqual(valueAt(text, ...keys), referenceValueAt(text, keys));
@@ -46,8 +46,8 @@ test('finds the same value as JSON.parse, regardless of the surrounding JSON', (
   );
 });
 
-test('returns undefined for invalid JSON, wherever the syntax error is', () => {
-  fc.assert(
+test('returns undefined for invalid JSON, wherever the syntax error is', async () => {
+  await fc.assert(
     fc.property(
       json.value,
       fc.nat(),

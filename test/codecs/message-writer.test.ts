@@ -33,7 +33,7 @@ function write(writer: BinaryWriter, fields: readonly Field[]): BinaryWriter {
   return writer;
 }
 
-test('a reused MessageWriter writes the same bytes as the protobuf library', () => {
+test('a reused MessageWriter writes the same bytes as the protobuf library', async () => {
   const writer = new MessageWriter();
   const check = (fields: Field[]): void => {
     const written = write(writer, fields).finish();
@@ -41,17 +41,17 @@ test('a reused MessageWriter writes the same bytes as the protobuf library', () 
     assert.equal(Buffer.compare(written, write(new BinaryWriter(), fields).finish()), 0);
   };
   check([[[NOISE], [], [NOISE, 1]], 'last']);
-  fc.assert(fc.property(message, check), { numRuns: 500 });
+  await fc.assert(fc.property(message, check), { numRuns: 500 });
   assert.ok(writer.capacityBytes < NOISE.byteLength, 'large fields bypass the buffer');
 });
 
-test('text is read as by the protobuf library, and refused if it is truncated or not UTF-8', () => {
+test('text is read as by the protobuf library, and refused if it is truncated or not UTF-8', async () => {
   const text = fc.oneof(fc.string({ maxLength: 140, size: 'max' }), fc.string({ unit: 'grapheme' }));
   const check = (first: string, second: string): void => {
     const reader = new MessageReader(new BinaryWriter().string(first).string(second).finish(), false);
     assert.deepEqual([reader.string(), reader.string(), reader.pos], [first, second, reader.len]);
   };
-  fc.assert(fc.property(text, text, check), { numRuns: 500 });
+  await fc.assert(fc.property(text, text, check), { numRuns: 500 });
   assert.throws(() => new MessageReader(Uint8Array.of(2, 0x61), false).string(), /premature EOF/);
   assert.throws(() => new MessageReader(Uint8Array.of(2, 0x61, 0xff), false).string(), TypeError);
 });

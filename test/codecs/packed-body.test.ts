@@ -33,18 +33,18 @@ function twoEvents(columns: Readonly<Record<number, unknown>>): PackedBody {
 }
 
 describe('validation of an incoming packed body', () => {
-  test('accepts a body of valid events', () => {
-    fc.assert(
+  test('accepts a body of valid events', async () => {
+    await fc.assert(
       fc.property(anyBatch, (events) => checkPackedBody(packBody(events), limits)),
       { numRuns: 100 },
     );
     checkPackedBody(twoEvents({}), limits);
   });
 
-  test('accepts a body only if its events are valid and repacking them gives the same bytes', () => {
+  test('accepts a body only if its events are valid and repacking them gives the same bytes', async () => {
     const change = fc.record({ at: fc.nat(), value: fc.integer({ min: 0, max: 255 }), insert: fc.boolean() });
     let passed = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(anyBatch, fc.array(change, { maxLength: 2 }), (events, changes) => {
         let body = Buffer.from(packBody(events.slice(0, 6)).body);
         for (const { at, value, insert } of changes) {

@@ -12,9 +12,9 @@ test('the tagged encoding has fixed bytes', () => {
   assert.equal(hex(encodePlainData(value)), expected.replaceAll(' ', ''));
 });
 
-test('the tagged encoding preserves any plain data', () => {
+test('the tagged encoding preserves any plain data', async () => {
   const anything = fc.anything({ withBigInt: true, withMap: true, withSet: true, stringUnit: 'binary' });
-  fc.assert(
+  await fc.assert(
     fc.property(anything, (value) => {
       // MessagePack integers have no negative zero.
       fc.pre(!/-0\b/.test(fc.stringify(value)));

@@ -123,8 +123,8 @@ function tooWide(reader: BinaryReader, start: number, end = reader.pos): boolean
   return end - start > 5 || (end - start === 5 && (bytes[end - 1] ?? 0) > 0x0f);
 }
 
-test('any encoded request passes the scan and round-trips', () => {
-  fc.assert(
+test('any encoded request passes the scan and round-trips', async () => {
+  await fc.assert(
     fc.property(appendRequest, (request) => {
       const bytes = encodeMessage(proto.AppendRequest, request);
       assert.notEqual(scan(bytes), undefined);
@@ -134,10 +134,10 @@ test('any encoded request passes the scan and round-trips', () => {
   );
 });
 
-test('a mutated message is rejected as malformed if and only if it is invalid protobuf', () => {
+test('a mutated message is rejected as malformed if and only if it is invalid protobuf', async () => {
   let refused = 0;
   const change = fc.record({ at: fc.nat(), remove: fc.nat({ max: 2 }), put: fc.uint8Array({ maxLength: 3 }) });
-  fc.assert(
+  await fc.assert(
     fc.property(appendRequest, fc.array(change, { minLength: 1, maxLength: 3 }), (request, changes) => {
       let bytes = [...encodeMessage(proto.AppendRequest, request)];
       for (const { at, remove, put } of changes) bytes = bytes.toSpliced(at % (bytes.length + 1), remove, ...put);

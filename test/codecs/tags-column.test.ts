@@ -10,8 +10,8 @@ import { anyBatch } from './event-arbitrary.js';
 const limits = { eventDataBytes: 1000 };
 const EVENT: NewEvent = { namespace: '/a', data: new Uint8Array(0) };
 
-test('tags only add columns, so a batch without tags has the bytes that earlier releases write', () => {
-  fc.assert(
+test('tags only add columns, so a batch without tags has the bytes that earlier releases write', async () => {
+  await fc.assert(
     fc.property(anyBatch, fc.constantFrom(undefined, 5), (events, delayMs) => {
       const packed = (tags: string[] | undefined) => packBody(events.map((event) => ({ ...event, delayMs, tags })));
       const plain = packed(undefined);

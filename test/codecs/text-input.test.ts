@@ -58,9 +58,9 @@ test('rejects an unsupported encoding or layout and reports the cause', () => {
     assert.throws(() => jsonText(Buffer.from(line), 'line 1'), /line 1: expected one event per line/);
 });
 
-test('a JSON value in data is stored as it was written', () => {
+test('a JSON value in data is stored as it was written', async () => {
   const json = fc.oneof(fc.json({ maxDepth: 3 }), fc.constant('[ 12345678901234567890, 1.10 ]'));
-  fc.assert(
+  await fc.assert(
     fc.property(
       json.filter((text) => !text.startsWith('"')),
       (text) => {

@@ -53,8 +53,8 @@ test('stored terms keep loading, and new ones are stored in a form that older no
   assert.deepEqual(storedFilter({ where: ["data.x[0] == 'a'", 'type=b'] }).where, ['data.x.0 = "a"', 'type=b']);
 });
 
-test('numbers are ordered like bigints', () => {
-  fc.assert(
+test('numbers are ordered like bigints', async () => {
+  await fc.assert(
     fc.property(
       fc.bigInt(-(10n ** 25n), 10n ** 25n),
       fc.bigInt(-1n, 1n),
@@ -70,8 +70,8 @@ test('numbers are ordered like bigints', () => {
 
 const TEXT = fc.string({ unit: fc.constantFrom(...'=<>!~\'"\\ ,a1é', ' and ', ' or '), maxLength: 6 });
 
-test('a quoted value matches exactly that text', () => {
-  fc.assert(
+test('a quoted value matches exactly that text', async () => {
+  await fc.assert(
     fc.property(TEXT, fc.constantFrom('"', "'"), (any, quote) => {
       const text = any.replaceAll(quote, '');
       const term = `data.x = ${quote}${text}${quote}`;
@@ -81,8 +81,8 @@ test('a quoted value matches exactly that text', () => {
   );
 });
 
-test('any term is either rejected or parses the same after conversion to its portable form', () => {
-  fc.assert(
+test('any term is either rejected or parses the same after conversion to its portable form', async () => {
+  await fc.assert(
     fc.property(fc.constantFrom('=', '== ', '<>', ' LIKE '), TEXT, (operator, text) => {
       const term = `data.x${operator}${text}`;
       let portable: string;

@@ -11,7 +11,6 @@ import { IndexView } from '../../src/stream/event-index/query/index-view.js';
 import { versionIsActive } from '../features/erasure/fixture.js';
 import { firstBatchId } from '../support/ids.js';
 import { withEmbeddedCluster } from '../support/processes/cluster.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 
 const ROOT = firstBatchId(1);
@@ -25,7 +24,7 @@ type ReadPath = (client: FlotillaClient, stage: string) => Promise<unknown>;
 const read =
   (options: ReadOptions): ReadPath =>
   (client) =>
-    toArray(client.read(options));
+    Array.fromAsync(client.read(options));
 
 const byPerson =
   (finds: (client: FlotillaClient, name: string, id: string) => Promise<unknown>): ReadPath =>
@@ -62,11 +61,11 @@ const READ_PATHS: Readonly<Record<string, ReadPath>> = {
     return failsWith('CONDITION_FAILED', client.append([{ namespace: '/claims' }], options));
   }),
   tagSample: (client) => fetchTagSamples(Reflect.get(client, 'context'), [{ glob, tagName: 'email' }]),
-  namespaces: (client) => toArray(client.namespaces('**')),
+  namespaces: (client) => Array.fromAsync(client.namespaces('**')),
   trace: (client) => client.trace(ROOT),
-  scheduled: (client) => toArray(client.scheduled()),
+  scheduled: (client) => Array.fromAsync(client.scheduled()),
   job: byPerson(async (client, _, id) => !(await failsWith('NOT_FOUND', client.group('before').job(id)))),
-  parked: (client) => toArray(client.group('before').parked()),
+  parked: (client) => Array.fromAsync(client.group('before').parked()),
   group: async (client, stage) => {
     const seen: string[] = [];
     for await (const delivery of client.group(stage, { glob, order: 'all' }).deliveries()) {
@@ -78,7 +77,7 @@ const READ_PATHS: Readonly<Record<string, ReadPath>> = {
   },
   erasure: byPerson(async (client, name) => (await client.erase({ tags: [name] }, { dryRun: true })).events),
   log: async (client) =>
-    (await toArray(client.readLog()))
+    (await Array.fromAsync(client.readLog()))
       .flatMap((part) => (part.kind === 'records' ? part.records : []))
       .flatMap(
         ({ bytes }) =>

@@ -29,8 +29,8 @@ describe('event id', () => {
     assert.deepEqual(parseEventId('0000900719925474099165535', 'id'), { counter: 9007199254740991, actor: 65535 });
   });
 
-  test('both forms round-trip, and formatted ids sort in id order', () => {
-    fc.assert(
+  test('both forms round-trip, and formatted ids sort in id order', async () => {
+    await fc.assert(
       fc.property(anyId, anyId, (left, right) => {
         assert.deepEqual(parseEventId(formatEventId(left), 'id'), left);
         assert.deepEqual(parseEventId(`${left.counter}.${left.actor}`, 'id'), left);

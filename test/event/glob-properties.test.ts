@@ -14,8 +14,8 @@ const nameText = fc.string({
   maxLength: 9,
 });
 
-test('agrees with the reference on matches and on invalid patterns', () => {
-  fc.assert(
+test('agrees with the reference on matches and on invalid patterns', async () => {
+  await fc.assert(
     fc.property(patternText, fc.array(nameText, { minLength: 1, maxLength: 12 }), (pattern, names) => {
       const reference = referenceGlob(pattern);
       if (reference === undefined) {
@@ -49,7 +49,7 @@ test('agrees with the reference on all short patterns and names', () => {
 });
 
 // The state set of a long pattern spans several words, so each step must carry bits between them.
-test('agrees with the reference on long patterns and names', () => {
+test('agrees with the reference on long patterns and names', async () => {
   const part = fc.constantFrom(
     '?',
     '[a-c]',
@@ -64,11 +64,11 @@ test('agrees with the reference on long patterns and names', () => {
     '/b'.repeat(15),
   );
   const wild = fc.constantFrom('*', '/**/', '');
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(part, { minLength: 1, maxLength: 8 }),
       fc.array(wild, { maxLength: 3 }),
-      fc.infiniteStream(fc.nat()),
+      fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
       (parts, wilds, choices) => {
         const choose = (count: number): number => (choices.next().value ?? 0) % count;
         const units = [...parts];
@@ -98,8 +98,8 @@ test('agrees with the reference on long patterns and names', () => {
   );
 });
 
-test('a pattern that ends in a slash matches only names that end in a slash', () => {
-  fc.assert(
+test('a pattern that ends in a slash matches only names that end in a slash', async () => {
+  await fc.assert(
     fc.property(patternText, nameText, (pattern, name) => {
       fc.pre(name !== '' && referenceGlob(`${pattern}/`) !== undefined);
       if (compileGlob(`${pattern}/`).matches(name)) assert.ok(name.endsWith('/'), `${pattern}/ on ${name}`);
@@ -107,10 +107,10 @@ test('a pattern that ends in a slash matches only names that end in a slash', ()
   );
 });
 
-test('agrees with the reference on paths with several ** components and leading dots', () => {
+test('agrees with the reference on paths with several ** components and leading dots', async () => {
   const part = fc.constantFrom('**', '**', '*', 'a', '.a', '*.a', '?', '[!b]*', '');
   const component = fc.constantFrom('a', 'b', '.a', 'b.a', '', '.b');
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(part, { minLength: 1, maxLength: 7 }),
       fc.array(component, { minLength: 1, maxLength: 7 }),

@@ -71,12 +71,12 @@ describe('namespace', () => {
     assert.equal(isSystemNamespace('$/'), false);
   });
 
-  test('namespace validation agrees with a reference definition on arbitrary text', () => {
+  test('namespace validation agrees with a reference definition on arbitrary text', async () => {
     const unit = fc.oneof(
       fc.constantFrom('\ud83d', '\ude00', ' ', '\u00a0', '\x85', '\x7f', '\0', '/', '$', 'a', 'é'),
       fc.integer({ min: 0, max: 0x10ffff }).map((codePoint) => String.fromCodePoint(codePoint)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(unit, { maxLength: 6 }).map((units) => units.join('')),
         (text) => {

@@ -36,8 +36,8 @@ const anyQuery = fc.record({
   ),
 });
 
-test('a compiled query matches what its terms describe, and its prefixes cover every match', () => {
-  fc.assert(
+test('a compiled query matches what its terms describe, and its prefixes cover every match', async () => {
+  await fc.assert(
     fc.property(anyQuery, (terms) => {
       const query = compileQuery(terms);
       const matches = EVENTS.filter((event) => matchesQuery(query, event));

@@ -5,7 +5,6 @@ import type { FlotillaClient } from '../../src/client/index.js';
 import { createTestCluster } from '../../src/testing/index.js';
 import { withTestCluster } from '../support/in-memory.js';
 import { withEmbeddedCluster } from '../support/processes/cluster.js';
-import { toArray } from '../support/to-array.js';
 import { backupFixture } from './backup/fixture.js';
 
 const PLAIN = ['1.1', '2.1', '3.1'];
@@ -14,7 +13,7 @@ const VARIED = ['1.702', '1000000000000002.703', '1000000000000003.701'];
 async function appendedIds(client: FlotillaClient): Promise<string[]> {
   const append = async () => (await client.produce({ namespace: '/a' })).id;
   const ids = [await append(), await append(), await append()];
-  const events = await toArray(client.read());
+  const events = await Array.fromAsync(client.read());
   assert.deepEqual(
     events.map(({ id }) => id),
     ids,

@@ -13,7 +13,7 @@ import { framed, produceRequest, readResponse, startFixture } from './rpc-fixtur
 const LONG_MS = 8;
 
 function workFor(ms: number): void {
-  for (const endMs = performance.now() + ms; performance.now() < endMs; );
+  for (const endMs = performance.now() + ms; performance.now() < endMs;);
 }
 
 test('runs slow work in order and yields to the event loop in between', async () => {

@@ -136,7 +136,7 @@ test('an error thrown by the message handler ends the duplex call', async (conte
 });
 
 test("aborting the caller's signal aborts the handler's signal", async (context) => {
-  const gone = deferred<string>();
+  const gone = Promise.withResolvers<string>();
   const { client } = await startFixture(context, {
     append: async (_request, call) => {
       started.abort();
@@ -163,7 +163,7 @@ test('a call with an aborted signal fails immediately', async (context) => {
 });
 
 test("breaking out of the response loop cancels the handler's stream", async (context) => {
-  const ended = deferred<unknown>();
+  const ended = Promise.withResolvers<unknown>();
   const { client } = await startFixture(context, {
     read: async (_request, stream) => {
       try {
@@ -193,7 +193,7 @@ test("normal completion does not abort the handler's signal", async (context) =>
 });
 
 test("the caller's deadline also aborts the handler", async (context) => {
-  const aborted = deferred<void>();
+  const aborted = Promise.withResolvers<void>();
   const { client } = await startFixture(context, {
     append: async (_request, call) => {
       await once(call.signal, 'abort');
@@ -212,11 +212,3 @@ test('a closed client rejects calls with UNREACHABLE', async (context) => {
   client.close();
   await assert.rejects(client.unary('append', appendRequest('')), { code: 'UNREACHABLE' });
 });
-
-function deferred<T>(): { promise: Promise<T>; resolve(value: T): void } {
-  let resolve: (value: T) => void = () => undefined;
-  const promise = new Promise<T>((onResolve) => {
-    resolve = onResolve;
-  });
-  return { promise, resolve };
-}

@@ -26,7 +26,7 @@ async function startSender(
 }
 
 async function untilStill(count: () => number): Promise<number> {
-  for (let before = -1; before !== count(); ) {
+  for (let before = -1; before !== count();) {
     before = count();
     for (let turns = 0; turns < 500; turns++) await turn();
   }

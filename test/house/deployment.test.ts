@@ -34,7 +34,7 @@ const nodes = Object.entries(compose.services).filter(([, { command }]) => comma
 function flags(command: readonly string[]): Map<string, string[]> {
   assert.equal(command[0], 'serve');
   const found = new Map<string, string[]>();
-  for (let position = 1; position < command.length; ) {
+  for (let position = 1; position < command.length;) {
     const flag = command[position] ?? '';
     assert.match(flag, /^--?[a-z]/, `${flag} is not a flag`);
     const value = command[position + 1];

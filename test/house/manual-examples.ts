@@ -30,9 +30,9 @@ declare function savePosition(position: { id: string; incarnation: string }): Pr
 const OPTIONS: ts.CompilerOptions = {
   strict: true,
   checkJs: true,
-  target: ts.ScriptTarget.ES2023,
+  target: ts.ScriptTarget.ES2025,
   module: ts.ModuleKind.NodeNext,
-  lib: ['lib.es2023.d.ts'],
+  lib: ['lib.es2025.d.ts', 'lib.esnext.array.d.ts'],
   types: ['node'],
 };
 

@@ -27,11 +27,8 @@ test('every test file is in exactly one of the standard and long sets', () => {
   assert.deepEqual(listed('all').sort(), ALL.toSorted());
 });
 
-test('a release runs every file, and with CI it runs each standard file on both versions of Node.js', () => {
-  const [quick, slow, release] = [listed('quick'), listed('slow'), listed('release')];
-  assert.deepEqual([...slow, ...release].sort(), ALL.toSorted());
-  assert.deepEqual([...quick, ...slow].sort(), ALL.filter(SETS.standard).sort());
-  assert.deepEqual(without([...quick, ...slow], [...release, ...ciSet(ALL, []).selected]), []);
+test('with npm test, a release runs every file once', () => {
+  assert.deepEqual([...listed('quick'), ...listed('release')].sort(), ALL.toSorted());
 });
 
 test('the quick and unit sets need no other programs than Node.js', () => {

@@ -59,6 +59,11 @@ export function unrunTests(root: string): Finding[] {
   );
 }
 
+/** fast-check reports a failure through its promise, and the linter allows floating promises in tests. */
+export function unawaitedProperties(root: string): Finding[] {
+  return matches(root, (path) => path.startsWith('test/'), /(?<!await )\bfc\.assert\(/, 'a property without await');
+}
+
 export function postponedWork(root: string): Finding[] {
   const marks = /\b(?:TODO|FIXME|XXX|HACK)\b|@ts-(?:ignore|nocheck)/;
   return matches(

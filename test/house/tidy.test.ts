@@ -13,6 +13,7 @@ import {
   postponedWork,
   shellSyntax,
   tracesOfWorkplace,
+  unawaitedProperties,
   unrunTests,
   vagueNames,
   wideLines,
@@ -60,6 +61,7 @@ test('no line exceeds 120 columns', () => none(wideLines(ROOT)));
 test('no file or directory has a vague name such as utils', () => none(vagueNames(ROOT)));
 test('every directory of src has an index.ts', () => none(foldersWithoutEntry(ROOT)));
 test('no test is skipped or marked as only', () => none(unrunTests(ROOT)));
+test('every property-based test awaits its result', () => none(unawaitedProperties(ROOT)));
 test('the source has no markers of postponed work and no suppressed compiler errors', () => none(postponedWork(ROOT)));
 test('the node ignores failures only with ignoreFailure', () => none(hiddenAssertions(ROOT)));
 test('no file contains local paths or registry hosts', () => none(tracesOfWorkplace(ROOT)));
@@ -70,13 +72,13 @@ test('no class exposes a field before it is assigned', () => none(lateFields(ROO
 
 test('npm scripts use no shell syntax beyond &&', () => none(shellSyntax(manifest.scripts)));
 
-/** The dependencies whose internals are used (ADR 26), and the AWS SDK, whose later versions need Node.js 22. */
-const PINNED = ['@aws-sdk/client-s3', '@smithy/core', '@bufbuild/protobuf', '@grpc/grpc-js', 'ajv', 'classic-level'];
+/** The dependencies whose internals are used (ADR 26). */
+const PINNED = ['@bufbuild/protobuf', '@grpc/grpc-js', 'ajv', 'classic-level'];
 
 test('dependencies use caret ranges unless their internals are used, and development tools are pinned', () => {
   const all = Object.entries({ ...manifest.dependencies, ...manifest.devDependencies, ...manifest.overrides });
   const formOf = (name: string): RegExp =>
-    name in manifest.dependencies && !PINNED.includes(name) ? /^\^\d+\.\d+\.\d+$/ : /^\d+\.\d+\.\d+$/;
+    name in manifest.dependencies && !PINNED.includes(name) ? /^\^\d+\.\d+\.\d+$/ : /^(npm:[\w-]+@)?\d+\.\d+\.\d+$/;
   none(all.filter(([name, version]) => !formOf(name).test(version)).map(([name, version]) => `${name} ${version}`));
 });
 

@@ -233,6 +233,7 @@ test('the tidy rules detect wide lines, vague names, skipped tests, bad titles a
     ['src/service/service.ts', '', rules.foldersWithoutEntry],
     ['test/api/service.test.ts', `test${'.'}skip('later', () => undefined);\n`, rules.unrunTests],
     ['test/api/group.test.ts', `test('later', { ${'todo'}: true }, () => undefined);\n`, rules.unrunTests],
+    ['test/api/property.test.ts', `fc${'.'}assert(property);\n`, rules.unawaitedProperties],
     ['src/node/later.ts', `// ${'TO'}DO: soon\n`, rules.postponedWork],
     ['src/node/quiet.ts', 'work().catch(() => undefined);\n', rules.hiddenAssertions],
     ['docs/start.md', `Run ${tree}/start.\n`, rules.tracesOfWorkplace],
@@ -249,7 +250,8 @@ test('the tidy rules detect wide lines, vague names, skipped tests, bad titles a
   }
 });
 
-const pureCompiler = (): Promise<string> => output('tsc', '-p', 'tsconfig.pure.json', '--noEmit');
+const pureCompiler = (): Promise<string> =>
+  output('../typescript-native/bin/tsc', '-p', 'tsconfig.pure.json', '--noEmit');
 const imports = (): Promise<string> => output('depcruise', '--config', '.dependency-cruiser.cjs', 'src', 'cli', 'test');
 const lint = (): Promise<string> => output('biome', 'check', '--max-diagnostics=none', '--colors=off', 'src', 'cli');
 

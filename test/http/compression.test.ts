@@ -83,14 +83,12 @@ describe('compression over HTTP', () => {
     assert.deepEqual(taken, ['/a', '/a', '/a']);
   });
 
-  it('accepts zstd if the Node.js version supports it', async () => {
+  it('accepts zstd', async () => {
     const taken: string[] = [];
     const url = await taking(taken);
-    const { zstdCompressSync } = zlib as { zstdCompressSync?: (text: string) => Buffer<ArrayBuffer> };
-    const body = zstdCompressSync?.('{"namespace":"/a"}') ?? Buffer.from('{"namespace":"/a"}');
+    const body = zlib.zstdCompressSync('{"namespace":"/a"}');
     const answer = await post(url, body, { 'content-encoding': 'zstd' });
-    if (zstdCompressSync !== undefined) assert.deepEqual([answer.status, taken], [201, ['/a']]);
-    else assert.match(await answer.text(), /content-encoding: must be gzip, or omitted/);
+    assert.deepEqual([answer.status, taken], [201, ['/a']]);
   });
 
   it('rejects a body that is truncated or does not match its content-encoding', async () => {

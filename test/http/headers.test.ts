@@ -47,10 +47,10 @@ test('Accept selects a type by its weight, regardless of case and parameters, bu
     assert.equal(preferredType({ accept }, offers), type, accept);
 });
 
-test('append conditions round-trip through their header', () => {
+test('append conditions round-trip through their header', async () => {
   const texts = fc.array(text, { minLength: 1 });
   const condition = fc.tuple(texts, texts).map(([globs, types]) => ({ globs, types }));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(condition, { minLength: 1, maxLength: 4 }), (conditions) => {
       const header = conditions.map((each) => received(JSON.stringify(each))).join(', ');
       const expected = conditions.map((each) => ({ usesStreamHistory: true, ...each }));
@@ -59,8 +59,8 @@ test('append conditions round-trip through their header', () => {
   );
 });
 
-test('a CloudEvents attribute may be percent-encoded, raw or quoted', () => {
-  fc.assert(
+test('a CloudEvents attribute may be percent-encoded, raw or quoted', async () => {
+  await fc.assert(
     fc.property(text, (value) => {
       assert.equal(extensionOf(encodeURIComponent(value)), value);
       assert.equal(extensionOf(received(value.replace(/[%"]/g, encodeURIComponent))), value);
@@ -69,9 +69,9 @@ test('a CloudEvents attribute may be percent-encoded, raw or quoted', () => {
   );
 });
 
-test('the prefixes of several proxies are joined', () => {
+test('the prefixes of several proxies are joined', async () => {
   const path = fc.array(token).map((segments) => segments.map((segment) => `/${segment}`).join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(path), fc.constantFrom('', '/'), space, (paths, end, gap) => {
       const header = paths.map((each) => each + end).join(`,${gap}`);
       assert.equal(forwardedPrefix({ 'x-forwarded-prefix': header }), paths.join(''));
@@ -79,18 +79,18 @@ test('the prefixes of several proxies are joined', () => {
   );
 });
 
-test('the WebSocket credential is found on either side of the subprotocol', () => {
-  fc.assert(
+test('the WebSocket credential is found on either side of the subprotocol', async () => {
+  await fc.assert(
     fc.property(token, space, (key, gap) => {
       for (const header of [`flotilla,${gap}${key}`, `${key}${gap},flotilla`]) assert.equal(credentialIn(header), key);
     }),
   );
 });
 
-test('path parameters and query strings are decoded without loss', () => {
+test('path parameters and query strings are decoded without loss', async () => {
   const find = routerOf([{ method: 'GET', path: '/a/{name}/b', run: async () => undefined }]);
   assert.equal(find('/a/%E4/b'), 'undecodable');
-  fc.assert(
+  await fc.assert(
     fc.property(text, fc.array(fc.tuple(text, text)), (name, pairs) => {
       const target = decodeTarget(['/', String(new URLSearchParams(pairs))], {});
       const names = name === '' ? undefined : { name };
@@ -102,8 +102,8 @@ test('path parameters and query strings are decoded without loss', () => {
   );
 });
 
-test('malformed values are rejected instead of being dropped or altered', () => {
-  fc.assert(
+test('malformed values are rejected instead of being dropped or altered', async () => {
+  await fc.assert(
     fc.property(noise, (raw) => {
       const header = raw.trim();
       assert.notDeepEqual(

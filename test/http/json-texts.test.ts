@@ -32,9 +32,9 @@ describe('splitting a request body into JSON texts', () => {
         );
   });
 
-  it('a chunk that ends in a backslash does not affect later strings', () => {
+  it('a chunk that ends in a backslash does not affect later strings', async () => {
     const text = fc.string({ unit: fc.constantFrom('"', '\\', ',', ']', '\n', 'a') });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(text), fc.integer({ min: 1, max: 20 }), (elements, size) => {
         const texts = textsOf(new ValueSplitter(), JSON.stringify(elements), size);
         assert.deepEqual(

@@ -30,7 +30,7 @@ function nested(bytes: number, opening: string, closing: string): string {
 
 function items(bytes: number, itemOf: (key: string) => string, limit = Infinity): string {
   const texts: string[] = [];
-  for (let used = 2; texts.length < limit; ) {
+  for (let used = 2; texts.length < limit;) {
     const text = itemOf(texts.length.toString(36));
     used += text.length + 1;
     if (used > bytes) break;

@@ -8,7 +8,6 @@ import { assertGone, Person, versionIsActive } from '../features/erasure/fixture
 import { scratchDirectory } from '../storage/fixture.js';
 import { withEmbeddedCluster } from '../support/processes/cluster.js';
 import { flotilla } from '../support/processes/command-process.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { catchUp, counterOf, Database, idsOf } from './ancestry-fixture.js';
 import { flipNear, runNode, textOf } from './rescue-fixture.js';
@@ -184,12 +183,12 @@ test('a stream restored into a running cluster has a gap, and counts no erased c
   await node.backUp();
   const [lost = ''] = await append(client, 1);
   await client.erase({ ids: [parked] });
-  const erasures = await toArray(client.exportErasures());
+  const erasures = await Array.fromAsync(client.exportErasures());
   await restoreInto({ client, backupDirectory: node.backupDirectory, stream: 'copy', erasures });
   const copy = client.forStream('copy');
   assert.equal((await copy.group('mail').info()).parked, 0);
   assert.deepEqual(
-    (await toArray(copy.erasures())).map(({ events, copies }) => [events, copies]),
+    (await Array.fromAsync(copy.erasures())).map(({ events, copies }) => [events, copies]),
     [[1, 1]],
   );
   await append(copy, 1);
@@ -214,7 +213,7 @@ test('a repair keeps the gap if its record is unreadable, and a list applies to 
   assert.equal((await node.client().stream()).events, 6);
 
   await node.client().erase({ ids: added });
-  const erasures = await toArray(node.client().exportErasures());
+  const erasures = await Array.fromAsync(node.client().exportErasures());
   await node.replace(() => restoreFrom({ backupDirectory, dataDir, actor: 1, erasures }));
   assert.deepEqual(await idsOf(node.client().read()), kept);
 });
@@ -243,7 +242,7 @@ test(
     await cluster.ready();
     const client = cluster.client({ hosts: three.address });
     assert.deepEqual([await idsOf(client.read()), await idsOf(client.scheduled())], [[kept], []]);
-    const [erasure] = await toArray(client.erasures());
+    const [erasure] = await Array.fromAsync(client.erasures());
     assert.equal(erasure?.events, 2);
     await erasure.purged();
     await assertGone(cluster.dataDir, ann.markers);

@@ -17,7 +17,6 @@ import { textsOf } from '../backup/fixture.js';
 import { ModelCluster, type ModelStream } from '../backup/model-cluster.js';
 import { copyOf, scratchDirectory } from '../storage/fixture.js';
 import { filesHolding } from '../support/stored-markers.js';
-import { toArray } from '../support/to-array.js';
 import { recordsOf } from './backup-fixture.js';
 
 async function prepare(t: TestContext) {
@@ -45,7 +44,7 @@ async function prepare(t: TestContext) {
       streams: catalogue.streams,
       withClientOf: (name, run) => run(clientOf(cluster.streams.get(name) ?? assert.fail())),
     });
-    return (await toArray(results)).flatMap((result) => ('error' in result ? [result.error] : []));
+    return (await Array.fromAsync(results)).flatMap((result) => ('error' in result ? [result.error] : []));
   };
   return { directory, cluster, stream: cluster.main, one, all };
 }

@@ -1,7 +1,6 @@
 /** What a stream should contain. It is a list of ids, and knows nothing of gaps, incarnations or log records. */
 import assert from 'node:assert/strict';
 import type { FlotillaClient } from '../../src/client/index.js';
-import { toArray } from '../support/to-array.js';
 import { counterOf, idsOf } from './ancestry-fixture.js';
 
 export interface Entry {
@@ -71,7 +70,7 @@ export async function assertEqualsModel(client: FlotillaClient, history: History
   assert.deepEqual(await idsOf(client.read({ last: 5 })), ids(originals).slice(-5), 'the last events');
   const tagged = originals.filter((entry) => entry.tag === tag);
   assert.deepEqual(await idsOf(client.read({ tags: [tag] })), ids(tagged), 'events by tag');
-  const namespaces = await toArray(client.namespaces());
+  const namespaces = await Array.fromAsync(client.namespaces());
   assert.equal(
     namespaces.reduce((sum, { count }) => sum + count, 0),
     originals.length,
@@ -89,7 +88,7 @@ export async function assertEqualsModel(client: FlotillaClient, history: History
   const { backlog, backlogComplete, parked, lag, skipped } = await group.info();
   const [waiting, copies] = [history.open('order').length, history.open('parked').length];
   if (backlogComplete) assert.deepEqual({ backlog, parked }, { backlog: waiting, parked: copies });
-  assert.equal((await toArray(group.parked())).length, copies, 'parked events');
+  assert.equal((await Array.fromAsync(group.parked())).length, copies, 'parked events');
   assert.ok(waiting <= lag && lag <= retained.length, `lag ${lag}`);
   assert.ok(skipped <= history.removals, `${skipped} skipped`);
   for (const each of await client.projections())

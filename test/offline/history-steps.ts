@@ -18,7 +18,6 @@ import {
   verifyNode,
 } from '../../src/offline/index.js';
 import { FIRST_ACTOR } from '../support/ids.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import '../support/varied-ids.js';
 import { catchUp, copyAsSurvivor, counterOf, Database, idsOf } from './ancestry-fixture.js';
@@ -294,7 +293,7 @@ export class World {
 
   private async exported(): Promise<ExportedErasure[]> {
     const { entries, retained, erased } = this.history;
-    const lines = await toArray(this.client.exportErasures());
+    const lines = await Array.fromAsync(this.client.exportErasures());
     const ranges = lines.flatMap((line) => line.ranges);
     const isListed = (id: string) => ranges.some(([first, last]) => first <= counterOf(id) && counterOf(id) <= last);
     assert.deepEqual(

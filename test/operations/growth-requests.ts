@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { REFUNDS } from '../../bench/aged/shop.js';
 import type { ReadOptions } from '../../src/client/index.js';
 import type { OPERATIONS, Operation } from '../../src/operations/index.js';
-import { toArray } from '../support/to-array.js';
 import { type GrowthStore, message } from './growth-store.js';
 
 export type Request = (store: GrowthStore, operation: Operation) => Promise<unknown>;
@@ -21,7 +20,7 @@ const call =
 const read =
   (events: number, options: PerStore<ReadOptions>): Request =>
   async (store) =>
-    assert.equal((await toArray(store.client.read(resolved(options, store)))).length, events);
+    assert.equal((await Array.fromAsync(store.client.read(resolved(options, store)))).length, events);
 
 const limit = 10;
 const page = (options: PerStore<ReadOptions>): Request =>

@@ -16,7 +16,6 @@ import { StoredIndexFolder } from '../../src/storage/index-files/index-folder.js
 import { Segment } from '../../src/storage/segment/segment.js';
 import { Indexer } from '../../src/stream/event-index/upkeep/indexer.js';
 import { freePort } from '../support/processes/free-ports.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 
 const SEGMENT_BYTES = 64 * 1024;
@@ -81,7 +80,7 @@ export async function openGrowthStore(context: TestContext, dataDir: string, com
   await first.close();
   const ticks = context.mock.method(Indexer.prototype, 'tick').mock;
   const node = await startNode(context, dataDir, keyFile);
-  await toArray(node.client.namespaces('/notes/*'));
+  await Array.fromAsync(node.client.namespaces('/notes/*'));
   await until('the index ticks', () => ticks.callCount() > 0);
   for (const index of new Set(ticks.calls.map((each) => each.this as Indexer))) await mergeFully(index);
   ticks.restore();
@@ -143,11 +142,11 @@ async function addEvents({ client, call, url }: Node, commands: number, visits: 
   const oldest = await client.get(`${visits + 1}.1`);
   const middle = await client.get(`${visits + commands / 2}.1`);
   const child = await client.produce({ namespace: '/notes/1', parentId: middle.id });
-  const [scheduled] = await toArray(client.scheduled());
+  const [scheduled] = await Array.fromAsync(client.scheduled());
   const cancelled = await client.produce({ namespace: '/reminders/late/set', delayMs: 3_600_000 });
   await call(OPERATIONS.cancelScheduled, { id: cancelled.id });
   await addDefinitions(call, `${url}/unused`);
-  const [job] = await toArray(client.read({ glob: '/orders/*/placed', limit: 1 }));
+  const [job] = await Array.fromAsync(client.read({ glob: '/orders/*/placed', limit: 1 }));
   return { oldest, middle, child, scheduled, cancelled, job };
 }
 

@@ -9,7 +9,6 @@ import { FlotillaClient } from '../../src/client/index.js';
 import { OPERATIONS, type Operation } from '../../src/operations/index.js';
 import { segmentsPath } from '../storage/fixture.js';
 import { TestKey } from '../support/processes/secure-cluster.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { HTTP_PATHS, REQUESTS } from './growth-requests.js';
 import { type GrowthStore, METER, openGrowthStore, segmentsVisitedBy, type Work } from './growth-store.js';
@@ -149,10 +148,10 @@ async function consumerCostsOf(store: GrowthStore, ca: string): Promise<Costs> {
     return handled;
   };
   const requests = {
-    read: () => toArray(limited.read()),
-    'wider read': () => toArray(limited.read({ glob: '/orders/**', backwards: true })),
-    latest: () => toArray(limited.read({ latest: true })),
-    listing: () => toArray(limited.namespaces()),
+    read: () => Array.fromAsync(limited.read()),
+    'wider read': () => Array.fromAsync(limited.read({ glob: '/orders/**', backwards: true })),
+    latest: () => Array.fromAsync(limited.read({ latest: true })),
+    listing: () => Array.fromAsync(limited.namespaces()),
     projection: () => consume(store.client.projection('unlimited', { glob })),
     'limited projection': () => consume(limited.projection('limited', { glob })),
     'limited worker': () => consume(limited.group('limited', { glob })),

@@ -1,6 +1,6 @@
 /**
  * Tests the packed package as users consume it: installed into empty projects by each package manager, on the oldest
- * supported Node.js and later ones, and with other tools. All tools come from npm's configured registry.
+ * supported Node.js, and with other tools. All tools come from npm's configured registry.
  */
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -11,9 +11,10 @@ import { Cluster } from '../support/processes/cluster.js';
 import { COMMON_JS, compilerSettings, ES_MODULE, MODULE_SETTINGS, TYPESCRIPT } from './client-use.js';
 import { packedPackage, ROOT, run } from './packed-package.js';
 
-/** The minimum version in package.json's `engines`. NODES also has 22.11, where `require` cannot load ES modules. */
-const FLOOR = '20.19.0';
-const NODES = [FLOOR, '22.11.0', '24.24.0'];
+/** The minimum version in package.json's `engines`. */
+const FLOOR = '26.10.0';
+const UNSUPPORTED = ['20.19.0', '26.8.2'];
+const NODES = [FLOOR, ...UNSUPPORTED];
 
 /** Each package manager's arguments to add a package and reject it if it does not support the running Node.js. */
 const MANAGERS = {
@@ -69,11 +70,11 @@ after(async () => {
   rmSync(work, { recursive: true, force: true });
 });
 
-/** Runs a command in a project, creating the project if needed, with this Node.js version first on the PATH. */
-async function inProject(project: string, command: string, args: readonly string[], node = FLOOR): Promise<string> {
+/** Runs a command in a project, creating the project if needed, with the oldest Node.js first on the PATH. */
+async function inProject(project: string, command: string, args: readonly string[]): Promise<string> {
   const cwd = join(work, project);
   mkdirSync(cwd, { recursive: true });
-  const path = [join(tools, `node-${node}`, 'bin'), join(tools, '.bin'), process.env['PATH']].join(delimiter);
+  const path = [join(tools, `node-${FLOOR}`, 'bin'), join(tools, '.bin'), process.env['PATH']].join(delimiter);
   const env = { ...process.env, PATH: path, FLOTILLA_HOSTS: cluster.node(1).address };
   return (await run(command, args, { cwd, env })).stdout;
 }
@@ -93,26 +94,14 @@ for (const [manager, add] of Object.entries(MANAGERS)) {
   });
 }
 
-test('the client works on every supported version of Node.js', async () => {
-  write('npm', { 'import.mjs': ES_MODULE, 'require.cjs': COMMON_JS });
-  for (const node of NODES)
-    for (const program of ['import.mjs', 'require.cjs'])
-      assert.equal(await inProject('npm', 'node', [program], node), 'hello\n', `${program} on ${node}`);
-});
-
-test('on Node.js 22.11, the command and the setup name the supported versions', async () => {
-  const { engines } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
-  const on = (version: string, ...args: string[]) => run(join(tools, `node-${version}/bin/node`), args, { cwd: ROOT });
-  const requirement = `Flotilla requires Node.js ${engines.node}; found 22.11.0`;
-  const { stdout: key, stderr } = await on('22.11.0', 'cli/flotilla.cjs', 'keygen');
-  assert.equal(stderr, `warning: ${requirement}\n`);
-  write('keys', { 'cluster.key': key });
-  const printCa = ['cli/flotilla.cjs', 'cluster', 'ca', '--cluster-key', join(work, 'keys/cluster.key')];
-  const prints = (text: string) => (error: { stderr: string }) => error.stderr.includes(text);
-  await assert.rejects(on('22.11.0', ...printCa), prints(`a cluster key needs Node.js ${engines.node}`));
-  await assert.rejects(on('22.11.0', 'scripts/setup.mjs'), prints(requirement));
-  for (const version of [FLOOR, '24.24.0']) assert.equal((await on(version, ...printCa)).stderr, '');
-});
+for (const version of UNSUPPORTED)
+  test(`on Node.js ${version}, the command and the setup fail and name the supported versions`, async () => {
+    const { engines } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+    const on = (...args: string[]) => run(join(tools, `node-${version}/bin/node`), args, { cwd: ROOT });
+    const requirement = `Flotilla requires Node.js ${engines.node}; found ${version}\n`;
+    await assert.rejects(on('cli/flotilla.cjs', 'keygen'), { code: 1, stdout: '', stderr: `error: ${requirement}` });
+    await assert.rejects(on('scripts/setup.mjs'), { code: 1, stderr: `setup: ${requirement}` });
+  });
 
 test('the client works unmodified with Jest, webpack and Vite', async () => {
   write('bundlers', {
@@ -122,7 +111,7 @@ test('the client works unmodified with Jest, webpack and Vite', async () => {
     'webpack.cjs': WEBPACK,
     'vite.config.mjs': VITE,
   });
-  const packages = ['jest@30.5.2', 'webpack@5.114.1', 'vite@8.4.2'];
+  const packages = ['jest@30.5.2', 'webpack@5.114.6', 'vite@8.4.6'];
   await inProject('bundlers', 'npm', ['install', '--no-audit', '--no-fund', tarball, ...packages]);
   await inProject('bundlers', 'npx', ['jest']);
   await inProject('bundlers', 'node', ['webpack.cjs']);
@@ -135,7 +124,7 @@ test('the client works unmodified with Jest, webpack and Vite', async () => {
 
 test('publint and "are the types wrong" report no problems with the package', async () => {
   write('linted', { 'package.json': '{"private":true}' });
-  const linters = ['publint@0.3.25', '@arethetypeswrong/cli@0.18.5'];
+  const linters = ['publint@0.3.25', '@arethetypeswrong/cli@0.18.6'];
   await inProject('linted', 'npm', ['install', '--no-audit', '--no-fund', ...linters]);
   await inProject('linted', 'npx', ['publint', tarball, '--strict']);
   await inProject('linted', 'npx', ['attw', tarball, '--entrypoints', 'client', 'testing']);

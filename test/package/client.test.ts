@@ -11,7 +11,7 @@ import { packedPackage, ROOT, run } from './packed-package.js';
 
 const cluster = await Cluster.plan({ nodes: 1 });
 const { folder, installed } = await packedPackage();
-const tool = (name: string): string => join(ROOT, 'node_modules', '.bin', name);
+const TSC = join(ROOT, 'node_modules/typescript/bin/tsc');
 
 before(() => cluster.start());
 after(() => cluster.close());
@@ -119,7 +119,7 @@ test('the client compiles with each TypeScript module setting', async () => {
   for (const setting of MODULE_SETTINGS.filter(({ module }) => module !== 'nodenext')) {
     write(setting.file, TYPESCRIPT);
     write('tsconfig.json', compilerSettings(setting, VERSION));
-    await run(tool('tsc'), ['-p', folder]);
+    await run(TSC, ['-p', folder]);
     // The esnext output needs a bundler, so it is only compiled.
     if (setting.module !== 'esnext')
       await assertPrintsHello(join(folder, 'compiled', setting.file.replace('ts', 'js')));
@@ -143,5 +143,5 @@ test('the declarations accept events that match their definitions, and reject ot
     noEmit: true,
   };
   const project = write('typed/tsconfig.json', JSON.stringify({ compilerOptions, files }));
-  await run(tool('tsc'), ['-p', project]).catch((error) => assert.fail(`${error.message}${error.stdout}`));
+  await run(TSC, ['-p', project]).catch((error) => assert.fail(`${error.message}${error.stdout}`));
 });

@@ -9,7 +9,6 @@ import { blocksOf } from '../support/docs.js';
 import { withReadyCluster } from '../support/processes/cluster.js';
 import { CommandProcess, ROOT } from '../support/processes/command-process.js';
 import { programFolder, startPostgres } from '../support/processes/postgres.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 
 const HISTORY = `
@@ -105,7 +104,7 @@ test(
     assert.match(await run('move.mjs', '--verify'), /ok: true/);
     assert.deepEqual(query(misordered), []);
     const versions = new Map<string | undefined, number>();
-    const events = (await toArray(client.read())).map((event) => {
+    const events = (await Array.fromAsync(client.read())).map((event) => {
       const { namespace, tags, occurredAt } = event;
       const booking = namespace.split('/')[2];
       versions.set(booking, (versions.get(booking) ?? 0) + 1);
@@ -116,7 +115,7 @@ test(
     });
     assert.deepEqual(events, (await outputOf(psql('-c', ROWS))).trimEnd().split('\n'));
     const namespacesOf = async (some: AsyncIterable<{ namespace: string }>) =>
-      (await toArray(some)).map(({ namespace }) => namespace);
+      (await Array.fromAsync(some)).map(({ namespace }) => namespace);
     assert.deepEqual(await namespacesOf(client.read({ tags: ['slot:9'] })), ['/bookings/future/booked']);
 
     await run('cut-over.mjs');

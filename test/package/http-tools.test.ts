@@ -8,7 +8,7 @@ import { CommandProcess } from '../support/processes/command-process.js';
 import { projectWith } from './tools.js';
 
 const PACKAGES = [
-  '@redocly/cli@2.83.0',
+  '@redocly/cli@2.101.1',
   'openapi-typescript@7.13.0',
   'openapi-fetch@0.17.0',
   'typescript@5.9.3',

@@ -43,7 +43,10 @@ const TABLES: Note[][] = [
   ['end\r', 'plain'],
   ['plain', 'end\r'],
   ...AWKWARD.map((note) => [note]),
-  ...fc.sample(fc.array(fc.option(notes), { minLength: 1, maxLength: 5 }), { seed: SEED, numRuns: scaled(60, 1000) }),
+  ...(await fc.sample(fc.array(fc.option(notes), { minLength: 1, maxLength: 5 }), {
+    seed: SEED,
+    numRuns: scaled(60, 1000),
+  })),
 ];
 
 function delimited(formsOf: (delimiter: string, header: 'on' | 'off') => Form[]): Form[] {

@@ -35,8 +35,8 @@ if (existsSync('offline')) { console.error('npm error: no network'); process.exi
 while (existsSync('hold')) await new Promise((resolve) => setTimeout(resolve, 20));
 const { packages } = JSON.parse(readFileSync('package-lock.json', 'utf8'));
 const installed = Object.entries(packages).filter(([path, entry]) => path !== '' && !entry.optional);
-mkdirSync('node_modules/typescript/bin', { recursive: true });
-writeFileSync('node_modules/typescript/bin/tsc', readFileSync('compiler.cjs'));
+mkdirSync('node_modules/typescript-native/bin', { recursive: true });
+writeFileSync('node_modules/typescript-native/bin/tsc', readFileSync('compiler.cjs'));
 mkdirSync('node_modules/esbuild/lib', { recursive: true });
 writeFileSync('node_modules/esbuild/lib/main.js', readFileSync('bundler.cjs'));
 mkdirSync('node_modules/dts-bundle-generator/dist', { recursive: true });

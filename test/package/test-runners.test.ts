@@ -9,7 +9,7 @@ import { packedPackage, ROOT, run } from './packed-package.js';
 import { projectWith } from './tools.js';
 
 const { folder, installed } = await packedPackage();
-const tools = join(await projectWith(['jest@30.5.2', 'vitest@4.1.12']), 'node_modules');
+const tools = join(await projectWith(['jest@30.5.2', 'vitest@5.1.2']), 'node_modules');
 // A nested node:test run would otherwise report to this one.
 delete process.env['NODE_TEST_CONTEXT'];
 

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { deferred } from '../../src/async/index.js';
 import { LIMITS } from '../../src/base/index.js';
 import type { IndexRequest } from '../../src/stream/index.js';
 import { GROUP, linked, makeMembers, startNode, type TestNodeOptions } from './peer-fixture.js';
@@ -32,7 +31,7 @@ test('concurrent requests for pieces get their own responses', async (context) =
 });
 
 test('aborting a request that hangs fails the pending ones, and the next one gets a new stream', async (context) => {
-  const reached = deferred<void>();
+  const reached = Promise.withResolvers<void>();
   const { fetch } = await peers(context, async ({ position }) => {
     if (position === 1) await new Promise(() => reached.resolve());
     return { runs: [], content: Buffer.of(position) };

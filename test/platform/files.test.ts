@@ -46,12 +46,10 @@ test('an I/O error in a directory fsync is an error on Windows too', async (t) =
   await assert.rejects(syncDirectory('/data'), { code: 'EIO' });
 });
 
-test('free space is counted in fragments if Node.js reports their size', async (t) => {
+test('free space is counted in fragments, not in blocks', async (t) => {
   const space = { bavail: 10, blocks: 100, bsize: 2 ** 20 };
-  const statfs = stub(t, 'statfs', async () => ({ ...space, frsize: 4096 }));
+  stub(t, 'statfs', async () => ({ ...space, frsize: 4096 }));
   assert.deepEqual(await diskSpaceOf('/data'), { freeBytes: 40_960, totalBytes: 409_600 });
-  statfs.mockImplementation(async () => space);
-  assert.equal((await diskSpaceOf('/data')).freeBytes, 10 * 2 ** 20);
 });
 
 test('the ballast cannot be compressed or deduplicated', async (t) => {

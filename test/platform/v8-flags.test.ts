@@ -8,11 +8,10 @@ import { programArguments } from '../support/processes/program.js';
 const FIXTURE = fileURLToPath(new URL('../support/processes/v8-flag-fixture.ts', import.meta.url));
 
 for (const [title, version, options, expected] of [
-  ['sets a flag on a tested major version', '24.1.0', [], 'true function'],
-  ['sets a flag on the newest tested major version', '26.10.0', [], 'true function'],
-  ['sets no flag between tested major versions', '23.1.0', [], 'false undefined'],
-  ['sets no flag on a later major version', '240.0.0', [], 'false undefined'],
-  ['keeps a value from the command line', '24.1.0', ['--no-expose_gc'], 'false undefined'],
+  ['sets a flag on a tested major version', '26.10.0', [], 'true function'],
+  ['sets no flag on the next major version', '27.1.0', [], 'false undefined'],
+  ['sets no flag on a later major version', '260.0.0', [], 'false undefined'],
+  ['keeps a value from the command line', '26.10.0', ['--no-expose_gc'], 'false undefined'],
 ] as const) {
   it(title, async () => {
     const { stdout } = await promisify(execFile)(process.execPath, [...options, ...programArguments(FIXTURE), version]);

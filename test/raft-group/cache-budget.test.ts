@@ -69,9 +69,9 @@ test('records that are not durable are never evicted, so other caches are evicte
   assert.equal(first.held, 10);
 });
 
-test('the budget equals the total size of all caches, and is respected if all records are durable', () => {
+test('the budget equals the total size of all caches, and is respected if all records are durable', async () => {
   const step = fc.record({ group: fc.nat(3), appended: fc.nat(5) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 50 }), (steps) => {
       const budget = new CacheBudget(7 * WEIGHT);
       const groups = Array.from({ length: 4 }, () => new Group(budget));

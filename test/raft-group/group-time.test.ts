@@ -89,14 +89,14 @@ test('a sole voter trusts its clock for expiry after maxAgeMs or an hour without
   }
 });
 
-test('the true time lies within the bounds if every majority includes a correct clock', () => {
+test('the true time lies within the bounds if every majority includes a correct clock', async () => {
   const clocks = fc.integer({ min: 1, max: 7 }).chain((voters) =>
     fc.array(fc.record({ offsetMs: fc.integer({ min: -60 * DAY_MS, max: 60 * DAY_MS }), isKnown: fc.boolean() }), {
       minLength: voters,
       maxLength: voters,
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(clocks, fc.nat(), (drawn, first) => {
       const wrongMost = majorityOf(drawn.length) - 1;
       const wrong = new Set(Array.from({ length: wrongMost }, (_, at) => (first + at) % drawn.length));

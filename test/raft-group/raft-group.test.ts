@@ -141,7 +141,7 @@ class SumCluster {
   }
 
   async settle(): Promise<void> {
-    for (let quiet = 0; quiet < 3; ) {
+    for (let quiet = 0; quiet < 3;) {
       const due = this.inFlight.splice(0);
       for (const { from, to, message, records } of due) this.group(to).onMessage(from, message, records);
       const ran = [...this.nodes.values()].map(({ clock }) => clock.runSoon()).includes(true);

@@ -91,8 +91,8 @@ test('append rejects gaps', () => {
   assert.throws(() => cache.append(third), /does not follow/);
 });
 
-test('indexOfCounter finds the record of every event', () => {
-  fc.assert(
+test('indexOfCounter finds the record of every event', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(4), { maxLength: 12 }), fc.nat(12), (eventCounts, evicted) => {
       const records = recordsOf(eventCounts);
       const cache = cacheOf(records, 0);
@@ -109,7 +109,7 @@ test('indexOfCounter finds the record of every event', () => {
   );
 });
 
-test('the cache always holds a suffix of the log under random appends, truncations and evictions', () => {
+test('the cache always holds a suffix of the log under random appends, truncations and evictions', async () => {
   const step = fc.oneof(
     { weight: 5, arbitrary: fc.constant({ name: 'append' as const, share: 0 }) },
     {
@@ -120,7 +120,7 @@ test('the cache always holds a suffix of the log under random appends, truncatio
       }),
     },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
       const budget = new CacheBudget(5 * WEIGHT);
       const cache = new RecordCache(budget, logIndex(1));

@@ -50,7 +50,7 @@ test('a server that cannot reach a quorum does not count as campaigning', () => 
 /** Runs the cluster for `forMs`. Each write takes `writeMs(actor)` to complete. */
 function runOnSlowDisks(cluster: Cluster, forMs: number, writeMs: (actor: number) => number): void {
   const begunMs = new Map<Write, number>();
-  for (const endMs = cluster.nowMs + forMs; cluster.nowMs < endMs; ) {
+  for (const endMs = cluster.nowMs + forMs; cluster.nowMs < endMs;) {
     cluster.tick(10);
     cluster.deliver();
     for (const { self, writeUnderWay: write } of cluster.nodes.values()) {

@@ -63,8 +63,8 @@ const changesOf = fc.uniqueArray(
   { selector: ({ actor }) => actor, minLength: 1, maxLength: 5 },
 );
 
-test('a joint configuration keeps the old voters, and leaving it yields the requested members', () => {
-  fc.assert(
+test('a joint configuration keeps the old voters, and leaving it yields the requested members', async () => {
+  await fc.assert(
     fc.property(fc.uniqueArray(fc.constantFrom(...ACTORS), { minLength: 1 }), changesOf, (voters, changes) => {
       const current = { voters: [...voters].sort((a, b) => a - b), outgoing: [], learners: [] };
       let next: Configuration;

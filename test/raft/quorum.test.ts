@@ -85,8 +85,8 @@ function halvesOf({ voters, outgoing }: Configuration): (readonly ActorId[])[] {
   return outgoing.length === 0 ? [voters] : [voters, outgoing];
 }
 
-test('committedIndex is the highest index stored on a majority of each voter set', () => {
-  fc.assert(
+test('committedIndex is the highest index stored on a majority of each voter set', async () => {
+  await fc.assert(
     fc.property(configurations, fc.array(fc.nat(5), { minLength: 8, maxLength: 8 }), (configuration, match) => {
       const isCommitted = (index: number): boolean =>
         halvesOf(configuration).every((half) =>
@@ -101,8 +101,8 @@ test('committedIndex is the highest index stored on a majority of each voter set
   );
 });
 
-test('an election is won with a majority of each voter set, and lost once that is impossible', () => {
-  fc.assert(
+test('an election is won with a majority of each voter set, and lost once that is impossible', async () => {
+  await fc.assert(
     fc.property(
       configurations,
       fc.array(fc.option(fc.boolean()), { minLength: 8, maxLength: 8 }),
@@ -126,8 +126,8 @@ test('an election is won with a majority of each voter set, and lost once that i
   );
 });
 
-test('two quorums of one configuration always share a member', () => {
-  fc.assert(
+test('two quorums of one configuration always share a member', async () => {
+  await fc.assert(
     fc.property(configurations, actorSet, actorSet, (configuration, left, right) => {
       const areQuorums =
         isQuorum(configuration, (actor) => left.includes(actor)) &&

@@ -47,9 +47,9 @@ function shapeOf(plain: PlainLog): TermIndex {
   return new TermIndex({ index: logIndex(plain.begin), term: term(plain.terms[0] ?? 0) }, starts, logIndex(plain.last));
 }
 
-test('the term index returns the same results as a plain array of terms', () => {
+test('the term index returns the same results as a plain array of terms', async () => {
   const begins = fc.constantFrom({ begin: 0, term: 0 }, { begin: 17, term: 3 });
-  fc.assert(
+  await fc.assert(
     fc.property(begins, fc.array(change, { maxLength: 30 }), ({ begin, term: beginTerm }, changes) => {
       const plain = new PlainLog(begin, [beginTerm]);
       const shape = shapeOf(plain);

@@ -42,8 +42,8 @@ for (const [text, valid, invalid] of CASES)
     assert.notEqual(schema.violation(JSON.parse(invalid)), undefined);
   });
 
-test('multipleOf agrees with integer arithmetic at every decimal scale', () => {
-  fc.assert(
+test('multipleOf agrees with integer arithmetic at every decimal scale', async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 25 }),
       fc.integer(),
@@ -58,7 +58,7 @@ test('multipleOf agrees with integer arithmetic at every decimal scale', () => {
 });
 
 for (const direction of ['', '<'])
-  test(`patterns with (?${direction}= and (?${direction}! agree with RegExp`, () => {
+  test(`patterns with (?${direction}= and (?${direction}! agree with RegExp`, async () => {
     const atom = fc.constantFrom(...'ab.🚢', '\\s', '\\S', '\\w', '[^a\\s]', '[\\Sa]', '[^]', '\\ud83d\\udea2');
     const repeat = fc.constantFrom('', '', '?', '*', '+?', '{2}', '{0,2}');
     const sequence = (depth: number): fc.Arbitrary<string> => {
@@ -74,7 +74,7 @@ for (const direction of ['', '<'])
     const texts = fc.array(fc.string({ unit: fc.constantFrom(...'aab \r\n\u00a0🚢'), maxLength: 5 }), {
       minLength: 20,
     });
-    fc.assert(
+    await fc.assert(
       fc.property(sequence(2), texts, (pattern, samples) => {
         const schema = new JsonSchema(JSON.stringify({ pattern }));
         // Without the prefix, V8 also tries to match in the middle of a surrogate pair.

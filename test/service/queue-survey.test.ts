@@ -1,7 +1,7 @@
 /** Compares the proof that ordering keys keep to their queues with the queues of all short events. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { compileStoredFilter } from '../../src/codecs/index.js';
 import { type Event, Ordering } from '../../src/event/index.js';
 import { settingsOf } from '../../src/service/consumers/group-info.js';
@@ -42,7 +42,7 @@ const settings = fc.record({
   fairness: fc.option(fc.record({ by: rule.filter((by) => 'tag' in by || by.namespace.includes('{')) })),
 });
 
-test('a survey finds every key that spans queues, and every priority and tenant that occurs', () => {
+test('a survey finds every key that spans queues, and every priority and tenant that occurs', async () => {
   const verdicts = { split: 0, proven: 0 };
   const property = fc.property(settings, (given) => {
     const stored = settingsOf(given);
@@ -61,7 +61,7 @@ test('a survey finds every key that spans queues, and every priority and tenant 
     if (survey.split !== undefined) verdicts.split++;
     else if (stored.orderBy !== undefined && new Set(queues.values()).size > 1) verdicts.proven++;
   });
-  fc.assert(property, { seed: 1, numRuns: 2000 });
+  await fc.assert(property, { seed: 1, numRuns: 2000 });
   assert.ok(verdicts.split > 100 && verdicts.proven > 100, JSON.stringify(verdicts));
 });
 

@@ -11,7 +11,6 @@ import { StreamUseCases } from '../../src/service/streams/stream-use-cases.js';
 import { TraceUseCases } from '../../src/service/traces.js';
 import { singleNodeDispatcher } from '../support/fakes/calls.js';
 import { TestCluster } from '../support/fakes/test-cluster.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { readWith } from './read-fixture.js';
 
@@ -83,7 +82,7 @@ test('traces beyond the limit wait for stalled ones, which leave room for anothe
   });
 
   // These are more than the reserve holds at once.
-  const others = Array.from({ length: LIMITS.openTraces }, () => toArray(trace('3.1', true, OTHER)));
+  const others = Array.from({ length: LIMITS.openTraces }, () => Array.fromAsync(trace('3.1', true, OTHER)));
   for (const parts of await Promise.all(others)) assert.equal(parts.flatMap(({ events }) => events).length, 3);
   assert.equal(hasStarted, false);
 
@@ -98,7 +97,7 @@ test('waiting traces count as open reads', async () => {
   const stalled = Array.from({ length: LIMITS.openTraces }, () => trace('99.1', true));
   for (const pages of stalled) await pages.next();
   for (let count = stalled.length + 1; count < LIMITS.openReads; count++) readResources.enter(SLOW);
-  const waiting = toArray(trace('3.1', true));
+  const waiting = Array.fromAsync(trace('3.1', true));
   await assert.rejects(trace('3.1', true).next(), REFUSED);
   await Promise.all(stalled.map((pages) => pages.return()));
   assert.equal((await waiting).length, 3);

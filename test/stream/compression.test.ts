@@ -17,7 +17,7 @@ test('log entries and chunks of a read are limited by their decompressed size', 
   for (const backwards of [false, true]) {
     const search = stream.search(compileGlob('/a'), { backwards });
     const records: LogRecord[] = [];
-    for (const span = { from: Number(first), to: Number(stream.group.commitIndex) }; span.from <= span.to; ) {
+    for (const span = { from: Number(first), to: Number(stream.group.commitIndex) }; span.from <= span.to;) {
       const found = await search.scan(span);
       assert.ok(found.kind === 'records');
       assert.ok(found.records.reduce((sum, record) => sum + plainSizeOf(record), 0) <= 2 * LIMITS.readChunkBytes);

@@ -10,10 +10,10 @@ import { fc } from '../support/fast-check.js';
 const FIRST_ID = 2 ** 40;
 const STEPS = fc.array(fc.tuple(fc.constantFrom('give', 'give', 'extend', 'end'), fc.nat()), { size: 'large' });
 
-test('leases are found by id and expire on time after any sequence of grants, extensions and ends', () => {
+test('leases are found by id and expire on time after any sequence of grants, extensions and ends', async () => {
   const port = { address: '', deliver: () => undefined, ended: () => undefined };
   const member = new ConsumerState(port);
-  fc.assert(
+  await fc.assert(
     fc.property(STEPS, (steps) => {
       const leases = new DeliveryLeases(FIRST_ID);
       const held: { readonly id: number; readonly open: OpenEvent; readonly untilMs: number }[] = [];

@@ -4,9 +4,9 @@ import { LIMITS, logIndex } from '../../src/base/index.js';
 import { LogPositions } from '../../src/stream/base/log-positions.js';
 import { fc } from '../support/fast-check.js';
 
-test('never overestimates the log index at a past time, even after discarding samples', () => {
+test('never overestimates the log index at a past time, even after discarding samples', async () => {
   const step = fc.record({ afterMs: fc.oneof(fc.nat(50), fc.nat(1000), fc.nat(100_000)), records: fc.nat(5) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), fc.nat(), (steps, asked) => {
       const positions = new LogPositions(0, logIndex(0));
       const history = [{ atMs: 0, index: 0 }];

@@ -176,7 +176,7 @@ test('with onUndeliverable set to pause, an undeliverable event is kept instead 
 test('delivers all events in order after a one-hour target outage with a leader change', async () => {
   const { target, cluster, answer, state } = await withWebhook({ maxDeliveries: 30 });
   const failFor = async (ms: number): Promise<void> => {
-    for (let passedMs = 0; passedMs < ms; ) {
+    for (let passedMs = 0; passedMs < ms;) {
       const { length } = target.sent;
       await answer(0, { error: 'connect ECONNREFUSED' });
       for (; target.sent.length === length && passedMs < 2 * ms; passedMs += 5000) await cluster.advance(5000);

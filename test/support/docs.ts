@@ -46,7 +46,7 @@ export async function codeOf(page: string, words: string, node: Pick<ClusterNode
   const block = blocksOf(page, node).find(({ language, text }) => /^[jt]s$/.test(language) && text.includes(words));
   assert.ok(block !== undefined, `${page} has no program with ${words}`);
   if (block.language === 'js') return block.text;
-  return (await transform(block.text, { loader: 'ts', target: 'node20' })).code;
+  return (await transform(block.text, { loader: 'ts', target: 'node26' })).code;
 }
 
 /** Blocks that run at the same time share their mocks, because a mock of a mock would outlast `reset`. */

@@ -1,5 +1,5 @@
 /** fast-check with a fixed seed, so that a test run is repeatable. Soak runs draw a new seed each time. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { IS_SOAK } from './scale.js';
 
 if (!IS_SOAK) fc.configureGlobal({ seed: 1 });

@@ -8,7 +8,6 @@ import { untilUploaded } from '../offline/restore-fixture.js';
 import { EmbeddedNode } from '../support/processes/embedded-node.js';
 import { freePort } from '../support/processes/free-ports.js';
 import { callCli } from '../support/processes/in-process-cli.js';
-import { toArray } from '../support/to-array.js';
 import { assertStream, expectedOf } from './expected.js';
 import { Unpacked } from './fixtures.js';
 
@@ -17,7 +16,7 @@ const EVENT = { namespace: '/after/upgrade' };
 async function contentsOf(client: FlotillaClient): Promise<object> {
   const producers = await Promise.all(['importer', 'newcomer'].map((name) => client.openProducer(name)));
   return {
-    events: (await toArray(client.read())).map((event) => event.toJSON()),
+    events: (await Array.fromAsync(client.read())).map((event) => event.toJSON()),
     settings: (await client.stream()).settings,
     sequences: producers.map(({ lastSequence }) => lastSequence),
   };
@@ -102,7 +101,7 @@ for (const [release, name, backup, ...expectedWarnings] of CONTINUED)
     }
     const { warnings } = await restoreInto({ client, backupDirectory, sourceStream: 'default', stream: 'copy' });
     const eventsOf = async (stream: string) =>
-      (await toArray(fixture.client({ stream }).read({ endAt }))).map((event) => event.toJSON());
+      (await Array.fromAsync(fixture.client({ stream }).read({ endAt }))).map((event) => event.toJSON());
     assert.deepEqual([await eventsOf('copy'), warnings], [await eventsOf('default'), expectedWarnings]);
     const findings = (await client.diagnose()).filter(({ check, stream }) => check === 'backup' && stream !== 'copy');
     // The backups of the other streams are as old as the fixture, which doctor rightly reports after a day.

@@ -4,7 +4,6 @@
  */
 import assert from 'node:assert/strict';
 import type { CheckpointStore, Event, FlotillaClient } from '../../src/client/index.js';
-import { toArray } from '../support/to-array.js';
 import { assertDelivers, assertNoOtherKeys } from './assertions.js';
 import { type ExpectedAggregate, type ExpectedDerived, type ExpectedProjection, summaryOf } from './expected.js';
 
@@ -33,7 +32,7 @@ async function assertRepeatable(client: FlotillaClient, derived: ExpectedDerived
   const { reads = [], byId, traces = {}, taken, scheduled, cancelled = [], aggregates = [], ...others } = derived;
   assertNoOtherKeys(others);
   for (const { options, ...expected } of reads)
-    assert.deepEqual(summaryOf(await toArray(client.read(options))), expected, JSON.stringify(options));
+    assert.deepEqual(summaryOf(await Array.fromAsync(client.read(options))), expected, JSON.stringify(options));
   if (byId !== undefined) {
     const { ids, ...expected } = byId;
     assert.deepEqual(summaryOf(await Promise.all(ids.map((id) => client.get(id)))), expected);
@@ -42,7 +41,7 @@ async function assertRepeatable(client: FlotillaClient, derived: ExpectedDerived
   if (taken !== undefined)
     await assert.rejects(client.append([{ namespace: taken }], { expectNone: taken }), { code: 'CONDITION_FAILED' });
   if (scheduled !== undefined) {
-    const pending = (await toArray(client.scheduled())).map((event) => event.toJSON());
+    const pending = (await Array.fromAsync(client.scheduled())).map((event) => event.toJSON());
     assert.deepEqual(
       pending.map(({ id, namespace, deliverAt }) => ({ id, namespace, deliverAt })),
       scheduled,

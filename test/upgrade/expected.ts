@@ -3,7 +3,6 @@ import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Event, EventInput, FlotillaClient, ReadOptions, StreamInfo } from '../../src/client/index.js';
-import { toArray } from '../support/to-array.js';
 import { assertContains, assertNoOtherKeys } from './assertions.js';
 import { FIXTURES } from './fixtures.js';
 import type { ExpectedLenient } from './lenient.js';
@@ -159,13 +158,13 @@ export function summaryOf(events: readonly Event[]): { events: number; sha256: s
 /** Checks every key except `pending` and `undelivered`, which can only be checked by consuming the events. */
 export async function assertStream(client: FlotillaClient, stream: ExpectedStream): Promise<void> {
   const { pending: _, undelivered: __, refuses, ...expected } = stream;
-  const events = await toArray(client.read());
+  const events = await Array.fromAsync(client.read());
   const json = events.map((event) => event.toJSON());
   const webhooks = await client.webhooks();
   // Each webhook is also listed as a consumer group; the fixtures describe it only once.
   const plain = (await client.groups()).filter((group) => !webhooks.some(({ name }) => name === group.name));
   const groups = plain.map(async (group) => {
-    const parked = await toArray(client.group(group.name).parked());
+    const parked = await Array.fromAsync(client.group(group.name).parked());
     return { ...group, parkedEvents: parked.map(({ event, reason }) => ({ id: event.id, reason })) };
   });
   const info = await client.stream();
@@ -180,8 +179,8 @@ export async function assertStream(client: FlotillaClient, stream: ExpectedStrea
       json.map((each) => JSON.stringify([each.parentId, each.type, each.contentType, each.metadata])),
     ),
     timestampsSha256: digest(json.map(({ timestamp }) => timestamp)),
-    namespaces: (await toArray(client.namespaces())).length,
-    globs: await byKey(expected.globs ?? {}, async (glob) => (await toArray(client.read({ glob }))).length),
+    namespaces: (await Array.fromAsync(client.namespaces())).length,
+    globs: await byKey(expected.globs ?? {}, async (glob) => (await Array.fromAsync(client.read({ glob }))).length),
     producers: await byKey(expected.producers ?? {}, async (name) => (await client.openProducer(name)).lastSequence),
     groups: await Promise.all(groups),
     channels: await client.channels(),

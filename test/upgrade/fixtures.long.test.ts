@@ -16,7 +16,6 @@ import { flotilla } from '../support/processes/command-process.js';
 import { EmbeddedNode } from '../support/processes/embedded-node.js';
 import { freePort, isReserved } from '../support/processes/free-ports.js';
 import { TestKey } from '../support/processes/secure-cluster.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
 import { assertHistories, assertIncomplete, assertUploaded } from './bucket.js';
@@ -314,7 +313,8 @@ function assertPurged({ dataDir }: Unpacked, { tagged = {} }: Expected): void {
 async function assertFileImport(fixture: Unpacked, client: FlotillaClient, csv: ExpectedCsv): Promise<void> {
   const { args, row, glob, events, ...others } = csv;
   assertNoOtherKeys(others);
-  const notes = async (): Promise<string[]> => (await toArray(client.read({ glob }))).map((event) => event.text());
+  const notes = async (): Promise<string[]> =>
+    (await Array.fromAsync(client.read({ glob }))).map((event) => event.text());
   const before = await notes();
   assert.equal(before.length, events);
   appendFileSync(join(fixture.folder, 'rows.csv'), row);
@@ -361,7 +361,7 @@ function producerOf({ settings, producers = {} }: ExpectedStream): string {
 }
 
 async function eventsOf(client: FlotillaClient): Promise<unknown> {
-  return (await toArray(client.read())).map((event) => event.toJSON());
+  return (await Array.fromAsync(client.read())).map((event) => event.toJSON());
 }
 
 function secretsOf({ folder }: Unpacked): Secrets {
@@ -378,7 +378,7 @@ async function assertAccess(fixture: Unpacked, { access: expected, worker }: Exp
   await assert.rejects(fixture.client({ ca, apiKey: keys.revoked }).stream(), { code: 'UNAUTHENTICATED' });
   await assert.rejects(fixture.client({ ca, apiKey: keys.shop }).append([NEW_EVENT]), { code: 'PERMISSION_DENIED' });
   const { token } = await fixture.client({ ca }).access.createToken(login);
-  assert.notEqual((await toArray(fixture.client({ ca, token }).read({ glob: '/orders/*' }))).length, 0);
+  assert.notEqual((await Array.fromAsync(fixture.client({ ca, token }).read({ glob: '/orders/*' }))).length, 0);
   if (worker !== undefined) {
     const limited = fixture.client({ ca, apiKey: keys.worker, stream: worker.stream });
     assert.deepEqual(

@@ -6,7 +6,6 @@ import assert from 'node:assert/strict';
 import { z } from 'zod';
 import { defineEvents, type EventInput, type FlotillaClient } from '../../src/client/index.js';
 import { Receiver } from '../support/clients/receiver.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
 
@@ -209,7 +208,7 @@ async function assertCopies(client: FlotillaClient, { events, byTag, ...others }
   const typed = client.typed(rooms);
   await typed.migrate();
   assert.deepEqual(
-    (await toArray(typed.read())).map(({ id, tags, metadata, data }) => ({
+    (await Array.fromAsync(typed.read())).map(({ id, tags, metadata, data }) => ({
       id,
       tags,
       metadata: Object.fromEntries(metadata),
@@ -221,5 +220,5 @@ async function assertCopies(client: FlotillaClient, { events, byTag, ...others }
 }
 
 async function idsOf(events: AsyncIterable<{ readonly id: string }>): Promise<Ids> {
-  return (await toArray(events)).map(({ id }) => id);
+  return (await Array.fromAsync(events)).map(({ id }) => id);
 }

@@ -18,7 +18,6 @@ import type { StateMachine } from '../../src/state-machines/index.js';
 import { actorsIn } from '../../src/storage/directory/index.js';
 import { migrateDirectory } from '../../src/upgrade/index.js';
 import { LAST_RELEASE, releaseBuild } from '../cluster/compat/release-build.js';
-import { toArray } from '../support/to-array.js';
 import { expectedOf } from './expected.js';
 import { ARCHIVES, Unpacked } from './fixtures.js';
 
@@ -43,7 +42,7 @@ interface StoredLog {
 async function contentsOf(log: GroupLog): Promise<StoredLog> {
   const { begin, tail, machine: kind } = log.recovered;
   const state = begin.index === 0 ? undefined : (await log.checkpointAt(begin.index)).state;
-  return { kind, state, records: await toArray(recordsBetween(log, begin.index, tail.index)) };
+  return { kind, state, records: await Array.fromAsync(recordsBetween(log, begin.index, tail.index)) };
 }
 
 function assertSameStates({ kind, state, records }: StoredLog, label: string): void {

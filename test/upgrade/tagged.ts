@@ -8,7 +8,6 @@ import {
   type FlotillaClient,
   type ReadOptions,
 } from '../../src/client/index.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { asJson, assertContains, assertNoOtherKeys } from './assertions.js';
 import { digest } from './expected.js';
@@ -70,7 +69,7 @@ export async function assertTaggedAgain(client: FlotillaClient, tagged: Expected
   const { queries = [], taken, keys = [], schedules = [], erasures, erased = [], ...others } = untyped;
   assertNoOtherKeys(others);
   for (const { options, ...expected } of queries) {
-    const lines = (await toArray(client.read(options))).map(({ id, tags }) => [id, ...tags].join('\t'));
+    const lines = (await Array.fromAsync(client.read(options))).map(({ id, tags }) => [id, ...tags].join('\t'));
     assert.deepEqual({ events: lines.length, sha256: digest(lines) }, expected, JSON.stringify(options));
   }
   const other = [{ namespace: '/other' }];
@@ -83,12 +82,12 @@ export async function assertTaggedAgain(client: FlotillaClient, tagged: Expected
     await assert.rejects(client.append(other, { idempotencyKey: key }), { code: 'SEQUENCE_REUSED' });
   }
   for (const { id, ...expected } of schedules) assert.deepEqual({ state: await client.scheduledState(id) }, expected);
-  if (erasures !== undefined) assertContains(asJson(await toArray(client.erasures())), erasures);
+  if (erasures !== undefined) assertContains(asJson(await Array.fromAsync(client.erasures())), erasures);
   for (const id of erased) await assert.rejects(client.get(id), { code: 'NOT_FOUND' });
 
   const typed = client.typed(billing);
   const ann = typed.aggregate(Debt, { payer: 'ann' });
-  if (invoices !== undefined) assertContains(await toArray(typed.read()), invoices);
+  if (invoices !== undefined) assertContains(await Array.fromAsync(typed.read()), invoices);
   if (debt !== undefined) assert.equal(await ann.read(), debt);
   if (position !== undefined) await assert.doesNotReject(ann.change(() => [], { expectPosition: position }));
 }

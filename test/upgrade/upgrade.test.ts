@@ -5,7 +5,6 @@ import { actorId } from '../../src/base/index.js';
 import { open } from '../../src/node/index.js';
 import { inspectSurvivor, recoverSurvivor, verifyNode } from '../../src/offline/index.js';
 import { migrateDirectory } from '../../src/upgrade/index.js';
-import { toArray } from '../support/to-array.js';
 import { Unpacked } from './fixtures.js';
 
 test("a member of the first release's cluster migrates, and recovers alone with all events", async (context) => {
@@ -19,5 +18,5 @@ test("a member of the first release's cluster migrates, and recovers alone with 
   );
   await recoverSurvivor({ dataDir, actor });
   await using store = await open({ dataDir });
-  assert.equal((await toArray(store.connect().read())).length, 120);
+  assert.equal((await Array.fromAsync(store.connect().read())).length, 120);
 });

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { defineEvents, type EventInput, type FlotillaClient, type ReadOptions } from '../../src/client/index.js';
 import type { StandardSchema } from '../../src/client/typed/standard-schema.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { asJson, assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
 import { digest } from './expected.js';
@@ -110,12 +109,13 @@ async function assertRepeatable(client: FlotillaClient, expected: ExpectedVersio
   const { times = [], ancestors, lost = [], recurring, viewKey, ...others } = expected;
   assertNoOtherKeys(others);
   for (const { options, ...summary } of times) {
-    const events = await toArray(client.read(options));
+    const events = await Array.fromAsync(client.read(options));
     const lines = events.map((event) => [event.id, event.toJSON().occurredAt ?? '', ...event.tags].join('\t'));
     assert.deepEqual({ events: lines.length, sha256: digest(lines) }, summary, JSON.stringify(options));
   }
   if (ancestors !== undefined) assertContains((await client.stream()).ancestors?.slice(0, ancestors.length), ancestors);
-  for (const id of lost) await assert.rejects(toArray(client.read({ startAfter: id })), { code: 'POSITION_MISMATCH' });
+  for (const id of lost)
+    await assert.rejects(Array.fromAsync(client.read({ startAfter: id })), { code: 'POSITION_MISMATCH' });
   if (recurring !== undefined) assertContains(asJson(await client.recurringSchedules()), recurring);
   if (viewKey === undefined) return;
   const view = client.withMetadata({ request: 'after the upgrade' });
@@ -133,7 +133,9 @@ async function assertTicking(client: FlotillaClient, { name, everyMs, nextRunAt 
   });
   await schedule.pause();
   assert.deepEqual([info.everyMs, (Number(info.nextRunAt) - dueMs) % everyMs], [everyMs, 0]);
-  const runs = (await toArray(client.read({ occurredSince: nextRunAt }))).map(({ occurredAt }) => Number(occurredAt));
+  const runs = (await Array.fromAsync(client.read({ occurredSince: nextRunAt }))).map(({ occurredAt }) =>
+    Number(occurredAt),
+  );
   assert.ok(runs.length > 0 || nowMs < dueMs, 'the outage has no event');
   assert.deepEqual(runs, [...new Set(runs)]);
   for (const runMs of runs) {

@@ -1,7 +1,6 @@
 /** Checks the `version7` section of a fixture's expected data, which describes the state that 0.5.0 added. */
 import assert from 'node:assert/strict';
 import type { FlotillaClient } from '../../src/client/index.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
 import { digest, type ExpectedQuota } from './expected.js';
@@ -88,5 +87,5 @@ async function continueImport(client: FlotillaClient, name: string): Promise<unk
     { onReceivers: () => true },
   );
   assert.equal(total, CURSORS.length);
-  return (await toArray(client.read({ startAfter: lastId }))).map((event) => event.json());
+  return (await Array.fromAsync(client.read({ startAfter: lastId }))).map((event) => event.json());
 }

@@ -1,7 +1,6 @@
 /** Checks the `version8` section of a fixture's expected data, which describes the state that 0.7.0 added. */
 import assert from 'node:assert/strict';
 import type { FlotillaClient } from '../../src/client/index.js';
-import { toArray } from '../support/to-array.js';
 import { until } from '../support/until.js';
 import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
 
@@ -35,7 +34,7 @@ export async function assertUnfinished(client: FlotillaClient, expected: Expecte
   for (const [name, jobs] of Object.entries(states))
     for (const [id, state] of Object.entries(jobs))
       assert.equal((await client.group(name).job(id)).state, state, `job ${id} of ${name}`);
-  if (copies !== undefined) assertContains(await toArray(client.read({ glob: COPIES })), copies);
+  if (copies !== undefined) assertContains(await Array.fromAsync(client.read({ glob: COPIES })), copies);
   if (hold === undefined) return;
   await client.append(Array.from({ length: 10 }, () => ({ namespace: '/further' })));
   await holdBecomes(client, hold);

@@ -5,8 +5,8 @@ import { fc } from '../support/fast-check.js';
 
 const textOf = (tokens: Iterable<Token>): string => [...tokens].map(({ text }) => text).join('');
 
-test('JSON is indented the same way as by JSON.stringify', () => {
-  fc.assert(
+test('JSON is indented the same way as by JSON.stringify', async () => {
+  await fc.assert(
     fc.property(fc.jsonValue({ maxDepth: 5 }), fc.constantFrom('', '\t'), (value, indent) => {
       assert.equal(textOf(formatJson(JSON.stringify(value, null, indent))), JSON.stringify(value, null, 2));
     }),
@@ -27,8 +27,8 @@ test('a hex dump shows offsets and printable characters', () => {
   );
 });
 
-test('pagination limits the page size, loses no text and splits no character', () => {
-  fc.assert(
+test('pagination limits the page size, loses no text and splits no character', async () => {
+  await fc.assert(
     fc.property(
       fc.jsonValue({ stringUnit: fc.constantFrom('a', '"', '😀'), maxDepth: 3 }),
       fc.integer({ min: 2, max: 30 }),

@@ -55,7 +55,7 @@ export function* paginate(tokens: Iterable<Token>, length: number): Generator<re
   let page: Token[] = [];
   let used = 0;
   for (const { text, kind } of tokens) {
-    for (let start = 0; start < text.length; ) {
+    for (let start = 0; start < text.length;) {
       const splitsPair = (text.codePointAt(start + length - 1) ?? 0) > 0xffff;
       const piece = text.slice(start, start + length + Number(splitsPair));
       start += piece.length;

@@ -1,6 +1,5 @@
 /** The conditions that an operator waits for. */
 import { readdir } from 'node:fs/promises';
-import { toArray } from '../../../test/support/to-array.js';
 import { ACTORS, type Deployment } from './deployment.js';
 
 /** A node indexes its latest events only when a query needs them. */
@@ -66,7 +65,7 @@ export async function untilPurged(deployment: Deployment): Promise<void> {
 /** Waits until the bucket has the events that exist now. */
 export async function untilBackedUp(deployment: Deployment): Promise<void> {
   await using client = await deployment.connect();
-  const [last] = await toArray(client.read({ backwards: true, limit: 1, consistency: 'confirmed' }));
+  const [last] = await Array.fromAsync(client.read({ backwards: true, limit: 1, consistency: 'confirmed' }));
   await deployment.until('the events are backed up', async () => {
     const { streams, problems } = await client.backupStatus();
     if (problems.length > 0) throw new Error(`the backup is failing: ${problems.join('; ')}`);

@@ -5,7 +5,6 @@ import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { present } from '../../../src/base/index.js';
-import { toArray } from '../../../test/support/to-array.js';
 import type { Application } from './application.js';
 import { ACTORS, clientModuleOf, type Deployment } from './deployment.js';
 import {
@@ -150,7 +149,7 @@ export const TASKS = {
       onProgress: ({ phase }) => mark(phase === 'checking' ? 'checkedMs' : 'taggedMs'),
     });
     const idsOf = async (tag: string): Promise<string[]> =>
-      (await toArray(client.read({ tags: [tag], glob: '/orders/*/placed', endAt }))).map(({ id }) => id);
+      (await Array.fromAsync(client.read({ tags: [tag], glob: '/orders/*/placed', endAt }))).map(({ id }) => id);
     assert.deepEqual(await idsOf(`${name}:0`), await idsOf('customer:0'));
     await untilIndexed(deployment);
   },
@@ -164,7 +163,7 @@ export const TASKS = {
     const times = corruptSegment(deployment.replicaPath(leader, 'segments'));
     const eventsOn = async (actor: number): Promise<string[]> => {
       await using client = await deployment.connect({ hosts: deployment.hostOf(actor), discover: false });
-      const events = await toArray(client.read({ ...times, signal: deployment.signal }));
+      const events = await Array.fromAsync(client.read({ ...times, signal: deployment.signal }));
       return events.map((event) => `${event.id} ${event.text()}`);
     };
     const events = await eventsOn(leader);

@@ -48,7 +48,7 @@ export class HistoryReader {
 
   /** A caller that asks for a second chunk will probably read on, so the later ones are streamed. */
   async *records(incarnation: string, { before, tail }: Span): AsyncGenerator<LogRecord[], void, undefined> {
-    for (let after = before; after.index < tail.index; ) {
+    for (let after = before; after.index < tail.index;) {
       const found = await this.read((reader) => this.recordsAfter(reader, incarnation, after));
       const records = found.slice(0, tail.index - after.index);
       const last = records.at(-1);

@@ -41,7 +41,7 @@ export async function loadView(
   known = EMPTY_VIEW,
   maxDeltaBytes = Number.POSITIVE_INFINITY,
 ): Promise<HistoryView> {
-  for (let listing = await listLog(objects, known); ; ) {
+  for (let listing = await listLog(objects, known); ;) {
     const view = await viewOfListing(objects, listing, known, maxDeltaBytes);
     if (view.skipped.length + view.state.lost.length === 0) return view;
     // List again, because a merge may have replaced the missing objects since the last listing.

@@ -51,7 +51,7 @@ export function* piecesOfChunk(name: string, content: Uint8Array, span: Span): G
   const records: LogRecord[] = [];
   const view = viewOf(content);
   let tail = span.before;
-  for (let offset = 0; offset < content.byteLength; ) {
+  for (let offset = 0; offset < content.byteLength;) {
     const hasHeader = content.byteLength - offset >= RECORD_HEADER_BYTES;
     const end = offset + RECORD_HEADER_BYTES + (hasHeader ? view.getUint32(offset + 4, true) : 0);
     const record = open(name, content.subarray(offset, end));

@@ -269,7 +269,7 @@ export async function* erasuresOf(
   options: CallOptions,
 ): AsyncGenerator<Erasure, void, undefined> {
   const signal = signalOf(options);
-  for (let before = 0, hasMore = true; hasMore; ) {
+  for (let before = 0, hasMore = true; hasMore;) {
     const page = await callWithRetry(context, ERASURE, 'listErasures', { stream: context.stream, before }, { signal });
     for (const erasure of page.erasures) yield new Erasure(context, page.incarnation, erasure);
     before = page.erasures.at(-1)?.id ?? 0;

@@ -71,7 +71,7 @@ export class HistoryReader<State> {
   async readAll(wanted: Reading, keepBytes: number): Promise<Replayed<State>> {
     const { context, fold, selector } = this;
     let reading = wanted;
-    for (let restartsLeft = fold.history === 'complete' ? 0 : RESTARTS_MAX, waitsLeft = WAITS_MAX; ; ) {
+    for (let restartsLeft = fold.history === 'complete' ? 0 : RESTARTS_MAX, waitsLeft = WAITS_MAX; ;) {
       const replay = new Replay(fold, keepBytes, Boolean(context.aggregateCacheBytes));
       const read = this.fullRead(selector, reading, replay, waitsLeft > 0);
       const snapshotRead = read instanceof SnapshotRead ? read : undefined;

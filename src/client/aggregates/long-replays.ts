@@ -1,5 +1,4 @@
 import { LRUCache } from 'lru-cache';
-import { deferred } from '../../async/index.js';
 /** The claim of the one load that replays a long history, and then saves a snapshot for the others. */
 export interface ReplayClaim {
   /** Postpones the end of the claim, because the replay has made progress. */
@@ -33,7 +32,7 @@ export class LongReplays {
   /** The id must be free. The claim ends after `stallMs` without a renewal, so a replay that hangs blocks no other. */
   claim(id: string, stallMs: number): ReplayClaim {
     let timer: NodeJS.Timeout | undefined;
-    const { promise: ended, resolve: wake } = deferred<void>();
+    const { promise: ended, resolve: wake } = Promise.withResolvers<void>();
     const isHeld = (): boolean => this.running.get(id) === ended;
     const release = (): void => {
       clearTimeout(timer);

@@ -1,6 +1,6 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CoalescedTask, deferred } from '../../async/index.js';
+import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
 import { conditionsToProto, eventFromProto, failureFromProto, packBody, type proto } from '../../codecs/index.js';
 import { type NewEvent, parseEventId } from '../../event/index.js';
@@ -74,7 +74,7 @@ export class ConsumerSession {
   private readonly address: string;
   private call: DuplexCall<proto.ConsumeRequest> | undefined;
   /** Resolves with the reason why the call ended. */
-  private readonly ended = deferred<FlotillaError>();
+  private readonly ended = Promise.withResolvers<FlotillaError>();
   private readonly requests = new Map<string, PendingRequest>();
   private batches: Partial<Record<Verb, Batch>> = {};
   /** The reasons for the deliveries in the batch of `decline`. */
@@ -187,7 +187,7 @@ export class ConsumerSession {
     const batch = this.batches[verb];
     batch?.ids.push(id);
     if (batch !== undefined) return batch.result;
-    const { promise: result, resolve } = deferred<Failures>();
+    const { promise: result, resolve } = Promise.withResolvers<Failures>();
     this.batches[verb] = { ids: [id], result, resolve };
     this.flushTask.schedule();
     return result;

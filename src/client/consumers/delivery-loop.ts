@@ -1,4 +1,3 @@
-import { deferred } from '../../async/index.js';
 import { invalidArgument, LIMITS } from '../../base/index.js';
 import { linkSignals } from '../connection/signals.js';
 import type { Delivery } from './delivery.js';
@@ -58,11 +57,11 @@ async function* yieldDeliveries<Out, In>(
   if (!Number.isSafeInteger(prefetch) || prefetch < 0 || prefetch >= LIMITS.groupMemberEvents)
     throw invalidArgument(`prefetch: ${prefetch} is not a number from 0 to ${LIMITS.groupMemberEvents - 1}`);
   const { signal, release } = linkSignals([ending, stop.signal]);
-  let next = deferred<Turn<Out, In> | undefined>();
+  let next = Promise.withResolvers<Turn<Out, In> | undefined>();
   const handler = (delivery: Delivery<Out, In>): Promise<void> =>
     new Promise((done, failed) => {
       next.resolve({ delivery, done, failed });
-      next = deferred();
+      next = Promise.withResolvers();
     });
   const running = run({
     handler,

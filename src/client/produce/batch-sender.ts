@@ -1,4 +1,4 @@
-import { CoalescedTask, type Deferred, deferred } from '../../async/index.js';
+import { CoalescedTask } from '../../async/index.js';
 import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
 import type { proto } from '../../codecs/index.js';
 import type { NewEvent } from '../../event/index.js';
@@ -55,7 +55,7 @@ export class BatchSender implements ProduceLinkEvents {
   private lastError: FlotillaError | undefined;
   private readonly deadline: Timer;
   /** Created by `close`, and resolved once every call has settled. */
-  private closing: Deferred<void> | undefined;
+  private closing: PromiseWithResolvers<void> | undefined;
 
   constructor(context: ClientContext, callsPerBatch: number, sequencerOf: (pending: PendingBatches) => Sequencer) {
     this.context = context;
@@ -106,7 +106,7 @@ export class BatchSender implements ProduceLinkEvents {
 
   /** Stops accepting calls, waits for the pending ones to settle, and disconnects. */
   async close(): Promise<void> {
-    this.closing ??= deferred<void>();
+    this.closing ??= Promise.withResolvers<void>();
     if (this.pending.isEmpty) this.closing.resolve();
     await this.closing.promise;
     this.deadline.clear();

@@ -1,4 +1,3 @@
-import { type Deferred, deferred } from '../../async/index.js';
 import { BoundedQueue, FlotillaError, LIMITS } from '../../base/index.js';
 import { Batch, type PendingCall } from './batch.js';
 
@@ -20,7 +19,7 @@ export class PendingBatches {
   private lastRequestId = 0;
   private calls = 0;
   private bytes = 0;
-  private untilWritable: Deferred<void> | undefined;
+  private untilWritable: PromiseWithResolvers<void> | undefined;
 
   constructor({ callsPerBatch, onEmpty }: { readonly callsPerBatch: number; readonly onEmpty: () => void }) {
     this.callsPerBatch = callsPerBatch;
@@ -62,7 +61,7 @@ export class PendingBatches {
   /** Returns undefined if the queue is already writable. All waiting callers share one promise. */
   drained(): Promise<void> | undefined {
     if (this.writable) return undefined;
-    this.untilWritable ??= deferred<void>();
+    this.untilWritable ??= Promise.withResolvers<void>();
     return this.untilWritable.promise;
   }
 

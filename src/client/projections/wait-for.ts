@@ -83,7 +83,7 @@ class Wait {
   async run(): Promise<void> {
     const { context } = this;
     const { signal, onProgress } = this.options;
-    for (const backOff = new BackOff(); ; ) {
+    for (const backOff = new BackOff(); ;) {
       requireIncarnation(context, this.status);
       this.requireNotLost();
       const awaitsReplay = this.status.details.replay?.isWanted === true && this.status.details.missedEvent !== '';

@@ -38,8 +38,7 @@ export interface LogStart {
 }
 
 export type LogPart =
-  | { readonly kind: 'start'; readonly start: LogStart }
-  | { readonly kind: 'records'; readonly records: LogRecord[] };
+  { readonly kind: 'start'; readonly start: LogStart } | { readonly kind: 'records'; readonly records: LogRecord[] };
 
 /**
  * Copies a stream's log records as stored. Yields the start first, then contiguous records that follow the caller's

@@ -161,8 +161,7 @@ type TagNamesIn<Name extends string> = [Name] extends [unknown]
 
 /** Infers the tags in all `orderBy` keys. */
 type OrderTagsIn<Tag extends string> =
-  | { readonly [template: string]: { readonly orderBy: { readonly tag: Tag } } | object }
-  | object;
+  { readonly [template: string]: { readonly orderBy: { readonly tag: Tag } } | object } | object;
 
 /**
  * Replaces the data type with a message if the definitions derive tags, but not one that they order by. The argument

@@ -77,7 +77,7 @@ export class DataBlocks {
 
   private join(start: number, length: number): Uint8Array {
     const range = new Uint8Array(length);
-    for (let done = 0; done < length; ) {
+    for (let done = 0; done < length;) {
       const at = start + done;
       const size = Math.min(length - done, BLOCK_BYTES - (at % BLOCK_BYTES));
       range.set(size === BLOCK_BYTES ? this.decompress(at / BLOCK_BYTES) : this.read(at, size), done);

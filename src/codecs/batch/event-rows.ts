@@ -211,7 +211,7 @@ export function splitRows(
 ): EventRow[] {
   const rows: EventRow[] = [];
   let namespace = initial;
-  for (const source = new ByteSource(bytes, start); source.position < end; ) {
+  for (const source = new ByteSource(bytes, start); source.position < end;) {
     const rowStart = source.position;
     const counter = source.varint() as Counter;
     if (counter === NAMESPACE) {
@@ -241,7 +241,7 @@ export function readRowBounds(
   count: number,
   bounds: { first: number; firstActor: number; last: number; lastActor: number },
 ): void {
-  for (let left = count; left > 0; ) {
+  for (let left = count; left > 0;) {
     const counter = source.varint();
     if (counter === NAMESPACE) {
       source.skip(source.varint());

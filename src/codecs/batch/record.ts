@@ -279,7 +279,7 @@ export function partsOf(record: LogRecord): StoredBatch[] {
 function splitPayload({ kind, index, payload }: LogRecord, includesEmpty: boolean): StoredBatch[] {
   assert(kind === 'events', `a ${kind} record has no batches`);
   const batches: StoredBatch[] = [];
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     if (!includesEmpty) offset = skipEmptyBatches(payload, offset);
     if (offset >= payload.length) return batches;
     const batch = readBatch(payload, offset);

@@ -91,7 +91,7 @@ export function wrapRows<Item>(
   const items: Item[] = [];
   let namespace = '';
   try {
-    for (const source = new ByteSource(bytes); source.position < byteLength; ) {
+    for (const source = new ByteSource(bytes); source.position < byteLength;) {
       const counter = source.varint();
       if (counter === NAMESPACE) {
         namespace = readText(bytes, source);

@@ -19,7 +19,7 @@ export function decodePlainData(bytes: Uint8Array): unknown {
 }
 
 /**
- * Node.js 20 to 26 reject V8's format 16. It differs from 15 only in allowing buffers of 4 GiB and more, so a message
+ * Node.js 26 rejects V8's format 16. It differs from 15 only in allowing buffers of 4 GiB and more, so a message
  * is valid under either number.
  */
 function asV8Format15(bytes: Uint8Array): Uint8Array {

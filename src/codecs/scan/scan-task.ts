@@ -150,7 +150,7 @@ class RecordScan {
 
 function splitBatches(bytes: Uint8Array): StoredBatch[] {
   const batches: StoredBatch[] = [];
-  for (let offset = skipEmptyBatches(bytes, 0); offset < bytes.byteLength; ) {
+  for (let offset = skipEmptyBatches(bytes, 0); offset < bytes.byteLength;) {
     const batch = readBatch(bytes, offset);
     if (batch === undefined) throw new FlotillaError('DATA_LOSS', 'a record contains an invalid batch');
     batches.push(batch);

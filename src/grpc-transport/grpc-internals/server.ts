@@ -39,7 +39,7 @@ export function http2ServersOf(server: Server): Http2Server[] {
 
 /** Detaches grpc-js from the streams of its HTTP/2 server, and returns its listener. */
 export function takeStreamListener(server: Http2Server): StreamListener {
-  const listeners = server.listeners('stream');
+  const listeners = server.listeners('stream') as unknown[];
   assert(listeners.length === 1, 'unsupported grpc-js version: expected exactly one stream listener');
   server.removeAllListeners('stream');
   return listeners[0] as StreamListener;

@@ -84,7 +84,7 @@ export class LineSplitter implements JsonSplitter {
   private readonly pending = new PendingText();
 
   *take(piece: Uint8Array): Generator<JsonText, void, void> {
-    for (let from = 0; from < piece.byteLength; ) {
+    for (let from = 0; from < piece.byteLength;) {
       const begin = this.pending.isEmpty ? this.skipBlank(piece, from) : from;
       if (begin > from) yield { text: '', number: this.pending.number, bytes: begin - from, isBlank: true };
       const end = piece.indexOf(LINE_FEED, begin);

@@ -3,17 +3,14 @@ import { finished, pipeline, Readable, type Transform, type Writable } from 'nod
 import zlib from 'node:zlib';
 import Negotiator from 'negotiator';
 import { ignoreFailure, invalidArgument } from '../../base/index.js';
-import { EncodingError, zstdFrames } from './zstd-frames.js';
 
 type Decoder = Transform & zlib.Zlib;
 
-/** Available since Node.js 22.15. */
-const { createZstdDecompress } = zlib as typeof zlib & { createZstdDecompress?: (options: object) => Decoder };
-const ZSTD_WINDOW_LOG_MAX = 100;
 /** The window size that `zstd` uses at its default compression level. */
 const ZSTD_WINDOW_LOG = 21;
 
 const PIECE_BYTES = 64 * 1024;
+const ZSTD_OPTIONS = { chunkSize: PIECE_BYTES, params: { [zlib.constants.ZSTD_d_windowLogMax]: ZSTD_WINDOW_LOG } };
 /** Tools that write fixed blocks pad a gzip file with zeros. */
 const PADDING_BYTES = 1024 * 1024;
 
@@ -21,20 +18,13 @@ interface Encoding {
   /** The size of the decoder's history window. */
   readonly windowBytes: number;
   readonly decoder: () => Decoder;
-  /** Splits a body into parts that each need a new decoder. */
-  readonly split?: typeof zstdFrames;
 }
 
 /** Keyed by the `Content-Encoding` name. */
 const ENCODINGS = new Map<string, Encoding>([
   ['gzip', { windowBytes: 2 ** 15, decoder: () => zlib.createGunzip({ chunkSize: PIECE_BYTES }) }],
+  ['zstd', { windowBytes: 2 ** ZSTD_WINDOW_LOG, decoder: () => zlib.createZstdDecompress(ZSTD_OPTIONS) }],
 ]);
-if (createZstdDecompress !== undefined)
-  ENCODINGS.set('zstd', {
-    windowBytes: 2 ** ZSTD_WINDOW_LOG,
-    split: zstdFrames,
-    decoder: () => createZstdDecompress({ chunkSize: PIECE_BYTES, params: { [ZSTD_WINDOW_LOG_MAX]: ZSTD_WINDOW_LOG } }),
-  });
 
 /** The decompressed chunks of a request body. */
 export interface Decoded {
@@ -54,14 +44,8 @@ export function decoded(request: IncomingMessage): Decoded {
   // error response is sent.
   const pieces: AsyncIterableIterator<Buffer> = request.iterator({ destroyOnReturn: false });
   if (encoding === undefined) return { pieces, windowBytes: 0, close: () => undefined };
-  let decoder: Decoder | undefined;
-  async function* decodeAll({ split, decoder: create }: Encoding): AsyncGenerator<Buffer, void, void> {
-    for await (const part of split?.(pieces) ?? [pieces]) {
-      decoder = create();
-      yield* decodeWhole(part, decoder);
-    }
-  }
-  return { pieces: decodeAll(encoding), windowBytes: encoding.windowBytes, close: () => decoder?.destroy() };
+  const decoder = encoding.decoder();
+  return { pieces: decodeWhole(pieces, decoder), windowBytes: encoding.windowBytes, close: () => decoder.destroy() };
 }
 
 /** Fails unless the decoder consumes all input but some zero padding. By default, zlib ignores more trailing data. */
@@ -83,10 +67,10 @@ async function* decodeWhole(input: AsyncIterable<Buffer>, decoder: Decoder): Asy
   pipeline(Readable.from(borrowed), decoder, () => undefined);
   try {
     yield* decoder;
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       isDone = (await source.next()).done === true;
       if (unpaddedBytes > decoder.bytesWritten || bytes > decoder.bytesWritten + PADDING_BYTES)
-        throw new EncodingError('unexpected data after the end');
+        throw Object.assign(new Error('unexpected data after the end'), { code: 'Z_DATA_ERROR' });
     }
   } finally {
     source.return().catch(ignoreFailure);

@@ -160,7 +160,7 @@ export class RequestBody {
       isEndless && !isVerifying ? this.memory.holdBriefly(bytes) : this.memory.hold(bytes);
     try {
       if (windowBytes > 0) await hold(windowBytes);
-      for (let bytes = 0; ; ) {
+      for (let bytes = 0; ;) {
         const next = pieces.next().catch(throwReadError);
         const { done, value } = await (late === undefined ? next : Promise.race([next, late]));
         const piece = done === true ? converter?.end() : (converter?.take(value) ?? value);

@@ -103,7 +103,7 @@ export class TailSubscription implements Subscription {
   }
 
   private async sendWithCredit(events: readonly Event[], signal: AbortSignal): Promise<void> {
-    for (let from = 0; from < events.length; ) {
+    for (let from = 0; from < events.length;) {
       await this.whenRenewed(signal);
       if (signal.aborted) throw new FlotillaError('CANCELLED', 'the caller unsubscribed');
       const some = events.slice(from, from + this.credit);

@@ -130,7 +130,8 @@ export class ThreadPool implements ScanThreads {
     let { pool } = this;
     try {
       pool ??= await this.open();
-      const result: Result = await pool.run(task, { name, transferList });
+      // tinypool infers this type from the last overload of `postMessage`, but takes an array.
+      const result: Result = await pool.run(task, { name, transferList: transferList as never });
       if (pool === this.pool) this.state = 'warm';
       return result;
     } catch (error) {

@@ -19,8 +19,6 @@ function variable(name: string): string | undefined {
 
 /** Loads the SDK, which takes about 20 MB. `signal` cancels all requests. */
 export async function openS3(signal: AbortSignal | undefined, idleMs = IDLE_MS): Promise<S3> {
-  // Its warning announces that later versions need Node.js 22, but ours is pinned.
-  process.env['AWS_SDK_JS_NODE_VERSION_SUPPORT_WARNING_DISABLED'] ??= 'true';
   const [sdk, { loadConfig }] = await Promise.all([import('@aws-sdk/client-s3'), import('@smithy/core/config')]);
   const setting = (value: string | undefined, key: string): Promise<string> =>
     loadConfig({ environmentVariableSelector: () => value, configFileSelector: (found) => found[key], default: '' })();

@@ -111,7 +111,7 @@ export class S3Store implements ObjectStore {
   private async *pages(prefix: string, delimiter?: string): AsyncGenerator<ListObjectsV2Output> {
     const query = { Bucket: this.location.bucket, Prefix: this.location.prefix + prefix, Delimiter: delimiter };
     const seen = new Set<string | undefined>();
-    for (let token: string | undefined; !seen.has(token); ) {
+    for (let token: string | undefined; !seen.has(token);) {
       seen.add(token);
       const input = { ...query, ContinuationToken: token };
       const outcome = await this.send((s3) => s3.listObjectsV2(input));
@@ -130,7 +130,7 @@ export class S3Store implements ObjectStore {
   /** The SDK retries brief failures. This outlasts an outage, if the options ask for that. */
   private async send<Result>(call: (s3: S3) => Promise<Result>): Promise<{ readonly result: Result } | Refusal> {
     const { signal, timing, retryForMs = 0, onWarning } = this.options;
-    for (let deadlineMs: number | undefined; ; ) {
+    for (let deadlineMs: number | undefined; ;) {
       let client: S3 | undefined;
       try {
         this.client ??= openS3(signal, timing?.idleMs);

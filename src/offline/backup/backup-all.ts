@@ -38,8 +38,7 @@ export interface BackupAllOptions {
 
 /** The result of backing up one stream. */
 export type StreamBackup =
-  | ({ readonly stream: string } & BackupRun)
-  | { readonly stream: string; readonly error: FlotillaError };
+  ({ readonly stream: string } & BackupRun) | { readonly stream: string; readonly error: FlotillaError };
 
 export interface CatalogueListing extends Pick<BackupAllOptions, 'streams' | 'catalogue'> {
   /** Explains why `catalogue` is absent. */

@@ -74,7 +74,7 @@ export class LogCopier {
     // The leader comes last, because commands wait for it.
     for (const peer of peers.toSorted((a, b) => Number(a === core.leader) - Number(b === core.leader))) {
       try {
-        for (let outcome = 'more'; outcome === 'more' && inbox.isOpen; ) {
+        for (let outcome = 'more'; outcome === 'more' && inbox.isOpen;) {
           outcome = await this.copyRound(peer, target);
           if (outcome === 'done') return;
         }

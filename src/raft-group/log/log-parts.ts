@@ -10,7 +10,7 @@ export async function* partsOfRound(copies: LogCopies, after: LogIndex, through:
   const round = await copies.roundEnd(after, through);
   if (round === undefined) return;
   const { checkpoint, isLast } = round;
-  for (let last = after; last < checkpoint.before.index; ) {
+  for (let last = after; last < checkpoint.before.index;) {
     const read = await copies.readBlocks(logIndex(last + 1), checkpoint.before.index);
     last = read.last;
     yield read.blocks;

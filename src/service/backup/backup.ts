@@ -89,7 +89,7 @@ async function sendRecords(
   sink: Sink<LogPart>,
   reader: Reader,
 ): Promise<void> {
-  for (let next = logIndex(range.after + 1), lastCount = 0; next <= range.through; ) {
+  for (let next = logIndex(range.after + 1), lastCount = 0; next <= range.through;) {
     const last = logIndex(Math.min(range.through, next - 1 + (await range.pace.next(lastCount))));
     if (reader.isDue) await reader.next();
     // Release the records before waiting for a slow reader.

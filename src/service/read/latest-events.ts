@@ -82,7 +82,7 @@ export class LatestEvents {
     const { condition } = this.range.filter;
     const events: Event[] = [];
     const lastBatch: LastBatch = {};
-    for (let bytes = 0; bytes < LIMITS.readResponseBytes && events.length < limit; ) {
+    for (let bytes = 0; bytes < LIMITS.readResponseBytes && events.length < limit;) {
       const next = this.counters.pop();
       if (next === undefined) break;
       if (reader.isDue) await reader.next();
@@ -175,7 +175,7 @@ export async function lastOfLatest(
   { bounds, count }: { bounds: CounterBounds; count: number },
 ): Promise<CounterBounds> {
   const latest = new LatestEvents(stream, range, reader, { bounds, backwards: true, limit: count });
-  for (let missing = count; await latest.hasMore(); ) {
+  for (let missing = count; await latest.hasMore();) {
     const events = await reader.withRecords(() => latest.take(missing));
     const first = events[missing - 1];
     if (first !== undefined) return { ...bounds, afterCounter: first.id.counter - 1 };

@@ -58,7 +58,7 @@ async function candidatesOf(
   let oldest = rest.first;
   const search = stream.search(range.filter, { backwards, limit: events, slices: reader });
   const candidates: Candidate[] = [];
-  for (let scanned = 0; rest.first <= rest.last && scanned < events * SCANNED_BYTES_PER_EVENT; ) {
+  for (let scanned = 0; rest.first <= rest.last && scanned < events * SCANNED_BYTES_PER_EVENT;) {
     if (reader.isDue) await reader.next();
     const found = await search.next(rest.first, rest.last);
     if (backwards) oldest = found.through;

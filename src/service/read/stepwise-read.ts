@@ -151,7 +151,7 @@ export class StepwiseRead {
   }
 
   private async sendBackwards(range: ReadRange): Promise<void> {
-    for (let { last } = range; last >= range.first && !this.chunks.isDone; ) {
+    for (let { last } = range; last >= range.first && !this.chunks.isDone;) {
       this.reader.requireConnected();
       if (this.reader.isDue) await this.reader.next();
       last = await this.untilStalled(() => this.sendSomeBackwards(this.restOf(range), last));

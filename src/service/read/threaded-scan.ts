@@ -64,7 +64,7 @@ export class ThreadedScan {
     const inputKind = found.kind === 'events' ? 'gathered' : 'batches';
     let input = inputOf(range, found);
     const heldBytes = memoryOf(found) + input.byteLength;
-    for (let rest = range, missing = limit; ; ) {
+    for (let rest = range, missing = limit; ;) {
       const { afterCounter, beforeCounter } = rest;
       reader.hold(heldBytes);
       const task: ScanTask = { input, inputKind, afterCounter, beforeCounter, limit: missing, ...common };

@@ -50,7 +50,7 @@ export async function namespaceChildren(
   if (after !== '' && !after.startsWith(prefix)) throw invalidArgument('after: must start with the prefix');
   const children: NamespaceChild[] = [];
   let counted = 0;
-  for (let start: string | undefined = after; start !== undefined; ) {
+  for (let start: string | undefined = after; start !== undefined;) {
     const names = namesBelow(list, { prefix, after: start, limit }, countLimit);
     start = undefined;
     for await (const { namespace, count } of names) {

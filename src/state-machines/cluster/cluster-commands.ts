@@ -125,8 +125,7 @@ export type MemberCommand = CommandOf<'member'> & { readonly predecessor?: strin
 
 /** A command for group 0. */
 export type ClusterCommand =
-  | MemberCommand
-  | { [Kind in Exclude<ClusterKind, 'member'>]: CommandOf<Kind> }[Exclude<ClusterKind, 'member'>];
+  MemberCommand | { [Kind in Exclude<ClusterKind, 'member'>]: CommandOf<Kind> }[Exclude<ClusterKind, 'member'>];
 
 /** The kinds that the leader may reject, depending on the state. */
 const CONDITIONAL: ReadonlySet<ClusterKind> = new Set([

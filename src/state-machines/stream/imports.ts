@@ -62,7 +62,7 @@ interface StoredStep {
 /** Returns undefined if an events record has no steps, which spares other records an allocation. */
 export function importStepsIn(payload: Uint8Array): StoredStep[] | undefined {
   let steps: StoredStep[] | undefined;
-  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength; ) {
+  for (let offset = 0; offset + BATCH_HEADER_BYTES <= payload.byteLength;) {
     if (payload[offset + 1] === IMPORT_FLAG) {
       const { header, body } = present(readBatch(payload, offset), 'an import step is incomplete');
       steps ??= [];

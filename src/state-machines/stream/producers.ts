@@ -181,7 +181,7 @@ export class ProducerTable implements KnownProducers {
     sink.varint(this.lastForgotten);
     sink.varint(this.named.size);
     for (const { oldest } of [named, unnamed]) {
-      for (let row = oldest; row !== NO_ROW; ) {
+      for (let row = oldest; row !== NO_ROW;) {
         row = this.encodeSome(row, sink);
         if (row !== NO_ROW) yield;
       }
@@ -224,7 +224,7 @@ export class ProducerTable implements KnownProducers {
       const [name, openedAs] = [asciiText(source.prefixed()), source.varint()];
       table.setName(table.decodeRow(source, source.varint(), 0), name, openedAs);
     }
-    for (let beforeMs = 0; !source.atEnd; ) {
+    for (let beforeMs = 0; !source.atEnd;) {
       const row = table.decodeRow(source, UNNAMED_EPOCH, beforeMs);
       beforeMs = table.cells.get(row, USED_MS);
     }

@@ -114,7 +114,7 @@ export class RecentKeys {
     const table = new RecentKeys(logIndex(source.varint()));
     const { cells } = table;
     table.lastForgotten = logIndex(source.varint());
-    for (let before = NO_ROW; !source.atEnd; ) {
+    for (let before = NO_ROW; !source.atEnd;) {
       const row = table.push(source.varint());
       for (let column = CHECK; column <= USED_MS; column++)
         cells.set(row, column, baseOf(cells, before, row, column) + source.varint());

@@ -65,7 +65,7 @@ export function linkHeaderOf(payload: Uint8Array): LinkHeader {
 export function visitLinks(payload: Uint8Array, visit: (counter: number, start: number, end: number) => void): void {
   const source = new ByteSource(payload);
   readHeader(source);
-  for (let counter = 0; !source.atEnd; ) {
+  for (let counter = 0; !source.atEnd;) {
     counter += source.varint();
     const start = source.skip(source.varint());
     visit(counter, start, source.position);

@@ -1,6 +1,5 @@
 import { closeSync, openSync, statSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
-import { deferred } from '../../async/index.js';
 import { FlotillaError } from '../../base/index.js';
 import { type Fence, systemCodeOf } from '../disk/index.js';
 
@@ -28,7 +27,7 @@ interface Watched {
 export class DirectoryGuard implements Fence {
   /** Resolves when a loss is detected, before the operation that detected it rejects. */
   readonly lost: Promise<FlotillaError>;
-  private readonly report = deferred<FlotillaError>();
+  private readonly report = Promise.withResolvers<FlotillaError>();
   private loss: FlotillaError | undefined;
   private watched: readonly Watched[] = [];
   private folderDescriptor: number | undefined;

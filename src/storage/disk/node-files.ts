@@ -92,7 +92,7 @@ class NodeFile implements DiskFile {
 
   write(content: Uint8Array, position: number): void {
     // A nearly full disk may accept a partial write, and reports the error only on the next call.
-    for (let done = 0; done < content.byteLength; ) {
+    for (let done = 0; done < content.byteLength;) {
       done += writeSync(this.handle.fd, content, done, content.byteLength - done, position + done);
     }
   }

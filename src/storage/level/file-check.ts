@@ -44,7 +44,7 @@ async function firstFault(directory: string, { first, last }: IndexRange): Promi
 /** Adds the indexes in a write-ahead log to `logged`. Yields to the event loop, because the log can be large. */
 async function scanLog(path: string, logged: Set<number>): Promise<LogFault | undefined> {
   const steps = verifiedRecords(await readLog(path));
-  for (let bytes = 0; ; ) {
+  for (let bytes = 0; ;) {
     const step = steps.next();
     if (step.done) return step.value;
     for (const index of indexesPutBy(step.value)) logged.add(index);

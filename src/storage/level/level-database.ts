@@ -107,7 +107,7 @@ class LevelDatabase implements DiskDatabase {
     if (hole !== undefined && hole.from <= from) throw new FlotillaError('DATA_LOSS', hole.what);
     const to = hole === undefined ? until : hole.from - 1;
     const values: Uint8Array[] = [];
-    for (let bytes = 0; bytes < maxBytes && from + values.length <= to; ) {
+    for (let bytes = 0; bytes < maxBytes && from + values.length <= to;) {
       const first = from + values.length;
       const fitting = Math.max(1, Math.ceil((maxBytes - bytes) / this.meanBytes));
       // Later values may be larger, so at most double the count instead of fetching all that seem to fit.
@@ -141,7 +141,7 @@ class LevelDatabase implements DiskDatabase {
     // Opening the database converted the write-ahead log into tables.
     const tables = await liveTables(this.path);
     const last = Math.max(...tables.map((table) => table.last));
-    for (let at = Math.min(...tables.map((table) => table.first)); at <= last; ) {
+    for (let at = Math.min(...tables.map((table) => table.first)); at <= last;) {
       const hole = this.holes.find(({ from, to }) => from <= at && at <= to);
       const values =
         hole === undefined

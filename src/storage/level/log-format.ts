@@ -37,7 +37,7 @@ export function logFileOf(record: Uint8Array): Buffer {
 /** Splits a log file into its records and verifies their checksums. */
 export function parseLogFile(file: Uint8Array): LogFile {
   const records: Uint8Array[] = [];
-  for (const steps = verifiedRecords(file); ; ) {
+  for (const steps = verifiedRecords(file); ;) {
     const step = steps.next();
     if (step.done) return { records, fault: step.value };
     records.push(step.value);

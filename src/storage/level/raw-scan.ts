@@ -132,7 +132,7 @@ const BLOCK_HANDLE_BYTES_MAX = 20;
 
 function addVersions(block: Uint8Array, versions: Versions): void {
   try {
-    for (const entry = new BlockCursor(block); entry.next(); ) {
+    for (const entry = new BlockCursor(block); entry.next();) {
       const value = entry.value.byteLength === 0 ? undefined : entry.value;
       if (!entry.hasRecordKey || (value !== undefined && value.byteLength <= BLOCK_HANDLE_BYTES_MAX)) return;
       const { index, version: sequence } = entry;

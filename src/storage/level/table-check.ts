@@ -144,7 +144,7 @@ export class TableFile {
     const content = Buffer.allocUnsafeSlow(bytes);
     if (this.preloaded?.copy(content, 0, offset, offset + bytes) === bytes) return content;
     try {
-      for (let done = 0; done < bytes; ) {
+      for (let done = 0; done < bytes;) {
         const { bytesRead } = await this.handle.read(content, done, bytes - done, offset + done);
         if (bytesRead === 0) return undefined;
         done += bytesRead;
@@ -209,7 +209,7 @@ function blockOf(reader: FormatReader): Block {
 /** Parses an index block, which maps keys to block locations. */
 function parseIndexBlock(block: Uint8Array): IndexedBlock[] {
   const blocks: IndexedBlock[] = [];
-  for (const entry = new BlockCursor(block); entry.next(); ) {
+  for (const entry = new BlockCursor(block); entry.next();) {
     const { offset, bytes } = blockOf(new FormatReader(entry.value));
     blocks.push({ lastIndex: entry.index, offset, bytes });
   }

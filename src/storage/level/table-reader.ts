@@ -138,7 +138,7 @@ async function withTable<Result>(table: LiveTable, use: (file: TableFile) => Pro
 function valuesIn(blocks: readonly Uint8Array[], from: number, to: number): Uint8Array[] {
   const values: Uint8Array[] = [];
   for (const block of blocks)
-    for (const entry = new BlockCursor(block); entry.next(); ) {
+    for (const entry = new BlockCursor(block); entry.next();) {
       const { index } = entry;
       const next = from + values.length;
       if (index < next) continue;

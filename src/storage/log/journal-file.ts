@@ -280,7 +280,7 @@ export function frameAt(content: Uint8Array, offset: number, reference = 0): Uin
 
 export function* entriesOf(frame: Uint8Array): Iterable<JournalEntry> {
   const view = viewOf(frame);
-  for (let at = 0; at + ENTRY_HEADER_BYTES <= frame.byteLength; ) {
+  for (let at = 0; at + ENTRY_HEADER_BYTES <= frame.byteLength;) {
     const start = at + ENTRY_HEADER_BYTES;
     const end = start + view.getUint32(at + 8, true);
     yield { group: groupId(uint64At(frame, at)), bytes: frame.subarray(start, end) };

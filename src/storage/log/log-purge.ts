@@ -244,7 +244,7 @@ export class LogPurge implements StoredPurge {
    */
   private async holdsErased(segment: Segment, erased: RecordPurge, { slices, pace }: PurgePacing): Promise<boolean> {
     const last = logIndex(Math.min(segment.tail.index, erased.through - 1));
-    for (let next = logIndex(segment.before.index + 1); next <= last; ) {
+    for (let next = logIndex(segment.before.index + 1); next <= last;) {
       const records = await this.log.read(next, last, LIMITS.readChunkBytes);
       for (const record of records) {
         if (slices.isDue) await slices.next();

@@ -127,7 +127,7 @@ export class LogScrub {
   }
 
   private async checkRecords(segment: Segment, through: number, pace: Pace): Promise<void> {
-    for (let next = logIndex(segment.before.index + 1); ; ) {
+    for (let next = logIndex(segment.before.index + 1); ;) {
       const records = await this.log.withRepair(async () => {
         const last = logIndex(Math.min(through, segment.tail.index));
         return !this.isCurrent(segment) || next > last ? [] : await segment.read(next, last, LIMITS.scrubReadBytes);

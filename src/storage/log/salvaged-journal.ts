@@ -34,7 +34,7 @@ export async function salvageJournal(disk: Disk, groupsPath: string, boots?: Boo
   // Beyond the known length, only the salt distinguishes current frames from those written before a rewind.
   let reference = knownBytes === undefined ? 0 : undefined;
   const limit = Math.min(knownBytes ?? content.byteLength, content.byteLength);
-  for (let offset = 0; ; ) {
+  for (let offset = 0; ;) {
     const frame = frameAt(content, offset, reference ?? (offset < limit ? offset : 0));
     if (frame !== undefined) {
       frames.push({ entries: [...entriesOf(frame)], isIntact: true });

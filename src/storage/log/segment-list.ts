@@ -182,7 +182,7 @@ export class RemovalBarrier {
    * replaced.
    */
   async runWrite(write: () => Promise<void>): Promise<void> {
-    for (let written = -1; written !== this.count; ) {
+    for (let written = -1; written !== this.count;) {
       await this.runRead(async () => {
         written = this.count;
         await write();

@@ -306,7 +306,7 @@ export class SegmentedLog {
       this.requireHeld(from);
       const last = Math.min(to, this.tail.index);
       let records: LogRecord[] = [];
-      for (let bytes = 0, next = from; next <= last && bytes < maxBytes; ) {
+      for (let bytes = 0, next = from; next <= last && bytes < maxBytes;) {
         const segment = this.segments.containing(next);
         const part = await segment
           .read(next, logIndex(Math.min(last, segment.tail.index)), maxBytes - bytes)

@@ -25,7 +25,7 @@ export class WriteQueue extends BoundedQueue<PendingWrite> {
     const first = this.shift();
     if (first === undefined) return [];
     const taken = [first];
-    for (let { bytes } = first; ; ) {
+    for (let { bytes } = first; ;) {
       const next = this.peek();
       if (next === undefined || bytes + next.bytes > LIMITS.writeGroupBytes) return taken;
       bytes += next.bytes;

@@ -185,7 +185,7 @@ export class Segment {
     const records: LogRecord[] = [];
     let before = from === this.before.index + 1 ? this.before : undefined;
     try {
-      for (let bytes = 0, next = from; next <= to && bytes < maxBytes; ) {
+      for (let bytes = 0, next = from; next <= to && bytes < maxBytes;) {
         for (const value of await this.fetch(next, to, maxBytes - bytes)) {
           const record = this.verify(next, value, before);
           bytes += value.length;

@@ -56,7 +56,7 @@ async function eventsAtEnd(
   const events: Event[] = [];
   let to: number = group.state.machine.appliedIndex;
   let from = first.index + 1;
-  for (let readBytes = 0; from <= to && readBytes < LIMITS.tagSearchBytes; ) {
+  for (let readBytes = 0; from <= to && readBytes < LIMITS.tagSearchBytes;) {
     const found = await search.next(logIndex(from), logIndex(to));
     const matches = await runSliced(slices, selected(found, query, afterCounter));
     for (const event of backwards ? matches.reverse() : matches) {

@@ -68,7 +68,7 @@ async function* candidates(
   const { query, afterCounter, limit, slices } = request;
   const to = group.state.appliedIndex;
   const search = new Search(index, query, { afterCounter, limit, slices, withAddedTags: true });
-  for (let from = await indexAfter(group, afterCounter); from <= to; ) {
+  for (let from = await indexAfter(group, afterCounter); from <= to;) {
     const span = { from, to };
     const found = await index.query(to, (view) => view.untaggedRecords(request, span), slices);
     const { indexes, through = to } = found ?? {};

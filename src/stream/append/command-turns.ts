@@ -1,4 +1,4 @@
-import { deferred, withTimeout } from '../../async/index.js';
+import { withTimeout } from '../../async/index.js';
 import { FlotillaError, ignoreFailure, LIMITS } from '../../base/index.js';
 import { type AppendCondition, type LastEvent, matchesItems } from '../../event/index.js';
 import type { Clock } from '../../raft-group/index.js';
@@ -82,7 +82,7 @@ export class CommandTurns {
       return true;
     }
     if (this.turns.size >= MATCHING.turns) return false;
-    const { promise: used, resolve: use } = deferred<void>();
+    const { promise: used, resolve: use } = Promise.withResolvers<void>();
     this.turns.set(id, { command, startMs: nowMs, endMs, used, use });
     return true;
   }

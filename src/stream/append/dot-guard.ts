@@ -120,7 +120,7 @@ export class DotGuard {
       return undefined;
     };
     // A listing would wait for the build, and so fail a worker's start.
-    for (let from = 0; lacksIndex(log.index.state); ) {
+    for (let from = 0; lacksIndex(log.index.state);) {
       const step = await retryIfOvertaken(group, async () => {
         const { index, firstCounter } = firstOf(group);
         const span = { from: Math.max(from, index + 1), to: group.state.appliedIndex };

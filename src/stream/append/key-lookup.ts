@@ -185,7 +185,7 @@ export class KeyLookup {
   /** Yields each use of these hashes, with the position of its hash. */
   private async *scan(hashes: readonly Uint8Array[], from: LogIndex, to: LogIndex): AsyncGenerator<[number, KeyUse]> {
     const { group, slices } = this.options;
-    for (let next = from; next <= to; ) {
+    for (let next = from; next <= to;) {
       const maxBytes = next === from ? 1 : LIMITS.readChunkBytes;
       for (const { kind, payload, index, term } of await group.read(next, to, maxBytes)) {
         for (const key of kind === 'events' ? keysIn(payload) : []) {

@@ -144,7 +144,7 @@ export class JobFailures {
   private async scan(name: string, job: number, from: number, to: number): Promise<StoredFailure[]> {
     const { group, slices } = this.options.log;
     const failures: StoredFailure[] = [];
-    for (let next = Math.max(from, (await indexFrom(group, job)) ?? 0); next <= to; ) {
+    for (let next = Math.max(from, (await indexFrom(group, job)) ?? 0); next <= to;) {
       for (const { kind, index, payload } of await group.read(logIndex(next), logIndex(to), LIMITS.readChunkBytes)) {
         next = index + 1;
         if (kind !== 'job-failures' || failuresHeaderOf(payload).group !== name) continue;

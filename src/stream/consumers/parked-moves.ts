@@ -19,6 +19,7 @@ import {
   type GroupProgress,
   groupKey,
   hasRetention,
+  type Progress,
   protectsJobs,
 } from '../../state-machines/stream/index.js';
 import type { SubmittedBatch } from '../base/ports.js';
@@ -97,7 +98,7 @@ export class ParkedMoves {
   }
 
   /** Appends a new parked copy, but not between two batches of a move. */
-  park(append: AppendProgress, ...[progress, batch]: Required<Parameters<AppendProgress>>): Promise<Proposed> {
+  park(append: AppendProgress, progress: Progress, batch: SubmittedBatch): Promise<Proposed> {
     const { log, clock } = this.options;
     const parkNow = (): Promise<Proposed> => this.parkBetweenMoves(append, progress, batch);
     if (log.group.state.machine.groups.get(progress.group)?.movingThrough === undefined) return parkNow();
@@ -106,10 +107,7 @@ export class ParkedMoves {
     return withTimeout(LIMITS.parkedMoveWaitMs, completed, clock).then(parkNow);
   }
 
-  private parkBetweenMoves(
-    append: AppendProgress,
-    ...[progress, batch]: Required<Parameters<AppendProgress>>
-  ): Promise<Proposed> {
+  private parkBetweenMoves(append: AppendProgress, progress: Progress, batch: SubmittedBatch): Promise<Proposed> {
     if (this.running?.key === groupKey(progress.group))
       return this.running.ended.then(() => this.parkBetweenMoves(append, progress, batch));
     const { links, settings } = this.options.log.group.state.machine;

@@ -181,7 +181,7 @@ export class SingleJobs {
     const untilMs = clock.nowMs() + LIMITS.backlogWaitMs;
     const found: QueuedEvent[] = [];
     const hasMore = (): boolean => found.length < limit && clock.nowMs() < untilMs && log.group.role === 'leader';
-    for (let range = overlap(set.extent, [0, lastCounter]); range !== undefined && hasMore(); )
+    for (let range = overlap(set.extent, [0, lastCounter]); range !== undefined && hasMore();)
       await scanToCount(log, openFilter(state), range, ({ events, through }) => {
         found.push(...events.filter((event) => isWaiting(event) && isVisible(event)).slice(0, limit - found.length));
         range = overlap(set.extent, [through + 1, lastCounter]);

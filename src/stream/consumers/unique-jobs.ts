@@ -177,7 +177,7 @@ export class UniqueJobs {
   private async firstOf([first, last]: CounterRange, candidates: Candidates): Promise<QueuedEvent | undefined> {
     const { filter, next, has } = candidates;
     const log = { ...this.options.log, limit: 1 };
-    for (let from = first > last ? NONE : await next(first); from <= last; )
+    for (let from = first > last ? NONE : await next(first); from <= last;)
       for await (const { events, through } of scanLog(log, filter, [from, last])) {
         for (const event of events) if (await has(event)) return event;
         from = through >= last ? NONE : await next(through + 1);

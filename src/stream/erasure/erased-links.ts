@@ -21,7 +21,7 @@ export async function findErasedLinks(extents: readonly LinkExtent[], search: Li
 async function findIn(extent: LinkExtent, { counters, purgedThrough, read }: LinkSearch): Promise<CounterSet> {
   const indexes: number[] = [];
   let events = 0;
-  for (let index = extent.lastIndex; index >= extent.firstIndex; ) {
+  for (let index = extent.lastIndex; index >= extent.firstIndex;) {
     const record = await read(logIndex(index));
     if (record?.kind !== 'tag-links') break;
     const { payload, purgedBy = 0 } = record;

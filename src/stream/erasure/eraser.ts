@@ -137,7 +137,7 @@ export class Eraser {
     for await (const events of selection.events()) await writer.add(events, 'events');
     // Repeat until no new copies are found. An event can be copied (for example parked) until its erasure is applied,
     // and a copy can be copied again.
-    for (let from = 1, found = -1; found !== writer.result.copies; ) {
+    for (let from = 1, found = -1; found !== writer.result.copies;) {
       await writer.flush();
       await consumers.flushed();
       await group.confirmReadIndex();

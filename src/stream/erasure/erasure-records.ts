@@ -19,7 +19,7 @@ export async function* erasureRecords(
   last: LogIndex,
   after = logIndex(0),
 ): AsyncGenerator<StoredErasurePart, void, undefined> {
-  for (let next = last; next > after; ) {
+  for (let next = last; next > after;) {
     const from = next;
     const record = await retryIfOvertaken(group, () => erasureAtOrBefore(group, from, after));
     if (record === undefined) return;
@@ -38,7 +38,7 @@ async function erasureAtOrBefore(group: StreamGroup, index: LogIndex, after: Log
   const [linked] = await group.readUnredacted(index, index, 1);
   if (linked?.kind === 'erasure') return linked;
   let found: LogRecord | undefined;
-  for (let next = logIndex(Math.max(after, group.begin.index) + 1); next < index; ) {
+  for (let next = logIndex(Math.max(after, group.begin.index) + 1); next < index;) {
     const records = await group.readUnredacted(next, index, LIMITS.readChunkBytes);
     found = records.findLast(({ kind }) => kind === 'erasure') ?? found;
     next = advanced(next, logIndex(next + records.length), 'searching for an erasure');

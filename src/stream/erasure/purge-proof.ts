@@ -60,7 +60,7 @@ export class PurgeProof {
       return record && purgeRecord(record, erased) === record ? record : undefined;
     };
     for (const index of this.dependent) if (index < through && (await purgedAt(index)) === undefined) return false;
-    for (let next = counters.firstFrom(start?.before.nextCounter ?? 1); next <= counters.last; ) {
+    for (let next = counters.firstFrom(start?.before.nextCounter ?? 1); next <= counters.last;) {
       const record = await purgedAt(await log.indexOfCounter(counter(next)));
       if (record === undefined) return false;
       next = counters.firstFrom(Math.max(next + 1, record.firstCounter + record.eventCount));

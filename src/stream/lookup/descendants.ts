@@ -33,7 +33,7 @@ export async function* descendantsOf(
 ): AsyncGenerator<readonly Descendant[], void, undefined> {
   const { log } = index;
   const descent = new DescendantSearch(id, maxDepth, within);
-  for (let next = first; next <= through; ) {
+  for (let next = first; next <= through;) {
     const span = { from: next, to: through };
     const add = (view: IndexView): Promise<number | undefined> =>
       addIndexed(descent, span, { view, log, eventAt }, slices);

@@ -78,7 +78,7 @@ async function* indexedPages(
   const page = { namespaces, after, slices, limit: LIMITS.listedNamespaces as number };
   const remaining = (): typeof terms => ({ ...terms, after: Buffer.from(page.after) });
   let search: NamespaceSearch | undefined;
-  for (let listed = 0, skipped = 0; ; ) {
+  for (let listed = 0, skipped = 0; ;) {
     const missing = expected ? expected + LOOKAHEAD - listed : 0;
     page.limit = missing > 0 ? Math.min(missing, LIMITS.listedNamespaces) : LIMITS.listedNamespaces;
     const counted = await index.query(span.to, (view) => view.countNamespaces(page, span, first.firstCounter), slices);

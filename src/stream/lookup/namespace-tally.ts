@@ -39,7 +39,7 @@ export class RecordTally implements NamespaceCursor {
     const { slices = UNSLICED } = this.options;
     const window = new TallyWindow({ ...this.options, after: this.after });
     for (const { from, to } of this.ranges) {
-      for (let next = logIndex(from); next <= to; ) {
+      for (let next = logIndex(from); next <= to;) {
         const records = await this.log.read(next, logIndex(to), LIMITS.readChunkBytes);
         for (const record of records) {
           if (record.kind !== 'events') continue;

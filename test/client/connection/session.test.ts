@@ -4,7 +4,6 @@ import { randomBytes } from 'node:crypto';
 import { EventEmitter } from 'node:events';
 import type { ClientHttp2Stream } from 'node:http2';
 import { test } from 'node:test';
-import { deferred } from '../../../src/async/index.js';
 import { LIMITS, present } from '../../../src/base/index.js';
 import { ClientClock } from '../../../src/client/connection/clock.js';
 import { ConnectionPool } from '../../../src/client/connection/connection-pool.js';
@@ -94,7 +93,7 @@ test('a session keeps the process alive only while it has calls', async () => {
 test('a large batch takes its own connection, and keeps its place among small ones', async () => {
   const node = only((await cluster(1)).nodes);
   const client = clientOf([node]);
-  const hold = deferred<'append'>();
+  const hold = Promise.withResolvers<'append'>();
   node.onBatch = (_, position) => (position === 0 ? hold.promise : 'append');
   const first = client.produce(SMALL);
   await until('the first batch has arrived', () => node.received.length === 1);

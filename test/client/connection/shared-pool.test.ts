@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { deferred } from '../../../src/async/index.js';
 import { LIMITS, present, VERSION_8 } from '../../../src/base/index.js';
 import { FlotillaClient } from '../../../src/client/index.js';
 import { proto } from '../../../src/codecs/index.js';
@@ -156,7 +155,7 @@ for (const [streams, counts] of [
 ] as const)
   test(`with ${streams} busy streams, four appends are sent in ${counts.length} batches`, async (context) => {
     const node = only((await cluster(1)).nodes);
-    const hold = deferred<'append'>();
+    const hold = Promise.withResolvers<'append'>();
     node.onBatch = () => hold.promise;
     const clients = clientsOf(context, clientOf([node]), streams);
     const receipts = clients.map((client) => client.produce(EVENT));

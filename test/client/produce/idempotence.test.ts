@@ -1,7 +1,6 @@
 /** Tests the client's implicit, unnamed producer: its stamps and its handling of responses. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { deferred } from '../../../src/async/index.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
 import type { Verdict } from '../../support/fakes/fake-node.js';
 
@@ -33,7 +32,7 @@ test('a batch that arrives out of sequence is retried after its predecessor', as
   const node = only(nodes);
   const client = clientOf(nodes);
   // The first batch never reaches the leader. The node reports that only after the second has been rejected.
-  const hold = deferred<Verdict>();
+  const hold = Promise.withResolvers<Verdict>();
   node.onBatch = (_packed, position) => (position === 0 ? hold.promise : 'append');
   const first = client.produce({ namespace: '/a', data: '1' });
   while (node.received.length < 1) await new Promise((resolve) => setImmediate(resolve));

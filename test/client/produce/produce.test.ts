@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { deferred } from '../../../src/async/index.js';
 import { FlotillaError, LIMITS } from '../../../src/base/index.js';
 import { FlotillaClient, type Receipt } from '../../../src/client/index.js';
 import { openBody } from '../../../src/codecs/index.js';
@@ -55,8 +54,8 @@ test('events produced while the window is full are combined into the next batch'
   const { nodes, log } = await cluster(1);
   const node = only(nodes);
   const client = clientOf(nodes);
-  const hold = deferred<Verdict>();
-  const windowFull = deferred<void>();
+  const hold = Promise.withResolvers<Verdict>();
+  const windowFull = Promise.withResolvers<void>();
   node.onBatch = (_packed, position) => {
     if (position === LIMITS.clientBatchesInFlight - 1) windowFull.resolve();
     return position < LIMITS.clientBatchesInFlight ? hold.promise : 'append';
@@ -288,7 +287,7 @@ test('discovers members from a node that rejects every batch', async () => {
 
 test('signals backpressure through writable and drained() when the buffer is full', async () => {
   const { nodes } = await cluster(1);
-  const hold = deferred<Verdict>();
+  const hold = Promise.withResolvers<Verdict>();
   only(nodes).onBatch = () => hold.promise;
   const client = clientOf(nodes);
   assert.equal(client.drained(), undefined);

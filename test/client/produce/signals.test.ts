@@ -4,7 +4,6 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { deferred } from '../../../src/async/index.js';
 import { LIMITS } from '../../../src/base/index.js';
 import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
 import type { Verdict } from '../../support/fakes/fake-node.js';
@@ -12,7 +11,7 @@ import type { Verdict } from '../../support/fakes/fake-node.js';
 test('aborting a sent call reports OUTCOME_UNKNOWN, and other calls still get their receipts', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
-  const verdict = deferred<Verdict>();
+  const verdict = Promise.withResolvers<Verdict>();
   only(nodes).onBatch = (_, position) => (position === 0 ? verdict.promise : 'append');
   const stop = new AbortController();
   const stopped = client.produce({ namespace: '/a', data: 'stopped' }, { signal: stop.signal });
@@ -29,7 +28,7 @@ test('aborting a sent call reports OUTCOME_UNKNOWN, and other calls still get th
 test('an aborted call is left out when its rejected batch is retried', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
-  const verdict = deferred<Verdict>();
+  const verdict = Promise.withResolvers<Verdict>();
   only(nodes).onBatch = (_, position) => (position === 0 ? verdict.promise : 'append');
   const stop = new AbortController();
   const stopped = client.produce({ namespace: '/a', data: 'stopped' }, { signal: stop.signal });
@@ -45,7 +44,7 @@ test('an aborted call is left out when its rejected batch is retried', async () 
 test('a call that is aborted before it is sent is not appended', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
-  const verdict = deferred<Verdict>();
+  const verdict = Promise.withResolvers<Verdict>();
   only(nodes).onBatch = () => verdict.promise;
   const sent: Promise<unknown>[] = [];
   for (let batch = 0; batch < LIMITS.clientBatchesInFlight; batch++) {
@@ -69,7 +68,7 @@ test('a call that is aborted before it is sent is not appended', async () => {
 test('a call that follows an aborted one does not overtake earlier calls', async () => {
   const { nodes, log } = await cluster(1);
   const client = clientOf(nodes);
-  const verdict = deferred<Verdict>();
+  const verdict = Promise.withResolvers<Verdict>();
   only(nodes).onBatch = (_, position) => [verdict.promise, 'ignore' as const][position] ?? 'append';
   const first = client.produce({ namespace: '/a', data: 'first' });
   await once(only(nodes).arrivals, 'batch');

@@ -7,7 +7,6 @@ import { escapeParameter, unescapeParameter } from '../../../src/event/index.js'
 import { fc } from '../../support/fast-check.js';
 import { idAt } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { shop as bare } from './shop.js';
 
@@ -42,9 +41,9 @@ const Due = v3.aggregate('/orders/{id}', {
 const withClient = (body: (client: FlotillaClient) => Promise<void>) =>
   withTestCluster({}, ({ client }) => body(client));
 
-test('escaping maps parameter values to namespace components one to one', () => {
+test('escaping maps parameter values to namespace components one to one', async () => {
   const piece = fc.constantFrom('%', '25', '2F', '2E', '2f', '.', '/', '\n', '\u0085', '0A', 'C2', '85', 'a', 'é');
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: piece }), (text) => {
       const component = escapeParameter(text);
       assert.doesNotMatch(component, /^\.|[/\p{Control}]/u);
@@ -62,7 +61,7 @@ test(
     const ids = ['a/b@x.org', 'a%2Fb@x.org', 'a', '.a', '..', '*', '[a]', '{id}', '100%', 'a\nb'];
     await shop.append(ids.map((id) => placed(id)));
     for (const id of ids) {
-      const events = await toArray(shop.read({ glob: v3.glob('/orders/{id}/*', { id }) }));
+      const events = await Array.fromAsync(shop.read({ glob: v3.glob('/orders/{id}/*', { id }) }));
       assert.deepEqual([events.map(({ params }) => params), await shop.aggregate(Due, { id }).read()], [[{ id }], 5]);
     }
   }),
@@ -90,7 +89,11 @@ test(
     const { metadata } = await client.typed(v3).get(await idAt(client, 3));
     await client.typed(v3).produce(v3.event(PAID, { id: '3' }, undefined, { type: 'own', metadata }));
     assert.deepEqual(
-      (await toArray(client.read())).map((event) => [event.type, event.tags, event.metadata.get('flotilla-version')]),
+      (await Array.fromAsync(client.read())).map((event) => [
+        event.type,
+        event.tags,
+        event.metadata.get('flotilla-version'),
+      ]),
       [
         [undefined, [], undefined],
         ['orders.placed', ['customer:ann', 'order:2', 'x'], '3'],
@@ -108,7 +111,7 @@ test(
     await client.typed(v2).produce(v2.event(PLACED, { id: 2 }, { cents: 3 }));
     const { id } = await client.typed(v3).produce(placed('3'));
     assert.deepEqual(
-      (await toArray(client.typed(v3).read())).map(({ data }) => data),
+      (await Array.fromAsync(client.typed(v3).read())).map(({ data }) => data),
       [
         { cents: 200, customer: 'unknown' },
         { cents: 3, customer: 'unknown' },
@@ -143,7 +146,7 @@ test(
     const shop = client.typed(v3);
     const parent = await shop.produce(v3.event(PAID, { id: '1' }));
     await shop.respond(parent, [placed('2')]);
-    const [child] = await toArray(shop.read({ glob: PLACED }));
+    const [child] = await Array.fromAsync(shop.read({ glob: PLACED }));
     assert.deepEqual([child?.parentId, child?.data], [parent.id, { cents: 5, customer: 'ann' }]);
   }),
 );
@@ -160,12 +163,12 @@ test(
     ]);
     await client.produce({ namespace: '/undefined', tags: ['customer:ann'], delayMs: 1e5 });
     const idsOf = async (events: AsyncIterable<{ params: { id: string } }>) =>
-      (await toArray(events)).map(({ params }) => params.id).join();
+      (await Array.fromAsync(events)).map(({ params }) => params.id).join();
     assert.equal(await idsOf(shop.read({ glob: PLACED })), '1,2,3');
     assert.equal(await idsOf(shop.tail({ exclude: PLACED, limit: 1 })), '1');
     assert.equal(await idsOf(shop.read({ tags: { customer: 'ann' } })), '1,3');
     assert.equal(await idsOf(shop.scheduled({ limit: 1 })), '1');
-    assert.equal((await toArray(client.typed(v1).namespaces(PLACED))).length, 3);
+    assert.equal((await Array.fromAsync(client.typed(v1).namespaces(PLACED))).length, 3);
     await assert.rejects(shop.append([placed('4')], { expectNone: PAID }), { code: 'CONDITION_FAILED' });
     assert.throws(() => shop.read({ glob: '/orders/{order}/paid' }), /no definition has the parameter \{order\}/);
     assert.throws(() => shop.read({ tags: { customer: undefined } }), /tags.customer: has no value/);
@@ -196,7 +199,7 @@ test(
       await assert.rejects(count.change(decide), { code: 'INVALID_ARGUMENT', message });
       await assert.rejects(client.change({ due, count }, decide), { code: 'INVALID_ARGUMENT', message });
     }
-    assert.deepEqual(await toArray(client.read()), []);
+    assert.deepEqual(await Array.fromAsync(client.read()), []);
   }),
 );
 

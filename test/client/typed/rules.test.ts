@@ -5,7 +5,6 @@ import { z } from 'zod';
 import { defineEvents } from '../../../src/client/index.js';
 import { conditionsIn } from '../../../src/http/events/append.js';
 import { createTestCluster } from '../../../src/testing/index.js';
-import { toArray } from '../../support/to-array.js';
 
 const REGISTERED = '/users/{id}/registered';
 const data = z.object({ email: z.string() });
@@ -26,7 +25,7 @@ test('refuses a command that checks one tag value and stores another', async () 
     );
   for (const emails of [['Ann'], ['ann '], ['bob', 'Ann']]) await assert.rejects(register(emails), /case or spacing/);
   await assert.rejects(register(['ann+shop'], ['ann']), refused(/does not select the new \/users.*add an aggregate/));
-  assert.deepEqual(await toArray(store.read()), []);
+  assert.deepEqual(await Array.fromAsync(store.read()), []);
   assert.equal((await register(['old', 'new'], ['new']))?.count, 1);
 });
 
@@ -49,7 +48,7 @@ test('refuses conditions and selections that no defined event can match', async 
   await assert.rejects(store.erase(misspelled), refused(/no definition derives the tag "eMail"/));
   assert.throws(() => store.read(misspelled), refused(/"eMail"/));
   assert.throws(() => store.group('mail', misspelled), refused(/"eMail"/));
-  assert.deepEqual(await toArray(store.read()), []);
+  assert.deepEqual(await Array.fromAsync(store.read()), []);
   const expectNone = ['/users/1/*', '/**/reg*', REGISTERED, { subtree: '/users/1' }, { tags: { email: 'ann' } }];
   assert.equal((await store.append([registered(1, 'ann')], { expectNone })).count, 1);
 });
@@ -211,7 +210,7 @@ test('a command or a conditional append covers hundreds of values', async () => 
   assert.deepEqual([receipt?.count, attempts], [299, 2]);
   const { id } = await cluster.client.produce({ namespace: '/orders/1', tags: emails.slice(0, 128) });
   assert.deepEqual(
-    (await toArray(cluster.client.read({ tags: ['user127'] }))).map((each) => each.id),
+    (await Array.fromAsync(cluster.client.read({ tags: ['user127'] }))).map((each) => each.id),
     [id],
   );
 });

@@ -255,7 +255,10 @@ test(
     await cluster
       .client()
       .append(Array.from({ length: 9 }, (_, at) => ({ namespace: `/a/${at}`, data: '{"total":1}' })));
-    const requests = fc.sample(fc.oneof(...documentedRoutes().map(requestsOf)), { numRuns: REQUESTS, seed: SEED });
+    const requests = await fc.sample(fc.oneof(...documentedRoutes().map(requestsOf)), {
+      numRuns: REQUESTS,
+      seed: SEED,
+    });
     const statuses = new Map<number, number>();
     const next = requests.values();
     const inTurn = async (): Promise<void> => {

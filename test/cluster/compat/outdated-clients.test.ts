@@ -7,7 +7,6 @@ import { backUp, restoreInto } from '../../../src/offline/index.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { CommandProcess, type CommandResult } from '../../support/processes/command-process.js';
 import { freePort } from '../../support/processes/free-ports.js';
-import { toArray } from '../../support/to-array.js';
 import { Unpacked } from '../../upgrade/fixtures.js';
 import { releaseBuild, releasedClient } from './release-build.js';
 
@@ -24,8 +23,8 @@ const CALLS: Record<string, (client: FlotillaClient, id: string) => Promise<unkn
   publish: (client) => client.publish([EVENT]),
   openProducer: (client) => client.openProducer('importer'),
   get: (client, id) => client.get(id),
-  read: (client) => toArray(client.read()),
-  tail: (client) => toArray(client.read({ tail: true })),
+  read: (client) => Array.fromAsync(client.read()),
+  tail: (client) => Array.fromAsync(client.read({ tail: true })),
   aggregate: (client) => client.aggregate('/a', 0, (count) => count + 1).change(() => [EVENT]),
   consume: (client) => client.group('workers').run(() => undefined),
   project: (client) => client.projection('view').run(() => undefined),
@@ -68,7 +67,7 @@ for (const [release, commit] of Object.entries(REFUSED))
         });
       assert.equal(existsSync(join(directory, 'manifest')), false);
       assert.equal(existsSync(join(`${directory}-all`, '@streams')), false);
-      assert.equal((await toArray(client.read())).length, 1);
+      assert.equal((await Array.fromAsync(client.read())).length, 1);
     }),
   );
 
@@ -101,6 +100,6 @@ test('the backup command of 0.1.0a continues its own backup with exact copies of
   assert.equal(code, 0, stderr);
   await restoreInto({ client, backupDirectory, stream: 'copy' });
   const eventsOf = async (stream: string) =>
-    (await toArray(fixture.client({ stream }).read())).map((each) => each.toJSON());
+    (await Array.fromAsync(fixture.client({ stream }).read())).map((each) => each.toJSON());
   assert.deepEqual(await eventsOf('copy'), await eventsOf('default'));
 });

@@ -41,7 +41,7 @@ export async function releaseBuild(commit: string): Promise<string> {
       absWorkingDir: cwd,
       entryPoints: ['src/**/*.ts', 'cli/**/*.ts'],
       outdir: 'dist',
-      target: 'node20.19',
+      target: 'node26',
     });
     await addCommand(cwd);
     await rename(cwd, cached);

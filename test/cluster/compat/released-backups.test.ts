@@ -13,7 +13,6 @@ import { NODE_NAME } from '../../../src/grpc-transport/index.js';
 import { restoreInto } from '../../../src/offline/index.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import { COMMAND, CommandProcess } from '../../support/processes/command-process.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { start, versionActive } from '../upgrade/releases.js';
 import { LAST_RELEASE, releaseBuild, releasedClient } from './release-build.js';
@@ -152,7 +151,7 @@ async function trim(client: FlotillaClient): Promise<void> {
   await client.produce({ namespace: '/filler' });
   await client.setStream({ maxEvents: 1 });
   await until('the first segment is deleted', async () => {
-    const parts = await toArray(client.readLog()).catch(() => []);
+    const parts = await Array.fromAsync(client.readLog()).catch(() => []);
     return (parts.flatMap((part) => (part.kind === 'records' ? part.records : []))[0]?.index ?? 0) > 1;
   });
   await client.setStream(MANY);
@@ -160,7 +159,7 @@ async function trim(client: FlotillaClient): Promise<void> {
 
 async function contentsOf(client: FlotillaClient): Promise<object> {
   return {
-    events: (await toArray(client.read())).map((event) => event.toJSON()),
+    events: (await Array.fromAsync(client.read())).map((event) => event.toJSON()),
     groups: (await client.groups()).map(({ name, acknowledged }) => [name, acknowledged]),
     webhooks: (await client.webhooks()).map(({ name, createdBy }) => [name, createdBy]),
     imports: await client.imports(),

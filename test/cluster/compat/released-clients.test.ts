@@ -12,7 +12,6 @@ import { isCompressed, parseEventId } from '../../../src/event/index.js';
 import { batchesFrom } from '../../support/clients/stored-batches.js';
 import { type Cluster, withCluster } from '../../support/processes/cluster.js';
 import { CommandProcess, flotilla } from '../../support/processes/command-process.js';
-import { toArray } from '../../support/to-array.js';
 import { start, versionActive } from '../upgrade/releases.js';
 import { useStream } from './calls/streams.js';
 import { LAST_RELEASE, releaseBuild, releasedClient, releasedClientModule } from './release-build.js';
@@ -59,12 +58,12 @@ test(
     await using client = new (await releasedClient(LAST_RELEASE))({ hosts: cluster.node(1).address });
     const ids = (await client.append([EVENT, EVENT])).ids();
     assert.deepEqual(
-      (await toArray(client.read())).map(({ id }) => id),
+      (await Array.fromAsync(client.read())).map(({ id }) => id),
       ids,
     );
-    assert.deepEqual(await toArray(client.read({ until: 0 })), []);
-    assert.equal((await toArray(client.read({ since: 0 }))).length, 2);
-    const [tailed, { id }] = await Promise.all([toArray(client.tail({ limit: 3 })), client.produce(EVENT)]);
+    assert.deepEqual(await Array.fromAsync(client.read({ until: 0 })), []);
+    assert.equal((await Array.fromAsync(client.read({ since: 0 }))).length, 2);
+    const [tailed, { id }] = await Promise.all([Array.fromAsync(client.tail({ limit: 3 })), client.produce(EVENT)]);
     assert.equal(tailed.at(-1)?.id, id);
 
     assert.equal((await client.stream()).settings.maxEvents, null);
@@ -91,9 +90,9 @@ test(
     for (const delayMs of [0, 20]) await cluster.client({ compression: true }).append([large, { ...large, delayMs }]);
     assert.equal((await batchesFrom(cluster.node(1))).filter(({ body }) => isCompressed(body)).length, 2);
     for (const options of [{}, { backwards: true }, { glob: '/later/7' }, { glob: '/later/1*' }, { last: 100 }]) {
-      const expected = (await toArray(cluster.client().read(options))).map((event) => event.toJSON());
+      const expected = (await Array.fromAsync(cluster.client().read(options))).map((event) => event.toJSON());
       assert.deepEqual(
-        (await toArray(client.read(options))).map((event) => event.toJSON()),
+        (await Array.fromAsync(client.read(options))).map((event) => event.toJSON()),
         expected,
       );
     }
@@ -151,9 +150,10 @@ test(
 
     // The released client reads and consumes across the gap that the restore has left.
     await using old = new (await releasedClient(LAST_RELEASE))({ hosts: node.address });
-    const kept = (await toArray(old.read({ glob: '/b' }))).map(({ id }) => id);
+    const kept = (await Array.fromAsync(old.read({ glob: '/b' }))).map(({ id }) => id);
     const ids = [...kept, (await old.produce({ namespace: '/b', data: 'y' })).id];
-    const read = async (options: object) => (await toArray(old.read({ glob: '/b', ...options }))).map(({ id }) => id);
+    const read = async (options: object) =>
+      (await Array.fromAsync(old.read({ glob: '/b', ...options }))).map(({ id }) => id);
     assert.deepEqual([kept.length, await read({}), await read({ backwards: true })], [2, ids, ids.toReversed()]);
     assert.deepEqual(await read({ startAfter: kept[1] }), ids.slice(2));
     await assert.rejects(read({ startAfter: '100000.1' }), { code: 'POSITION_MISMATCH' });

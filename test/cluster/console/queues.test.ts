@@ -1,5 +1,4 @@
 import { describe, it } from 'node:test';
-import { deferred } from '../../../src/async/index.js';
 import { consoleFixture } from '../../support/browser/console-fixture.js';
 import { MARKUP } from '../../support/browser/tab.js';
 
@@ -18,7 +17,7 @@ describe('priorities and fairness in the console', () => {
       priorities: [{ glob: '/exports/urgent/**' }, { types: [MARKUP] }],
       fairness: { by: { tag: 'tenant:' }, maxInFlight: 2, rateLimit: { max: 10, perMs: 1000 } },
     });
-    const [stop, held] = [new AbortController(), deferred<void>()];
+    const [stop, held] = [new AbortController(), Promise.withResolvers<void>()];
     await group.create();
     const working = group.run(() => held.promise, { concurrency: 32, signal: stop.signal });
     try {

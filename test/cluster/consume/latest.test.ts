@@ -65,7 +65,7 @@ test(
       for (const backwards of [false, true]) {
         await fill('/pages');
         const values: string[] = [];
-        for (let next: string | undefined = `${pathOf('/pages')}&limit=1&backwards=${backwards}`; next; ) {
+        for (let next: string | undefined = `${pathOf('/pages')}&limit=1&backwards=${backwards}`; next;) {
           const page = (await (await fetch(origin + next)).json()) as { events: Listed[]; next?: string };
           values.push(...page.events.map(({ data }) => data));
           await client.append(valuesIn('/pages', 'a3'));

@@ -3,7 +3,6 @@ import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
 import type { Event, FlotillaClient } from '../../../src/client/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 
 const HOUR_MS = 3_600_000;
 
@@ -44,6 +43,6 @@ test('schedules, cancellations and pauses survive a restart and a restore', asyn
     const deliveries = each.group('g').deliveries();
     assert.equal((await deliveries.next()).value?.event.id, ids[2]);
     await deliveries.return();
-    assert.deepEqual(idsOf(await toArray(each.scheduled())), [ids[1]]);
+    assert.deepEqual(idsOf(await Array.fromAsync(each.scheduled())), [ids[1]]);
   }
 });

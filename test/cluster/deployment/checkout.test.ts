@@ -19,8 +19,7 @@ test('only Linux with a version of Node.js that .ci/run tests can block a releas
   const job = parse(read('.github/workflows/test.yml')).jobs.test;
   const oldest = /[\d.]+/.exec(JSON.parse(read('package.json')).engines.node)?.[0];
   const image = /^FROM node:(\d+)/m.exec(read('Dockerfile'))?.[1];
-  const newest = /^newest_node=(\d+)$/m.exec(read('.ci/run'))?.[1];
-  assert.deepEqual(job.strategy.matrix.node, [oldest, image, newest]);
+  assert.deepEqual(job.strategy.matrix.node, [oldest, image]);
   assert.match(job['continue-on-error'], /{{ matrix.os != 'ubuntu-latest' \|\| matrix.node == 'latest' }}/);
   assert.ok(job.steps.at(-1)['timeout-minutes'] < job['timeout-minutes'], 'a hang would cancel the job');
 });

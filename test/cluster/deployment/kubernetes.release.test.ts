@@ -7,7 +7,6 @@ import { FlotillaClient } from '../../../src/client/index.js';
 import { VERSION } from '../../../src/node/version.js';
 import { freePort } from '../../support/processes/free-ports.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { LAST_RELEASE, releaseBuild } from '../compat/release-build.js';
 import { addressOf, CHART } from './chart.js';
@@ -63,7 +62,7 @@ async function setUp(context: TestContext, name: string, commands?: Record<strin
       status.conditions.some(isReady),
     ]);
     assert.deepEqual(found, new Array(count).fill([`flotilla:${tag}`, true]));
-    assert.equal((await toArray(client.read({ glob: '/kept' }))).length, 1);
+    assert.equal((await Array.fromAsync(client.read({ glob: '/kept' }))).length, 1);
   };
   const ports = `--set ports.grpc=${port},ports.http=${port + 1000}`;
   return { kubelet, client, port, ports, attempt, run, nodes, assertReady };

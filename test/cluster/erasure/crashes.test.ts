@@ -34,7 +34,7 @@ test(
     cpSync(cluster.dataDir, saved, { recursive: true });
 
     let step = 0;
-    for (let hasCrashed = true; hasCrashed; ) {
+    for (let hasCrashed = true; hasCrashed;) {
       for (const path of [cluster.dataDir, trigger]) rmSync(path, { recursive: true, force: true });
       cpSync(saved, cluster.dataDir, { recursive: true });
       node.program = ['--require', CRASH_AT_STEP, ...program];

@@ -30,7 +30,7 @@ test(
     await Promise.all(readers.map((reader) => reader.waitForReads(2)));
 
     const faults = new Faults(cluster, seededRandom(SEED));
-    for (const startedMs = performance.now(); performance.now() - startedMs < CHAOS_MS; ) await faults.injectNext();
+    for (const startedMs = performance.now(); performance.now() - startedMs < CHAOS_MS;) await faults.injectNext();
     await faults.end();
     await cluster.ready();
     for (const writing of producers) await writing.progress(20);

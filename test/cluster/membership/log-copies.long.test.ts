@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
-import { deferred } from '../../../src/async/index.js';
 import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { PeerLinks } from '../../../src/peer/index.js';
@@ -52,7 +51,7 @@ test(
   withEmbeddedCluster(OPTIONS, async (cluster, t) => {
     const secret = newMarker();
     const { behind, other, client, logged } = await fallBehind(cluster, secret);
-    const erasing = deferred<Awaited<ReturnType<FlotillaClient['erase']>>>();
+    const erasing = Promise.withResolvers<Awaited<ReturnType<FlotillaClient['erase']>>>();
     let parts = 0;
     intercept(t, async (part) => {
       if (++parts === 2) erasing.resolve(await client.erase({ glob: '/people/ada' }));
@@ -92,7 +91,7 @@ test(
   'a replica catches up although retention deletes the records that it is copying',
   withEmbeddedCluster(OPTIONS, async (cluster, t) => {
     const { behind, client } = await fallBehind(cluster, newMarker());
-    const limited = deferred<unknown>();
+    const limited = Promise.withResolvers<unknown>();
     let parts = 0;
     intercept(t, async (part) => {
       if (++parts !== 2) return part;

@@ -20,7 +20,7 @@ const INTERVAL_MS = (1000 * STREAMS * EVENT.data.length) / (4 * DISK_BYTES_PER_S
 /** Produces at a fixed rate without waiting for receipts, and returns the outcomes. */
 async function overload(client: FlotillaClient): Promise<string[]> {
   const outcomes: Promise<string>[] = [];
-  for (const startMs = performance.now(); outcomes.length < LOAD_MS / INTERVAL_MS; ) {
+  for (const startMs = performance.now(); outcomes.length < LOAD_MS / INTERVAL_MS;) {
     outcomes.push(
       client.produce(EVENT).then(
         () => 'OK',

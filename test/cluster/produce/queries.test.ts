@@ -8,7 +8,6 @@ import type { Event } from '../../../src/client/index.js';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { programArguments } from '../../support/processes/program.js';
 import { scaled } from '../../support/scale.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import type { Attempt, Item } from './query-writers.js';
 
@@ -92,7 +91,7 @@ test(
     for (const { child } of children) child.stdin.end();
     for (const { closed } of children) assert.deepEqual(await closed, [0, null]);
 
-    const log = await toArray(cluster.client().read());
+    const log = await Array.fromAsync(cluster.client().read());
     const appended = attempts.filter((attempt) => checkAttempt(attempt, log));
     const contended = appended.filter(({ isUnrelated }) => !isUnrelated).length;
     context.diagnostic(`${attempts.length} attempts, ${appended.length} appended, ${contended} of them contended`);

@@ -12,21 +12,20 @@ import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { referenceFilter } from '../../support/selection/reference-filter.js';
 import { filesHolding, newMarker } from '../../support/stored-markers.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { releaseBuild } from '../compat/release-build.js';
 
 /** Appends events, adds tags to some, and erases others. */
 async function change(client: FlotillaClient, draws: RandomInputs, records: number): Promise<void> {
   for (let record = 0; record < records; record++) await client.append(draws.events());
-  const all = (await toArray(client.read())).filter(({ type }) => type !== 'marked');
+  const all = (await Array.fromAsync(client.read())).filter(({ type }) => type !== 'marked');
   const sample = () => all.filter(() => draws.random() < 0.03);
   await client.addTags(sample().map(({ id }) => ({ id, tags: draws.tags(1) })));
   await (await client.erase({ ids: sample().map(({ id }) => id) })).purged();
 }
 
 async function compare(client: FlotillaClient, draws: RandomInputs): Promise<void> {
-  const all = await toArray(client.read());
+  const all = await Array.fromAsync(client.read());
   const newest = new Map(all.map((event) => [event.namespace, event]));
   const linesOf = (events: typeof all) => events.map(({ id, namespace, tags }) => `${id} ${namespace} ${tags}`);
   for (let round = 0; round < 20; round++) {
@@ -44,8 +43,8 @@ async function compare(client: FlotillaClient, draws: RandomInputs): Promise<voi
       .filter((event) => !options.latest || newest.get(event.namespace) === event)
       .filter(({ tags }) => tag === undefined || tags?.includes(tag));
     if (options.backwards) expected.reverse();
-    assert.deepEqual(linesOf(await toArray(client.read(options))), linesOf(expected), JSON.stringify(options));
-    const listed = await toArray(client.namespaces(glob));
+    assert.deepEqual(linesOf(await Array.fromAsync(client.read(options))), linesOf(expected), JSON.stringify(options));
+    const listed = await Array.fromAsync(client.namespaces(glob));
     const names = listed.flatMap(({ namespace, count }) => new Array(count).fill(namespace));
     assert.deepEqual(names.sort(), matching.map(({ namespace }) => namespace).sort(), glob);
   }
@@ -81,6 +80,9 @@ for (let seed = 1; seed <= scaled(1, 20); seed++)
     await change(client, draws, 20);
     await erase(markers[1]);
     await client.setStream({ maxEvents: 900 });
-    await until('events have expired', async () => (await toArray(client.read({ backwards: true }))).length <= 900);
+    await until(
+      'events have expired',
+      async () => (await Array.fromAsync(client.read({ backwards: true }))).length <= 900,
+    );
     await compare(client, draws);
   });

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { withCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { releasedClient } from '../compat/release-build.js';
 import { assertRefused, killAll, launch, start } from './releases.js';
@@ -51,7 +50,7 @@ test(
     const client = cluster.client();
     const copy = await until(
       'the event is released',
-      async () => (await toArray(client.read({ glob: '/$due/**' })))[0],
+      async () => (await Array.fromAsync(client.read({ glob: '/$due/**' })))[0],
     );
     assert.ok(copy.timestamp.getTime() >= upgradedMs, 'the schedule ran before the activation');
     assert.equal((await client.get(copy.parentId)).namespace, '/job');

@@ -6,7 +6,6 @@ import { test } from 'node:test';
 import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
 import { guardedFor } from '../../../src/storage/disk/index.js';
 import { withCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { releasedClient } from '../compat/release-build.js';
 import { assertRefused, killAll, launch, start, versionActive, withOldClient } from './releases.js';
@@ -92,7 +91,7 @@ for (const [release, version] of [
       await versionActive(two, SUPPORTED_VERSIONS.highest);
       const client = cluster.client();
       assert.deepEqual(
-        (await toArray(client.scheduled())).map((event) => event.id),
+        (await Array.fromAsync(client.scheduled())).map((event) => event.id),
         [later],
       );
       assert.equal((await client.group('held').info()).paused, true);

@@ -10,7 +10,6 @@ import { withCluster } from '../../support/processes/cluster.js';
 import { ClusterNode } from '../../support/processes/cluster-node.js';
 import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
 import { freePort } from '../../support/processes/free-ports.js';
-import { toArray } from '../../support/to-array.js';
 import { LAST_RELEASE, releaseBuild } from '../compat/release-build.js';
 import { start, versionActive } from './releases.js';
 
@@ -59,7 +58,7 @@ test(
       await start(cluster, LAST_RELEASE, [restored]);
       const { id } = JSON.parse(await run(block('consume')));
       await run(`LAST_ID=${id}\n${block('import')}`);
-      const events = await toArray(cluster.client({ hosts: restored.address }).read());
+      const events = await Array.fromAsync(cluster.client({ hosts: restored.address }).read());
       assert.deepEqual(
         events.map((event) => [event.namespace, event.metadata.get('ce-time')]),
         [

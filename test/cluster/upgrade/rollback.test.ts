@@ -5,7 +5,6 @@ import { VERSION_8, VERSION_9 } from '../../../src/base/index.js';
 import { backUp, restoreInto } from '../../../src/offline/index.js';
 import { withCluster } from '../../support/processes/cluster.js';
 import { CommandProcess } from '../../support/processes/command-process.js';
-import { toArray } from '../../support/to-array.js';
 import { LAST_RELEASE, releaseBuild } from '../compat/release-build.js';
 import { killAll, start, versionActive } from './releases.js';
 
@@ -37,7 +36,7 @@ test(
     await client.transferLeadership(two.actor);
     assert.equal((await cluster.equalDumps()).length, 2);
     assert.deepEqual(
-      (await toArray(client.scheduled())).map((event) => event.id),
+      (await Array.fromAsync(client.scheduled())).map((event) => event.id),
       [later],
     );
     assert.equal((await client.group('held').info()).paused, true);

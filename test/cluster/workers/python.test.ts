@@ -6,7 +6,6 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { withReadyCluster } from '../../support/processes/cluster.js';
 import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { reaches } from './jobs.js';
 
@@ -78,7 +77,7 @@ test(
     const { code, stdout, stderr } = await worker.result();
     assert.deepEqual([code, stderr], [0, '']);
     assert.match(stdout, new RegExp(`^${urls[0]} failed: .+$`, 'm'));
-    const results = await toArray(client.read({ glob: '/documents/*/counted', consistency: 'confirmed' }));
+    const results = await Array.fromAsync(client.read({ glob: '/documents/*/counted', consistency: 'confirmed' }));
     assert.deepEqual(
       results.map((event) => [event.parentId, event.value()]),
       [slow, interrupted, last].map((id) => [id, { words: 2 }]),

@@ -12,7 +12,6 @@ import type * as commandLine from '../../../cli/command-line.js';
 import type * as clients from '../../../src/client/index.js';
 import type * as clientWarnings from '../../../src/client/options/warnings.js';
 import type * as nodes from '../../../src/node/index.js';
-import { toArray } from '../../support/to-array.js';
 import type { Outcome } from './outcomes.js';
 
 const [httpPort, modules = '../../..'] = process.argv.slice(2);
@@ -99,7 +98,7 @@ async function run(source: string, name: string): Promise<Outcome> {
     v,
     defineEvents,
     client: store.client,
-    all: toArray,
+    all: (items) => Array.fromAsync(items),
     observe: (values: object) => Object.assign(observed, values),
     name,
     flotilla: (args: readonly string[], variables?: object) => flotilla(stream.name, args, variables),

@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 async function connect({ port }: { readonly port: number }): Promise<WebSocket> {
@@ -16,7 +15,7 @@ test(
   'every node stores the events and responses that precede a close, and closes with 1001 when it stops',
   withEmbeddedCluster({}, async (cluster) => {
     const client = cluster.client();
-    const countOf = async (glob: string): Promise<number> => (await toArray(client.read({ glob }))).length;
+    const countOf = async (glob: string): Promise<number> => (await Array.fromAsync(client.read({ glob }))).length;
     for (const node of cluster.nodes) {
       const [jobs, results] = [`/jobs/${node.actor}`, `/results/${node.actor}`];
       const publisher = await connect(node);

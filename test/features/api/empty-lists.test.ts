@@ -5,7 +5,6 @@ import * as v from 'valibot';
 import { WebSocket } from 'ws';
 import { defineEvents } from '../../../src/client/index.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 
 const EMPTY = { code: 'INVALID_ARGUMENT', message: /must not be empty/ };
 const NO_VALUE = { code: 'INVALID_ARGUMENT', message: /has no value; omit the key/ };
@@ -27,8 +26,8 @@ test(
 
     await context.test('is refused by both clients, as is a key without a value', async () => {
       const calls: ((filter: object) => unknown)[] = [
-        (filter) => toArray(client.read(filter)),
-        (filter) => toArray(typed.read(filter)),
+        (filter) => Array.fromAsync(client.read(filter)),
+        (filter) => Array.fromAsync(typed.read(filter)),
         (filter) => client.read({ tail: true, ...filter }).next(),
         (filter) => client.group('g', filter).create(),
         (filter) => typed.group('g', filter).create(),
@@ -40,7 +39,7 @@ test(
         (filter) => typed.webhook('w').create({ url, ...filter }),
         (filter) => client.webhook('w').set(filter),
         (filter) => client.append([{ namespace: '/a' }], { expectNone: [filter] }),
-        (filter) => toArray(client.read({ anyOf: [filter] })),
+        (filter) => Array.fromAsync(client.read({ anyOf: [filter] })),
       ];
       for (const call of calls)
         for (const key of ['glob', 'types', 'tags', 'subtree', 'templates']) {
@@ -52,11 +51,11 @@ test(
         }
       for (const store of [client, typed]) {
         const complete = { glob: [], types: [], exclude: [], where: [], ignoreCase: false };
-        await assert.rejects(async () => toArray(store.read(complete)), EMPTY);
-        await assert.rejects(async () => toArray(store.read({ anyOf: undefined })), NO_VALUE);
-        await assert.rejects(toArray(store.scheduled({ glob: [] })), EMPTY);
-        await assert.rejects(toArray(store.scheduled({ glob: undefined })), NO_VALUE);
-        await assert.rejects(toArray(store.group('all').parked({ glob: [] })), EMPTY);
+        await assert.rejects(async () => Array.fromAsync(store.read(complete)), EMPTY);
+        await assert.rejects(async () => Array.fromAsync(store.read({ anyOf: undefined })), NO_VALUE);
+        await assert.rejects(Array.fromAsync(store.scheduled({ glob: [] })), EMPTY);
+        await assert.rejects(Array.fromAsync(store.scheduled({ glob: undefined })), NO_VALUE);
+        await assert.rejects(Array.fromAsync(store.group('all').parked({ glob: [] })), EMPTY);
         assert.throws(() => store.aggregate({ glob: [], tags: ['t'] }, 0, () => 0), EMPTY);
         assert.throws(() => store.aggregate({ glob: '/a', tags: undefined }, 0, () => 0), NO_VALUE);
       }
@@ -152,20 +151,20 @@ test(
         { glob: '/a', subtree: undefined },
       ])
         for (const store of [client, typed])
-          assert.equal((await toArray(store.read({ limit: 1, ...filter }))).length, 1);
-      await assert.rejects(toArray(client.read({ ...stored, glob: stored.glob.filter(Boolean) })), EMPTY);
+          assert.equal((await Array.fromAsync(store.read({ limit: 1, ...filter }))).length, 1);
+      await assert.rejects(Array.fromAsync(client.read({ ...stored, glob: stored.glob.filter(Boolean) })), EMPTY);
     });
 
     await context.test('does not hide the types of a filter that is passed back', async () => {
       await client.produce({ namespace: '/typed', type: 'paid' });
       const { name: _, ...stored } = await client.channel('paid').create({ types: ['paid'] });
       assert.deepEqual(
-        (await toArray(client.read(stored))).map(({ type }) => type),
+        (await Array.fromAsync(client.read(stored))).map(({ type }) => type),
         ['paid'],
       );
       assert.deepEqual((await client.group('copy', stored).create()).types, ['paid']);
       for (const type of [[], ['other']])
-        await assert.rejects(toArray(client.read({ ...stored, type } as object)), /did you mean "types"/);
+        await assert.rejects(Array.fromAsync(client.read({ ...stored, type } as object)), /did you mean "types"/);
     });
   }),
 );

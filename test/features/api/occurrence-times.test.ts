@@ -8,7 +8,6 @@ import { Receiver } from '../../support/clients/receiver.js';
 import { textsOf } from '../../support/in-memory.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { append, newEvent } from '../../support/processes/cluster-node.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const TIMES = ['2024-01-01', '1969-07-20', '1970-01-01', '2023-01-01', '1970-01-20'].map(
@@ -16,7 +15,7 @@ const TIMES = ['2024-01-01', '1969-07-20', '1970-01-01', '2023-01-01', '1970-01-
 );
 const ALL = [...TIMES, undefined];
 const givenIn = async (events: AsyncIterable<Event>) =>
-  (await toArray(events)).map((event) => event.toJSON().occurredAt);
+  (await Array.fromAsync(events)).map((event) => event.toJSON().occurredAt);
 
 test(
   'occurrence times pass through every API and every copy',
@@ -73,7 +72,7 @@ test(
     ];
     for (const [options, expected] of reads)
       assert.equal((await textsOf(client.read(options))).join(''), expected, JSON.stringify(options));
-    await assert.rejects(toArray(client.read({ latest: true, occurredUntil: 0 })), /cannot be combined/);
+    await assert.rejects(Array.fromAsync(client.read({ latest: true, occurredUntil: 0 })), /cannot be combined/);
     assert.throws(() => client.group('g', { occurredSince: 0 } as never), /not supported here/);
 
     assert.equal((await get('?occurredUntil=1969-08-01', 'application/x-ndjson')).occurredAt, TIMES[1]);

@@ -3,7 +3,6 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const MESSAGES = 300;
@@ -35,7 +34,7 @@ test(
         assert.deepEqual(refsOf(replies), refs);
         assert.deepEqual(refsOf(replies.filter(({ op }) => op === 'error')), ['100', '150']);
         const receipts = replies.filter(({ firstId }) => firstId !== undefined);
-        const events = await toArray(cluster.client({ stream }).read({ glob: `/from/${actor}` }));
+        const events = await Array.fromAsync(cluster.client({ stream }).read({ glob: `/from/${actor}` }));
         assert.deepEqual(
           events.map((event) => [event.id, event.text()]),
           receipts.map(({ firstId, ref }) => [firstId, ref]),

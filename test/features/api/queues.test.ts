@@ -4,7 +4,6 @@ import { on, once } from 'node:events';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
-import { deferred } from '../../../src/async/index.js';
 import { LIMITS } from '../../../src/base/index.js';
 import { type Delivery, defineEvents, type FlotillaClient } from '../../../src/client/index.js';
 import { proto } from '../../../src/codecs/index.js';
@@ -75,7 +74,7 @@ test('a client sees who waits, and why', async () => {
     { tenant: '/exports/zenith', backlog: 1, inFlight: 0 },
   ]);
 
-  const [stop, held, started] = [new AbortController(), deferred<void>(), [] as string[]];
+  const [stop, held, started] = [new AbortController(), Promise.withResolvers<void>(), [] as string[]];
   const hold = ({ event }: Delivery): Promise<void> => {
     started.push(event.namespace);
     return held.promise;
@@ -256,7 +255,7 @@ test('the CLI stores, shows and removes the settings', async () => {
 
 test("a webhook keeps to each tenant's limit, and sends an urgent job first", async (context) => {
   const client = await streamWithJobs('hooks');
-  const held = deferred<number>();
+  const held = Promise.withResolvers<number>();
   const receiver = await Receiver.start(() => held.promise);
   context.after(() => receiver.stop());
   const flags = `--order namespace --priority ${URGENT} --fairness-by ${BY} --fairness-max-in-flight 1`;
@@ -299,7 +298,7 @@ test('doctor and info() report too many tenants, and doctor names none', async (
   for (let first = 0; first <= LIMITS.groupTenants; first += 1024)
     await client.append(Array.from({ length: 1024 }, (_, at) => ({ namespace: `/exports/shop-${first + at}/1` })));
   const group = client.group('exports', QUEUES);
-  const [stop, held] = [new AbortController(), deferred<void>()];
+  const [stop, held] = [new AbortController(), Promise.withResolvers<void>()];
   await group.create();
   const working = group.run(() => held.promise, { signal: stop.signal });
   try {

@@ -5,7 +5,6 @@ import { test } from 'node:test';
 import { WebSocket } from 'ws';
 import { defineEvents } from '../../../src/client/index.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const deposit = { namespace: '/accounts/ann' };
@@ -24,7 +23,7 @@ test(
     stale.start();
 
     const reconnects: string[] = [];
-    const tail = toArray(
+    const tail = Array.fromAsync(
       client.read({ tail: true, last: 2, limit: 2, onReconnect: ({ code }) => reconnects.push(code) }),
     );
     await until('the node reports that it has no leader', () => reconnects.includes('NO_LEADER'));
@@ -46,18 +45,18 @@ test(
         assert.deepEqual([code === 0, stdout], [false, '']);
         assert.match(stderr, /consistency "local".*NO_LEADER/);
       }),
-      assert.rejects(toArray(client.read()), noLeader),
-      assert.rejects(toArray(client.typed(defineEvents({ '/accounts/{id}': {} })).read()), noLeader),
+      assert.rejects(Array.fromAsync(client.read()), noLeader),
+      assert.rejects(Array.fromAsync(client.typed(defineEvents({ '/accounts/{id}': {} })).read()), noLeader),
       assert.rejects(account.read(), noLeader),
       assert.rejects(account.load(), noLeader),
-      assert.rejects(toArray(client.namespaces()), noLeader),
+      assert.rejects(Array.fromAsync(client.namespaces()), noLeader),
       ...['events', 'namespaces', 'channels'].map(async (path) => assert.equal(await get(path), 503, path)),
     ]);
 
     const local = { consistency: 'local' } as const;
-    assert.equal((await toArray(client.read(local))).length, 1);
+    assert.equal((await Array.fromAsync(client.read(local))).length, 1);
     assert.deepEqual([await account.read(local), (await account.load(local)).state], [1, 1]);
-    assert.equal((await toArray(client.namespaces(undefined, local)))[0]?.count, 1);
+    assert.equal((await Array.fromAsync(client.namespaces(undefined, local)))[0]?.count, 1);
     assert.equal((await subscribe(local)).op, 'subscribed');
     for (const path of ['events', 'namespaces']) assert.equal(await get(`${path}?consistency=local`), 200);
     for (const name of ['export', 'namespaces', 'dump'])

@@ -9,7 +9,6 @@ import { readRequest } from '../../support/fakes/read-request.js';
 import { firstBatchId } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 type Shown = { readonly namespace: string; readonly tags?: readonly string[] | undefined };
@@ -52,7 +51,7 @@ async function checkGrpc(node: ClusterNode, stream: string): Promise<void> {
     );
   const read = async (terms: Partial<proto.Filter>): Promise<string[]> => {
     const request = readRequest({ stream, filter: { ...empty(proto.Filter), ...terms } });
-    const responses = await toArray(rpc.serverStream('read', request, {}));
+    const responses = await Array.fromAsync(rpc.serverStream('read', request, {}));
     return responses.flatMap(({ content }) => (content?.$case === 'events' ? content.value.events.map(show) : []));
   };
   try {

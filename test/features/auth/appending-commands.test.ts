@@ -6,7 +6,6 @@ import { z } from 'zod';
 import { ACTIONS } from '../../../src/base/index.js';
 import { defineEvents, type Grant } from '../../../src/client/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const args = ['--status-log', 'audit'];
@@ -58,7 +57,7 @@ async function refusalsOf(name: string, secret: string): Promise<string[]> {
     code: 'PERMISSION_DENIED',
   });
   return await until('the refusal is recorded', async () => {
-    const events = await toArray(audit.read({ glob: '/$status/refusals' })).catch(() => []);
+    const events = await Array.fromAsync(audit.read({ glob: '/$status/refusals' })).catch(() => []);
     const calls = events.filter((event) => event.text().includes(name)).map(({ type }) => type ?? '');
     return calls.at(-1) === 'CreateApiKey' && calls.slice(0, -1);
   });

@@ -5,7 +5,6 @@ import { NODE_NAME } from '../../../src/grpc-transport/index.js';
 import { FUTURE_ID, firstBatchId } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
 import { getOverTls } from '../../support/processes/secure-cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const DENIED = { code: 'PERMISSION_DENIED' };
@@ -104,10 +103,10 @@ describe('a permission that names consumer groups', () => {
     for (const call of [
       () => client.group('other').set({ maxDeliveries: 2 }),
       () => client.group('other').reset('end'),
-      () => toArray(client.read()),
-      () => toArray(client.read({ channel: 'billing' })),
-      () => toArray(client.namespaces()),
-      () => toArray(client.scheduled()),
+      () => Array.fromAsync(client.read()),
+      () => Array.fromAsync(client.read({ channel: 'billing' })),
+      () => Array.fromAsync(client.namespaces()),
+      () => Array.fromAsync(client.scheduled()),
       () => client.get(firstBatchId(1)),
       () => client.channel('billing').delete(),
       () => client.webhooks(),
@@ -170,7 +169,7 @@ describe('a permission that names consumer groups', () => {
       for (const call of [
         () => group.info(),
         () => group.create(),
-        () => toArray(group.parked()),
+        () => Array.fromAsync(group.parked()),
         () => joining.deliveries().next(),
       ])
         await assert.rejects(call(), DENIED, String(call));

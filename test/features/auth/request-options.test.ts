@@ -185,7 +185,7 @@ test('the cursor of scheduled events reveals nothing about hidden events', async
   await context.test('if the search runs out of time', async () => {
     Object.assign(LIMITS, { scheduleSearchMs: 0 });
     const seen: string[] = [];
-    for (let path: string | undefined = first; path !== undefined; ) {
+    for (let path: string | undefined = first; path !== undefined;) {
       for (const at of [0, 1, 3, 4, 6, 7]) assert.ok(!path.includes(String(startMs + 1000 * at)), path);
       const { events, next } = await get(path);
       seen.push(...events.map(({ namespace }) => namespace));

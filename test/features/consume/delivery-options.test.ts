@@ -10,7 +10,6 @@ import { Receiver, verified } from '../../support/clients/receiver.js';
 import { outputOf } from '../../support/docs.js';
 import { FUTURE_ID } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const HOUR_MS = 3_600_000;
@@ -78,13 +77,13 @@ test('every API schedules, lists and cancels events', async () => {
   });
   grpc.close();
 
-  const stored = await toArray(client.read());
+  const stored = await Array.fromAsync(client.read());
   assert.equal(stored.length, 10);
   for (const [at, { deliverAt, timestampMs }] of stored.entries())
     assert.deepEqual(deliverAt, new Date(at % 2 === 0 ? LATER : timestampMs + HOUR_MS));
   const ids = idsOf(stored.toSorted((left, right) => Number(left.deliverAt) - Number(right.deliverAt)));
-  assert.deepEqual(idsOf(await toArray(client.scheduled())), ids);
-  assert.deepEqual(idsOf(await toArray(client.scheduled({ glob: '/cloud', limit: 1 }))), [stored[7]?.id]);
+  assert.deepEqual(idsOf(await Array.fromAsync(client.scheduled())), ids);
+  assert.deepEqual(idsOf(await Array.fromAsync(client.scheduled({ glob: '/cloud', limit: 1 }))), [stored[7]?.id]);
   const first = await http('GET', 'apis/scheduled?limit=6');
   const second = await http('GET', first.next);
   assert.deepEqual([idsOf([...first.events, ...second.events]), first.total, second.next], [ids, 10, undefined]);
@@ -122,7 +121,7 @@ test('groups and webhooks receive due events under their original ids, also afte
   for (const event of received) assert.deepEqual(event.toJSON(), (await client.get(event.id)).toJSON());
   await until('the webhook has sent them', () => receiver.ids.length === 3);
   assert.deepEqual(receiver.ids, expected);
-  assert.deepEqual(idsOf(await toArray(client.read())), ids);
+  assert.deepEqual(idsOf(await Array.fromAsync(client.read())), ids);
   await assert.rejects(client.cancelScheduled(ids[1] ?? ''), { code: 'NOT_FOUND', message: /already due/ });
   await receiver.stop();
 });
@@ -138,7 +137,7 @@ test('retention keeps pending scheduled events, and the log and doctor report th
   assert.match(await cli('short', 'scheduled', 'show', held), /is pending/);
   assert.equal((await http('GET', `short/scheduled/${held}`)).state, 'pending');
   await client.cancelScheduled(held);
-  await until('retention continues', async () => (await toArray(client.read()))[0]?.id === last);
+  await until('retention continues', async () => (await Array.fromAsync(client.read()))[0]?.id === last);
   // The two calls share a batch, and only one of them fails.
   const late = client.produce({ namespace: '/a', deliverAt: LATER });
   await Promise.all([assert.rejects(late, { message: /max-age/ }), client.produce({ namespace: '/a' })]);

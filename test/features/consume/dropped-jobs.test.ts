@@ -5,7 +5,6 @@ import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { reaches, startWorker } from '../../cluster/workers/jobs.js';
 import { withTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 
 /** Parks one job for each namespace, and returns their ids. */
 async function park(client: FlotillaClient, namespaces: readonly string[]) {
@@ -14,7 +13,7 @@ async function park(client: FlotillaClient, namespaces: readonly string[]) {
   const stop = startWorker(group, (delivery) => delivery.park('unreadable'));
   await reaches(group, { parked: namespaces.length });
   await stop();
-  const ids = (await toArray(client.read({ subtree: '/jobs' }))).map(({ id }) => id);
+  const ids = (await Array.fromAsync(client.read({ subtree: '/jobs' }))).map(({ id }) => id);
   const states = (chosen = ids) => Promise.all(chosen.map(async (id) => (await group.job(id)).state));
   return { group, ids, states };
 }
@@ -54,7 +53,7 @@ test(
       assert.equal(await group.dropParked({ limit: 3 }), 3);
       assert.equal(await group.dropParked(), 4);
       assert.deepEqual(await states(), new Array(8).fill('cancelled'));
-      assert.equal((await toArray(client.read({ glob: '/$cancelled/ocr' }))).length, 7);
+      assert.equal((await Array.fromAsync(client.read({ glob: '/$cancelled/ocr' }))).length, 7);
     } finally {
       Object.assign(LIMITS, limits);
     }

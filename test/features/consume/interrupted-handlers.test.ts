@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { deferred } from '../../../src/async/index.js';
 import { present } from '../../../src/base/index.js';
 import type { Delivery, FlotillaClient } from '../../../src/client/index.js';
 import { startTestCluster, textsOf } from '../../support/in-memory.js';
@@ -40,7 +39,7 @@ test('a leader change prints no warning, so the first error of the handler does'
     '/jobs/acknowledges': (delivery) => isolated.promise.then(() => delivery.acknowledge()),
     '/jobs/unconfirmed': () => isolated.promise,
   };
-  const isolated = deferred<void>();
+  const isolated = Promise.withResolvers<void>();
   const namespaces = Object.keys(interrupted);
   await client.append(namespaces.map((namespace) => ({ namespace })));
   const calls: string[] = [];
@@ -69,7 +68,7 @@ test('a handler that times out is reported, and so is its first error', async (c
   const errors = printedErrors(context);
   await using cluster = await startTestCluster();
   await cluster.client.produce({ namespace: '/jobs/1' });
-  const third = deferred<void>();
+  const third = Promise.withResolvers<void>();
   const running = untilClosed(
     cluster.client.group('jobs', { ...JOBS, ackTimeoutMs: 300 }).run(async ({ attempt, signal }) => {
       if (attempt === 1) await sleep(60_000, undefined, { signal });
@@ -89,7 +88,7 @@ for (const form of ['handler', 'loop'])
     await using cluster = await startTestCluster();
     const client = cluster.connect();
     await client.append([{ namespace: '/jobs/1' }, { namespace: '/jobs/1' }]);
-    const [started, closing] = [deferred<void>(), deferred<void>()];
+    const [started, closing] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
     const handle = async (delivery: Delivery): Promise<void> => {
       started.resolve();
       await closing.promise;

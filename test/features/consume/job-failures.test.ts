@@ -10,7 +10,6 @@ import { type ConsumerGroup, defineEvents } from '../../../src/client/index.js';
 import { appendJobs, reaches, startWorker } from '../../cluster/workers/jobs.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { Cluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const FAST = { subtree: '/jobs', backoffMs: 1, backoffMaxMs: 1 };
@@ -80,7 +79,7 @@ test(
     const group = client.group('ocr', FAST);
     await failWith(group, ['a', 'b', 'c'], 200);
     await advanceTime(5000);
-    const events = await toArray(client.read({ glob: ['/**', '/$*/**'] }));
+    const events = await Array.fromAsync(client.read({ glob: ['/**', '/$*/**'] }));
     assert.deepEqual([events.length, (await client.stream()).events], [200, 200]);
     for (const { id } of events) assert.deepEqual(await messagesOf(group, id), ['1 a', '2 b', '3 c']);
   }),

@@ -1,7 +1,6 @@
 /** Runs the examples of docs/guides/from-bullmq.md, and checks what the page promises for each. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { deferred } from '../../../src/async/index.js';
 import { ignoreFailure } from '../../../src/base/index.js';
 import type { Delivery, Event, FlotillaClient } from '../../../src/client/index.js';
 import type { TestCluster } from '../../../src/testing/index.js';
@@ -41,7 +40,7 @@ function withPage(nodes: number, body: (page: Page) => Promise<void>): ReturnTyp
 }
 
 function gate(): { opened: Promise<void>; open(): void } {
-  const { promise, resolve } = deferred<void>();
+  const { promise, resolve } = Promise.withResolvers<void>();
   return { opened: promise, open: () => resolve() };
 }
 

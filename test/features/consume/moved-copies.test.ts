@@ -6,7 +6,6 @@ import type { FlotillaClient, GroupOptions } from '../../../src/client/index.js'
 import { appendJobs, reaches, startWorker } from '../../cluster/workers/jobs.js';
 import { Receiver } from '../../support/clients/receiver.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const ONE_NODE = { nodes: 1, args: ['--webhook-allow', '127.0.0.1'] };
@@ -23,7 +22,7 @@ async function parkAll(client: FlotillaClient, parked: number, options: GroupOpt
 
 /** Appends other events until retention has deleted the current parked copies. */
 async function move(client: FlotillaClient): Promise<void> {
-  const last = (await toArray(client.group('ocr').parked())).at(-1)?.copyId ?? '';
+  const last = (await Array.fromAsync(client.group('ocr').parked())).at(-1)?.copyId ?? '';
   for (let count = 0; count < 6; count++) await client.produce({ namespace: '/other', data: randomBytes(50_000) });
   await until('the copies are deleted', async () => ((await client.stream()).firstId ?? '') > last);
 }
@@ -42,16 +41,16 @@ test(
       { id: late, tags: ['user:2'] },
       { id: key, tags: ['order:3'] },
     ]);
-    const copy = (await toArray(group.parked({ glob: '/jobs/copy' })))[0]?.copyId ?? '';
+    const copy = (await Array.fromAsync(group.parked({ glob: '/jobs/copy' })))[0]?.copyId ?? '';
     await move(client);
     await move(client);
-    const parked = new Map((await toArray(group.parked())).map(({ event }) => [event.id, event.tags]));
+    const parked = new Map((await Array.fromAsync(group.parked())).map(({ event }) => [event.id, event.tags]));
     assert.deepEqual([parked.size, parked.get(early), parked.get(late)], [6, ['user:1'], ['user:2']]);
 
     for (const tag of ['user:1', 'user:2', 'order:3']) await client.erase({ tags: [tag] });
     await client.erase({ ids: [id, copy] });
     await move(client);
-    const left = (await toArray(client.read({ glob: '/$parked/**' }))).map((event) => event.text());
+    const left = (await Array.fromAsync(client.read({ glob: '/$parked/**' }))).map((event) => event.text());
     assert.deepEqual(left, ['secret-other']);
     assert.equal(await group.replayParked(), 1);
     await reaches(group, { parked: 0, parkedLost: 0, backlog: 1 });

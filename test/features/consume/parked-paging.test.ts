@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { FlotillaError } from '../../../src/base/index.js';
 import { Stream } from '../../../src/stream/index.js';
 import { withTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 
 const NAMESPACES = ['/jobs/1', '/jobs/2', '/jobs/3', '/jobs/4'];
 
@@ -19,16 +18,16 @@ for (const isResumed of [false, true])
       }
       const { parkedCopies } = Stream.prototype;
       const { mock } = context.mock.method(Stream.prototype, 'parkedCopies');
-      await toArray(group.parked());
+      await Array.fromAsync(group.parked());
       const stream = mock.calls[0]?.this as Stream;
       await stream.consumers.moves.move('ocr');
       mock.mockImplementationOnce(async function* (...range) {
-        yield (await toArray(parkedCopies.apply(stream, range))).flat().slice(0, 2);
+        yield (await Array.fromAsync(parkedCopies.apply(stream, range))).flat().slice(0, 2);
         for (let moves = 0; moves < 3; moves++) await stream.consumers.moves.move('ocr');
         if (isResumed) throw new FlotillaError('NOT_READY', 'interrupted');
       });
       assert.deepEqual(
-        (await toArray(group.parked())).map(({ event }) => event.namespace),
+        (await Array.fromAsync(group.parked())).map(({ event }) => event.namespace),
         NAMESPACES,
       );
     }),

@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import type { Event, EventInput, FilterOptions } from '../../../src/client/index.js';
 import { firstBatchId, idAt, ordinalOf } from '../../support/ids.js';
 import { textsOf, withTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 import { start } from '../derived/fixture.js';
 
 const EVENTS: readonly EventInput[] = [
@@ -123,7 +122,7 @@ test(
       { namespace: '/later', data: 'due', tags, delayMs: 60_000 },
       { namespace: '/later', data: 'other', tags: ['order:2'], delayMs: 60_000 },
     ]);
-    assert.deepEqual(tagsOf(await toArray(client.scheduled())), ['due order:1', 'other order:2']);
+    assert.deepEqual(tagsOf(await Array.fromAsync(client.scheduled())), ['due order:1', 'other order:2']);
     await cluster.advanceTime(60_000);
     const group = client.group('orders', { anyOf: [{ glob: '/later', tags }] });
     for (const round of ['due', 'replayed']) {
@@ -132,12 +131,12 @@ test(
         await delivery.park('later');
         break;
       }
-      assert.deepEqual(tagsOf((await toArray(group.parked())).map(({ event }) => event)), ['due order:1']);
+      assert.deepEqual(tagsOf((await Array.fromAsync(group.parked())).map(({ event }) => event)), ['due order:1']);
       await group.replayParked();
     }
     assert.deepEqual(await textsOf(client.read({ tags })), ['due']);
     assert.deepEqual(await textsOf(client.read({ anyOf: [{ tags }, { glob: '/$dead/none' }] })), ['due']);
-    assert.deepEqual(tagsOf(await toArray(client.read({ tags, glob: '/$dead/**' }))), ['dead order:1']);
+    assert.deepEqual(tagsOf(await Array.fromAsync(client.read({ tags, glob: '/$dead/**' }))), ['dead order:1']);
     await client.append([{ namespace: '/a' }], { expectNone: { tags }, after: firstBatchId(2) });
   }),
 );
@@ -151,7 +150,7 @@ test(
     const client = cluster.connect({ followLeader: false, compression: true });
     const data = 'text '.repeat(2000);
     await client.append(['a', 'b', 'a'].map((tag) => ({ namespace: '/large', tags: [tag], data })));
-    const large = await toArray(client.read({ tags: ['a'] }));
+    const large = await Array.fromAsync(client.read({ tags: ['a'] }));
     assert.deepEqual(
       large.map((event) => [ordinalOf(event), event.tags, event.text() === data]),
       [1, 3].map((counter) => [counter, ['a'], true]),
@@ -163,7 +162,7 @@ test(
       await delivery.respond(answer, { expectNone: { tags: ['c'] } });
       break;
     }
-    assert.deepEqual(tagsOf(await toArray(client.read({ tags: ['c'] }))), ['answer c']);
+    assert.deepEqual(tagsOf(await Array.fromAsync(client.read({ tags: ['c'] }))), ['answer c']);
 
     const cursors = ['x', 'y'].map((tag) => ({ namespace: '/cursors', tags: [tag], data: 'moved' }));
     const onCaughtUp = (): void => void client.publish(cursors);

@@ -1,7 +1,6 @@
 /** Settings that would be ignored or misread are refused before anything is stored. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { deferred } from '../../../src/async/index.js';
 import { GROUP_SETTING_NAMES, SHARED_SETTING_NAMES } from '../../../src/base/index.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { until } from '../../support/until.js';
@@ -84,7 +83,7 @@ test(
           concurrency: 1,
           consumerName: 'printer',
         });
-        const [stop, finish] = [new AbortController(), deferred<void>()];
+        const [stop, finish] = [new AbortController(), Promise.withResolvers<void>()];
         let started = 0;
         const print = (): Promise<void> => {
           started++;

@@ -9,7 +9,6 @@ import { startTestCluster } from '../../support/in-memory.js';
 import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { referenceFilter } from '../../support/selection/reference-filter.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 
@@ -74,7 +73,7 @@ for (let seed = 1; seed <= scaled(2, 100); seed++)
     }));
     while (inputs.length > 0) await client.append(inputs.splice(0, 1 + draws.below(20)));
     await cluster.advanceTime(DELAY_MAX_MS);
-    await until('all events are due', async () => (await toArray(client.scheduled())).length === 0);
+    await until('all events are due', async () => (await Array.fromAsync(client.scheduled())).length === 0);
 
     for (const { terms, group, idle, projection, jobs, projected } of followers) {
       await until('the worker has caught up', async () => (await group.info()).lag === 0);
@@ -85,7 +84,7 @@ for (let seed = 1; seed <= scaled(2, 100); seed++)
         jobs: numbersOf(jobs).sort((left, right) => left - right),
         backlog: (await idle.info()).backlog,
         projected: numbersOf(projected),
-        read: numbersOf(await toArray(client.read(optionsOf(terms)))),
+        read: numbersOf(await Array.fromAsync(client.read(optionsOf(terms)))),
       };
       const wanted = { jobs: expected, backlog: expected.length, projected: expected, read: expected };
       assert.deepEqual(found, wanted, JSON.stringify(terms));
@@ -104,7 +103,7 @@ for (let seed = 1; seed <= scaled(2, 100); seed++)
       else assert.match(refusal, /nothing was erased, because the glob would skip/);
     }
     assert.ok(erased.size > 0);
-    const left = await toArray(client.read({ glob: ['/**/*', '/$*', '/$*/**', '/$*/**/.*', '/$*/**/.*/**'] }));
+    const left = await Array.fromAsync(client.read({ glob: ['/**/*', '/$*', '/$*/**', '/$*/**/.*', '/$*/**/.*/**'] }));
     const kept = [...events.keys()].filter((number) => !erased.has(number));
     assert.deepEqual(
       [...new Set(numbersOf(left))].sort((left, right) => left - right),

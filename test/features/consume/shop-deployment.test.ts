@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 import { captureCodedWarnings } from '../../support/warnings.js';
 import { addedStep, CHANGED_SHAPES, CUSTOMERS, openShop, versionWith } from './shop-fixture.js';
 
@@ -26,7 +25,7 @@ test('a new application version with added and changed events runs beside the ol
   await shop.finish();
 
   for (const [at, id] of shop.placed.entries()) {
-    const steps = (await toArray(cluster.client.read({ glob: `/orders/${id}/*` }))).map(({ type }) => type);
+    const steps = (await Array.fromAsync(cluster.client.read({ glob: `/orders/${id}/*` }))).map(({ type }) => type);
     // An order that was paid before the deployment is not shipped.
     const isShipped = at >= sinceDeployment || steps.includes('orders.shipped');
     const expected = ['placed', 'reserved', 'deadline-set', 'paid', ...(isShipped ? ['shipped'] : [])];

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { captureCodedWarnings } from '../../support/warnings.js';
 import {
   addedOrderEvent,
@@ -56,7 +55,7 @@ test(
     await shop.more(8);
     await shop.finish();
 
-    const log = await toArray(cluster.client().read({ subtree: '/orders' }));
+    const log = await Array.fromAsync(cluster.client().read({ subtree: '/orders' }));
     const orders = new Map();
     for (const id of new Set(log.map(({ namespace }) => namespace.split('/')[2]))) {
       const events = log.filter(({ namespace }) => namespace.startsWith(`/orders/${id}/`));

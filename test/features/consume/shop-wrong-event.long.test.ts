@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Cluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { captureCodedWarnings } from '../../support/warnings.js';
 import { versionWith } from './shop-fixture.js';
@@ -38,7 +37,10 @@ test('the shop serves orders and restarts beside an invalid event, and its read 
   const order = async (step: string): Promise<string> => {
     await shop.addItem('ann', 'tea', 1);
     const id = (await shop.checkOut('ann')).state.lastOrder;
-    await until(`the order is ${step}`, async () => (await toArray(client.read({ glob: `/orders/${id}/${step}` })))[0]);
+    await until(
+      `the order is ${step}`,
+      async () => (await Array.fromAsync(client.read({ glob: `/orders/${id}/${step}` })))[0],
+    );
     return id;
   };
   const unpaid = await order('reserved');

@@ -11,7 +11,6 @@ import { aborted, gate, reaches, startWorker } from '../../cluster/workers/jobs.
 import { FUTURE_ID } from '../../support/ids.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { Cluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const HOUR_MS = 3_600_000;
@@ -60,7 +59,9 @@ test(
       [(await group.job(id)).state, (await client.group('other').job(id)).state],
       ['cancelled', 'waiting'],
     );
-    const stored = await toArray(client.read({ glob: ['/texts/*', '/$cancelled/ocr'], consistency: 'confirmed' }));
+    const stored = await Array.fromAsync(
+      client.read({ glob: ['/texts/*', '/$cancelled/ocr'], consistency: 'confirmed' }),
+    );
     assert.deepEqual(
       stored.map(({ namespace, parentId }) => [namespace, parentId]),
       [['/$cancelled/ocr', id]],
@@ -150,7 +151,7 @@ test(
     }
     assert.deepEqual(duplicates, [false, true, true, true]);
     assert.equal((await client.respond({ id: ids[3] }, refund(7), { idempotencyKey: 'refund:7' })).isDuplicate, true);
-    const stored = await toArray(client.read({ glob: '/refunds/*' }));
+    const stored = await Array.fromAsync(client.read({ glob: '/refunds/*' }));
     assert.deepEqual(
       [stored.map(({ parentId }) => parentId), (await group.info()).acknowledged],
       [[ids[2], ids[0]], 4],
@@ -165,7 +166,7 @@ test('the record of a cancellation has the metadata of its view, through any nod
     const { id } = await client.produce({ namespace: '/render' });
     await using direct = new FlotillaClient({ hosts: [`127.0.0.1:${node.port}`], followLeader: false });
     await direct.withMetadata({ user: 'bob', 'cancelled-generation': '0' }).group('render').cancel(id);
-    const markers = await toArray(client.read({ glob: '/$cancelled/render', consistency: 'confirmed' }));
+    const markers = await Array.fromAsync(client.read({ glob: '/$cancelled/render', consistency: 'confirmed' }));
     assert.deepEqual([markers.at(-1)?.metadata.get('user'), (await group.job(id)).state], ['bob', 'cancelled']);
   }
 });
@@ -299,7 +300,7 @@ for (const node of cluster.nodes) {
       [200, first.body.firstId, first.body.firstId],
     );
     for (const other of [{}, { idempotencyKey: name }]) assert.equal((await ack(other)).body.code, 'DELIVERY_EXPIRED');
-    const results = await toArray(client.read({ glob: `/${name}/result`, consistency: 'confirmed' }));
+    const results = await Array.fromAsync(client.read({ glob: `/${name}/result`, consistency: 'confirmed' }));
     assert.deepEqual(
       results.map((event) => [event.id, event.parentId, event.text()]),
       [[first.body.firstId, id, '12345678901234567890']],

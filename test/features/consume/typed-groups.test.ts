@@ -4,7 +4,6 @@ import { test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents, type EventSchemas, type TypedClient } from '../../../src/client/index.js';
 import { withTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const none = z.undefined();
@@ -84,7 +83,7 @@ test(
       await instance.handled(1);
       assert.deepEqual(instance.seen, { group: [namespace], projection: [namespace] });
     }
-    assert.equal((await toArray(definitions(300).read())).length, 4);
+    assert.equal((await Array.fromAsync(definitions(300).read())).length, 4);
   }),
 );
 

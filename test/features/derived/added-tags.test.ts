@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient, ReadOptions } from '../../../src/client/index.js';
 import { FUTURE_ID, ordinalOf } from '../../support/ids.js';
-import { toArray } from '../../support/to-array.js';
 import { restoredCopy, retain, SNAPSHOT, securedNode } from './fixture.js';
 
 const withStream = await securedNode();
@@ -22,7 +21,7 @@ async function book(client: FlotillaClient): Promise<[string, string, string]> {
 }
 
 async function read(client: FlotillaClient, options: ReadOptions = {}): Promise<string[]> {
-  return (await toArray(client.read(options))).map((event) => [event.text(), ...event.tags].join(' '));
+  return (await Array.fromAsync(client.read(options))).map((event) => [event.text(), ...event.tags].join(' '));
 }
 
 const slotOf = (client: FlotillaClient, options = {}) =>

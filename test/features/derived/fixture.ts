@@ -13,7 +13,6 @@ import type {
 } from '../../../src/client/index.js';
 import { ordinalOf } from '../../support/ids.js';
 import { Cluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 export interface Fixture {
@@ -63,7 +62,7 @@ export async function retain(client: FlotillaClient, maxEvents: number): Promise
 
 /** Backs up the stream, and returns a client for the restored copy. */
 export async function restoredCopy({ client, stream, connect }: Fixture): Promise<FlotillaClient> {
-  const [head, ...parts] = await toArray(client.readLog());
+  const [head, ...parts] = await Array.fromAsync(client.readLog());
   assert.ok(head?.kind === 'start' && head.start.checkpoint !== undefined);
   async function* records() {
     for (const part of parts) if (part.kind === 'records') yield part.records;

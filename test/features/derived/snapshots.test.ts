@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { ordinalOf } from '../../support/ids.js';
-import { toArray } from '../../support/to-array.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { fill, load, restoredCopy, retain, SNAPSHOT, securedNode } from './fixture.js';
 
@@ -34,7 +33,7 @@ test(
     assert.deepEqual([await load(client), await load(client)], ['5 of 5', '0 of 5']);
     assert.equal((await client.group('g').info()).lag, 0);
     await client.append([{ namespace: '/a/1' }], { expectNone: '/**/*', after });
-    assert.deepEqual((await toArray(client.read())).map(ordinalOf), [1, 2, 3, 4, 5, 6]);
+    assert.deepEqual((await Array.fromAsync(client.read())).map(ordinalOf), [1, 2, 3, 4, 5, 6]);
   }),
 );
 

@@ -10,7 +10,6 @@ import { flipNear } from '../../offline/rescue-fixture.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { newMarker } from '../../support/stored-markers.js';
-import { toArray } from '../../support/to-array.js';
 import { assertGone, assertStored, NODE_ARGS, Person, populate } from './fixture.js';
 
 test(
@@ -46,7 +45,7 @@ test(
       for (const place of [cluster.dataDir, directory]) await assertStored(place, markers);
       const erasure = await client.erase(selector);
       assert.deepEqual([erasure.events, erasure.copies], [1, 1]);
-      assert.deepEqual(await toArray(client.read({ tags: markers.slice(0, 1) })), []);
+      assert.deepEqual(await Array.fromAsync(client.read({ tags: markers.slice(0, 1) })), []);
       await erasure.purged();
       await backup();
       for (const place of [cluster.dataDir, directory]) await assertGone(place, markers);
@@ -54,7 +53,7 @@ test(
     assert.deepEqual(await eraseInBackup({ directory, filter: { tags: eve.tags } }), { events: 1, copies: 1 });
     await assertGone(directory, eve.markers);
     assert.deepEqual(
-      (await toArray(client.read({ tags: eve.tags }))).map(({ id }) => id),
+      (await Array.fromAsync(client.read({ tags: eve.tags }))).map(({ id }) => id),
       [eve.id],
     );
   }),
@@ -104,7 +103,7 @@ test(
     await cluster.start();
     await restoreInto({ client, backupDirectory, stream: 'saved' });
     assert.deepEqual(
-      (await toArray(cluster.client({ stream: 'saved' }).read())).map((event) => event.tags),
+      (await Array.fromAsync(cluster.client({ stream: 'saved' }).read())).map((event) => event.tags),
       tags,
     );
   }),

@@ -4,7 +4,6 @@ import { test } from 'node:test';
 import { SelectedTags } from '../../../src/stream/erasure/selected-tags.js';
 import { ErasureMatcher } from '../../../src/stream/index.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { versionIsActive } from './fixture.js';
 
@@ -17,7 +16,10 @@ test(
     await versionIsActive(client);
     const events = Array.from({ length: CUSTOMERS }, (_, at) => ({ namespace: `/a/${at}`, delayMs: 1 }));
     const { firstId: id } = await client.append(events);
-    await until('all are due', async () => (await toArray(client.read({ glob: '/$due/**' }))).length === CUSTOMERS);
+    await until(
+      'all are due',
+      async () => (await Array.fromAsync(client.read({ glob: '/$due/**' }))).length === CUSTOMERS,
+    );
     await client.addTags([{ id, tags: ['added'] }]);
     const tested = t.mock.method(ErasureMatcher.prototype, 'isCopyOfSelected').mock;
     const erasure = await client.erase({ tags: ['added'] });
@@ -52,7 +54,10 @@ test(
     assert.deepEqual([await erase('added:8'), links.callCount()], [[1, 1], 1]);
 
     await client.setStream({ maxEvents: CUSTOMERS });
-    await until('the originals expire', async () => (await toArray(client.read({ glob: '/a/*' }))).length === 0);
+    await until(
+      'the originals expire',
+      async () => (await Array.fromAsync(client.read({ glob: '/a/*' }))).length === 0,
+    );
     assert.deepEqual(await erase('added:9'), [0, 1]);
   }),
 );

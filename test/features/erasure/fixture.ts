@@ -5,7 +5,6 @@ import type { Event, EventInput, FlotillaClient } from '../../../src/client/inde
 import { Receiver } from '../../support/clients/receiver.js';
 import type { Cluster } from '../../support/processes/cluster.js';
 import { filesHolding, newMarker } from '../../support/stored-markers.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 /** A test person whose events contain a different searchable marker in each field. */
@@ -36,7 +35,7 @@ export class Person {
 
 /** Everything that a read returns about the events, including the system namespaces. */
 export async function contents(client: FlotillaClient): Promise<string[]> {
-  return (await toArray(client.read({ glob: ['/**', '/$*/**'] }))).map(textOf);
+  return (await Array.fromAsync(client.read({ glob: ['/**', '/$*/**'] }))).map(textOf);
 }
 
 export function textOf(event: Event): string {
@@ -57,7 +56,7 @@ export async function assertGone(directory: string, markers: readonly string[]):
 }
 
 export async function versionIsActive(client: FlotillaClient): Promise<void> {
-  await until('version 5 is active', () => toArray(client.erasures()).then(Boolean, () => false));
+  await until('version 5 is active', () => Array.fromAsync(client.erasures()).then(Boolean, () => false));
 }
 
 /** Small segments, and the webhook target of {@link plantEverywhere}. */

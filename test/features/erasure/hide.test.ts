@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { CONDITION_TERMS } from '../../../src/client/produce/append-options.js';
 import { FUTURE_ID, firstBatchId, idAt, ordinalOf } from '../../support/ids.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { fill, restoredCopy, securedNode } from '../derived/fixture.js';
 import { contents, mentions, Person } from './fixture.js';
@@ -11,7 +10,7 @@ import { contents, mentions, Person } from './fixture.js';
 const withStream = await securedNode();
 
 async function answers(client: FlotillaClient, root: string): Promise<unknown> {
-  const idsOf = async (options: object) => (await toArray(client.read(options))).map(ordinalOf);
+  const idsOf = async (options: object) => (await Array.fromAsync(client.read(options))).map(ordinalOf);
   return {
     all: await idsOf({}),
     glob: await idsOf({ glob: '/people/*' }),
@@ -21,7 +20,7 @@ async function answers(client: FlotillaClient, root: string): Promise<unknown> {
     last: await idsOf({ last: 2 }),
     latest: await idsOf({ latest: true }),
     where: await idsOf({ where: 'type != none' }),
-    names: (await toArray(client.namespaces('**'))).map(({ namespace, count }) => `${namespace} ${count}`),
+    names: (await Array.fromAsync(client.namespaces('**'))).map(({ namespace, count }) => `${namespace} ${count}`),
     children: (await client.trace(root)).root.children.length,
   };
 }
@@ -34,7 +33,7 @@ test(
     const { id: root } = await client.produce(other);
     await client.append([ann.event({ parentId: root }), { ...other, parentId: root }, ann.event()]);
     const { id } = await client.produce({ ...other, tags: ann.selector.tags });
-    assert.equal((await toArray(client.read(ann.selector))).length, 3);
+    assert.equal((await Array.fromAsync(client.read(ann.selector))).length, 3);
 
     const erasure = await client.erase(ann.selector);
     assert.deepEqual([erasure.events, erasure.copies, erasure.complete], [3, 0, true]);
@@ -54,9 +53,9 @@ test(
     for (const wait of [async () => undefined, () => erasure.purged()]) {
       await wait();
       assert.deepEqual(await answers(client, root), expected);
-      assert.deepEqual(await toArray(client.read(ann.selector)), []);
+      assert.deepEqual(await Array.fromAsync(client.read(ann.selector)), []);
       await assert.rejects(client.get(id), { code: 'NOT_FOUND' });
-      assert.deepEqual(await toArray(client.read({ startAfter: id })), []);
+      assert.deepEqual(await Array.fromAsync(client.read({ startAfter: id })), []);
     }
     assert.equal(ordinalOf(await client.produce(other)), 6);
   }),
@@ -67,7 +66,10 @@ test(
   withStream(async ({ client }) => {
     await fill(client, '/a', 3);
     const { events, id } = await client.erase({ glob: '/a' }, { dryRun: true });
-    assert.deepEqual([events, id, (await contents(client)).length, await toArray(client.erasures())], [3, 0, 3, []]);
+    assert.deepEqual(
+      [events, id, (await contents(client)).length, await Array.fromAsync(client.erasures())],
+      [3, 0, 3, []],
+    );
   }),
 );
 
@@ -77,9 +79,14 @@ test(
     await fill(client, '/a', 4);
     const first = await client.erase({ ids: [firstBatchId(2), '3.7', FUTURE_ID] }, { reason: 'request 481' });
     const second = await client.erase({ ids: [firstBatchId(2), firstBatchId(4)], glob: '/a' });
-    assert.deepEqual((await toArray(client.read())).map(ordinalOf), [1, 3]);
+    assert.deepEqual((await Array.fromAsync(client.read())).map(ordinalOf), [1, 3]);
     assert.deepEqual(
-      (await toArray(client.erasures())).map(({ id, events, reason, complete }) => [id, events, reason, complete]),
+      (await Array.fromAsync(client.erasures())).map(({ id, events, reason, complete }) => [
+        id,
+        events,
+        reason,
+        complete,
+      ]),
       [
         [second.id, 1, '', true],
         [first.id, 1, 'request 481', true],
@@ -178,11 +185,11 @@ test(
       before.filter((text) => !mentions(text, ann)),
     );
     assert.deepEqual(
-      (await toArray(client.scheduled())).map(({ namespace }) => namespace),
+      (await Array.fromAsync(client.scheduled())).map(({ namespace }) => namespace),
       [bob.namespace],
     );
     assert.deepEqual(
-      (await toArray(group.parked())).map(({ event }) => event.namespace),
+      (await Array.fromAsync(group.parked())).map(({ event }) => event.namespace),
       [bob.namespace, bob.namespace],
     );
     assert.equal((await group.info()).parked, 2);
@@ -216,7 +223,7 @@ test(
     const ann = new Person();
     await client.append([ann.event(), { namespace: '/kept' }, ann.event()]);
     await client.erase(ann.selector);
-    const parts = await toArray(client.readLog());
+    const parts = await Array.fromAsync(client.readLog());
     const bytes = Buffer.concat(
       parts.flatMap((part) => (part.kind === 'records' ? part.records.map((record) => record.bytes) : [])),
     );

@@ -5,7 +5,6 @@ import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import { firstBatchId } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { assertGone, contents, mentions, Person, versionIsActive } from './fixture.js';
 
@@ -46,7 +45,7 @@ test(
 
     const status = cluster.client({ stream: 'status' });
     const logged = await until('the status log has the erasure', async () => {
-      const read = toArray(status.read({ glob: '/$status/erasures' }));
+      const read = Array.fromAsync(status.read({ glob: '/$status/erasures' }));
       return (await read.catch(() => []))[0];
     });
     const { time: _, ...data } = JSON.parse(logged.text());

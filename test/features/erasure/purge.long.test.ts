@@ -21,7 +21,6 @@ import type { PurgePacing } from '../../../src/stream/index.js';
 import { flipRecordBit } from '../../support/faults/bit-flips.js';
 import { FIRST_ACTOR, ordinalOf } from '../../support/ids.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import {
   assertGone,
@@ -162,7 +161,7 @@ for (const when of ['before', 'after'])
       await assertStored(replicaOf(cluster, absent.actor), ann.markers);
       const starting = cluster.start();
       // Poll without pauses, to catch the moment in which a quarantined replica is outside the Raft configuration.
-      for (let isPurged = false; !isPurged; ) {
+      for (let isPurged = false; !isPurged;) {
         const replicas = await erasure.progress();
         assert.equal(replicas.length, 3);
         isPurged = replicas.every(({ state }) => state === 'purged');
@@ -225,7 +224,7 @@ test(
     await populate(client, [ann, bob], 3);
     await backUp({ client, stream: 'default', directory });
     await client.erase(ann.selector);
-    const erasures = await toArray(client.exportErasures());
+    const erasures = await Array.fromAsync(client.exportErasures());
     const restore = { client, backupDirectory: directory, stream: 'copy' };
     const foreign = erasures.map((each) => ({ ...each, incarnation: '0'.repeat(32), ancestors: [] }));
     await assert.rejects(restoreInto({ ...restore, erasures: foreign }), { code: 'INVALID_ARGUMENT' });
@@ -290,7 +289,7 @@ test(
     await restoreInto({ client, backupDirectory: directory, stream: 'copy', point: { kind: 'event', counter: 4 } });
     const copy = cluster.client({ stream: 'copy' });
     assert.deepEqual(await contents(copy), (await contents(client)).slice(0, 2));
-    assert.deepEqual(await toArray(copy.scheduled()), []);
+    assert.deepEqual(await Array.fromAsync(copy.scheduled()), []);
     for (const each of [client, copy]) await (await each.erase(bob.selector)).purged();
     await assertGone(cluster.dataDir, [...ann.markers, ...bob.markers]);
   }),

@@ -6,7 +6,6 @@ import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { backUp, restoreInto, salvageStream } from '../../../src/offline/index.js';
 import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { assertGone, assertStored, Person, versionIsActive } from './fixture.js';
 
@@ -109,7 +108,9 @@ test(
     await (await cluster.client({ stream: 'orders' }).erase(ann.selector)).purged();
     await cluster.nodes[0]?.close();
     copyReplicas(home, 'damaged-1');
-    const [erasure = assert.fail()] = await toArray((await bringBack(cluster, 'orders', ['orders'])).erasures());
+    const [erasure = assert.fail()] = await Array.fromAsync(
+      (await bringBack(cluster, 'orders', ['orders'])).erasures(),
+    );
     await erasure.purged();
     renameSync(join(home, 'unpurged'), join(home, 'damaged-2'));
     assert.match((await erasure.progress())[0]?.problem ?? '', /damaged-2/);

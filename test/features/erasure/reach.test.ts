@@ -8,7 +8,6 @@ import { CONDITION_TERMS } from '../../../src/client/produce/append-options.js';
 import { Removal } from '../../../src/state-machines/stream/index.js';
 import { asRestored, purgeRecord } from '../../../src/stream/index.js';
 import { firstBatchId, ordinalOf } from '../../support/ids.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { fill, retain, securedNode, start } from '../derived/fixture.js';
 import { contents, mentions, Person } from './fixture.js';
@@ -103,7 +102,7 @@ for (const options of [{}, { maxRunMs: 60_000 }])
       await running;
       assert.deepEqual([signals.map(({ reason }) => reason?.reason), failures], [['JOB_CANCELLED', undefined], []]);
       assert.deepEqual(
-        (await toArray(client.read({ glob: '/steps' }))).map(({ tags }) => tags),
+        (await Array.fromAsync(client.read({ glob: '/steps' }))).map(({ tags }) => tags),
         [['bob']],
       );
     }),
@@ -190,7 +189,7 @@ test(
       await assert.rejects(append(terms), { reason: 'EVENTS_ERASED' }, JSON.stringify(terms));
     const unrelated = [{ globs: ['/a/1'] }, { subtrees: ['/a/10'] }, { tags: ['bob', 'vip'] }, { types: ['other'] }];
     for (const terms of unrelated) await append(terms);
-    assert.equal((await toArray(client.read())).length, unrelated.length);
+    assert.equal((await Array.fromAsync(client.read())).length, unrelated.length);
   }),
 );
 
@@ -199,7 +198,7 @@ test(
   withStream(async ({ client, stream, connect }) => {
     await client.append(['/ann', '/bob'].map((namespace) => ({ namespace, delayMs: 3_600_000 })));
     await fill(client, '/later', 5);
-    const [head, ...parts] = await toArray(client.readLog());
+    const [head, ...parts] = await Array.fromAsync(client.readLog());
     assert.ok(head?.kind === 'start' && head.start.checkpoint !== undefined);
     const erased = Removal.NONE.with(CounterSet.of([1])).before(logIndex(1000));
     async function* records() {
@@ -210,6 +209,6 @@ test(
     const copy = connect({ stream: `${stream}-copy` });
     await copy.setStream({ maxEvents: 1 });
     await until('retention has removed the blank', async () => (await copy.stream()).events === 6);
-    assert.equal((await toArray(copy.scheduled())).length, 1);
+    assert.equal((await Array.fromAsync(copy.scheduled())).length, 1);
   }),
 );

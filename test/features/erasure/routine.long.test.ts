@@ -13,7 +13,6 @@ import type { PurgePacing, RecordPurge } from '../../../src/stream/index.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { startFlotilla } from '../../support/processes/command-process.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { fill, retain } from '../derived/fixture.js';
 import { assertGone, assertStored, contents, Person, versionIsActive } from './fixture.js';
@@ -104,7 +103,7 @@ test(
     await client.erase({ glob: '/ann' });
     await back('partial');
     for (const [stream, options] of Object.entries({
-      listed: { erasures: await toArray(client.exportErasures()) },
+      listed: { erasures: await Array.fromAsync(client.exportErasures()) },
       offline: {},
       partial: { point: { kind: 'event', counter: 2 } as const },
     })) {

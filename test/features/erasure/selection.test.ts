@@ -9,7 +9,6 @@ import { filterToProto, proto } from '../../../src/codecs/index.js';
 import { RpcClient } from '../../../src/grpc-transport/index.js';
 import { backUp, eraseInBackup } from '../../../src/offline/index.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { versionIsActive } from './fixture.js';
 
 const INVALID = { code: 'INVALID_ARGUMENT' };
@@ -48,7 +47,7 @@ test(
       return {
         client,
         directory,
-        left: async () => (await toArray(client.read())).length,
+        left: async () => (await Array.fromAsync(client.read())).length,
         run: (...args: string[]) => cluster.command(node, ['erase', '--stream', stream, '--yes', ...args]),
         post: async (body: object) => {
           const url = `http://127.0.0.1:${node.port + 1000}/v1/streams/${stream}/erasures`;
@@ -119,7 +118,7 @@ test(
       await assert.rejects(call('addressed', 0), TOO_MANY);
       await assert.rejects(call('addressed', -1), INVALID);
       await assert.rejects(call('', 9), INVALID);
-      assert.deepEqual([await left(), await toArray(client.erasures())], [6, []]);
+      assert.deepEqual([await left(), await Array.fromAsync(client.erasures())], [6, []]);
       assert.equal((await client.erase({ types }, { maxEvents: 3 })).events, 3);
     });
 

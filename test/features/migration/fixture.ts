@@ -1,6 +1,5 @@
 import { z } from 'zod';
 import { defineEvents, type FlotillaClient, type MigrationReport, type TagValues } from '../../../src/client/index.js';
-import { toArray } from '../../support/to-array.js';
 
 export const REGISTERED = '/users/{id}/registered';
 export const USER = z.object({ email: z.string(), coupon: z.string().optional() });
@@ -42,4 +41,5 @@ export function summaryOf({ changes, problems }: MigrationReport): string[] {
 }
 
 export const NEEDED = { code: 'MIGRATION_NEEDED', message: /migrate\(\)/ };
-export const tagsIn = async (client: FlotillaClient) => (await toArray(client.read())).map(({ tags }) => tags.join());
+export const tagsIn = async (client: FlotillaClient) =>
+  (await Array.fromAsync(client.read())).map(({ tags }) => tags.join());

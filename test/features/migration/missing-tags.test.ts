@@ -3,7 +3,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import { startTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { addresses, importUsers, NEEDED, REGISTERED, release } from './fixture.js';
 
@@ -15,8 +14,9 @@ const SELECTIONS: Record<string, (app: App, email: string) => Promise<unknown>> 
   command: ({ register }, email) => register(email),
   load: ({ isTaken }, email) => isTaken(email).load(),
   'inline aggregate': ({ store }, email) => store.aggregate({ tags: [`email:${email}`] }, 0, (n) => n + 1).read(),
-  read: ({ store }, email) => toArray(store.read({ tags: { email } })),
-  batches: ({ store }, email) => toArray(store.readBatches({ anyOf: [{ subtree: '/users', tags: { email } }] })),
+  read: ({ store }, email) => Array.fromAsync(store.read({ tags: { email } })),
+  batches: ({ store }, email) =>
+    Array.fromAsync(store.readBatches({ anyOf: [{ subtree: '/users', tags: { email } }] })),
   condition: (app, email) => app.store.append([user(app, 'cy')], { expectNone: [{ tags: { email } }] }),
   projection: ({ store }, email) => store.projection(email, { tags: { email } }).create(),
   group: ({ store }, email) => store.group(email, { tags: { email } }).create(),
@@ -29,7 +29,7 @@ for (const [name, select] of Object.entries(SELECTIONS))
     await importUsers(client, 'ann');
     const app = release(client);
     await assert.rejects(select(app, 'ann'), NEEDED);
-    assert.equal((await toArray(client.read())).length, 1);
+    assert.equal((await Array.fromAsync(client.read())).length, 1);
     assert.deepEqual([await client.groups(), await client.projections()], [[], []]);
     await select(app, 'bob');
     await importUsers(client, ...addresses(LIMITS.untaggedEvents));
@@ -43,8 +43,8 @@ test('a read or a condition whose range excludes the untagged event is not refus
   await using cluster = await startTestCluster();
   const after = await importUsers(cluster.client, 'ann');
   const [app, tags] = [release(cluster.client), { email: 'ann' }];
-  assert.deepEqual(await toArray(app.store.read({ tags, startAfter: after })), []);
-  assert.deepEqual(await toArray(app.store.read({ tags, exclude: '/users/0/*' })), []);
+  assert.deepEqual(await Array.fromAsync(app.store.read({ tags, startAfter: after })), []);
+  assert.deepEqual(await Array.fromAsync(app.store.read({ tags, exclude: '/users/0/*' })), []);
   assert.equal((await app.store.append([user(app, 'ann')], { expectNone: { tags }, after })).count, 1);
 });
 
@@ -57,7 +57,7 @@ test('later appends and close() wait for an append whose condition is being chec
   ];
   await Promise.all([...appends, app.store.close()]);
   assert.deepEqual(
-    (await toArray(cluster.client.read())).flatMap(({ tags }) => tags),
+    (await Array.fromAsync(cluster.client.read())).flatMap(({ tags }) => tags),
     ['email:ann', 'email:bob'],
   );
 });

@@ -5,7 +5,6 @@ import { LIMITS } from '../../../src/base/index.js';
 import { DERIVED_TAGS } from '../../../src/client/produce/append-options.js';
 import { Stream } from '../../../src/stream/index.js';
 import { startTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 import { addresses, importUsers, NEEDED, REGISTERED, release } from './fixture.js';
 
 type Release = ReturnType<typeof release>;
@@ -20,7 +19,7 @@ const CALLS: Record<string, (app: Release) => Promise<unknown>> = {
   'a condition': (app) => app.store.append(ann(app), IS_FREE),
   "a named producer's condition": async (app) => (await app.store.openProducer('web')).append(ann(app), IS_FREE),
   'a load': ({ isTaken }) => isTaken('ann').read(),
-  'a read': ({ store }) => toArray(store.read({ tags: { email: 'ann' } })),
+  'a read': ({ store }) => Array.fromAsync(store.read({ tags: { email: 'ann' } })),
 };
 
 async function warmUp({ register, isTaken }: Release): Promise<void> {
@@ -36,7 +35,7 @@ for (const [name, call] of Object.entries(CALLS))
     await warmUp(app);
     const id = await importUsers(cluster.client, 'ann');
     await assert.rejects(call(app), NEEDED);
-    assert.equal((await toArray(cluster.client.read())).at(-1)?.id, id);
+    assert.equal((await Array.fromAsync(cluster.client.read())).at(-1)?.id, id);
     assert.ok(await app.register('bob'));
   });
 

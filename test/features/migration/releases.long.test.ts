@@ -5,7 +5,6 @@ import { z } from 'zod';
 import { defineEvents } from '../../../src/client/index.js';
 import { TagWatch } from '../../../src/client/typed/migration/tag-watch.js';
 import { idAt } from '../../support/ids.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { restoredCopy, retain, securedNode } from '../derived/fixture.js';
@@ -21,7 +20,7 @@ test(
     const { store, register } = release(client, ({ email, coupon }) => ({ email, coupon }));
     for (const each of addresses(30)) assert.ok(await register(each));
     assert.equal(checks.mock.callCount(), 1);
-    await toArray(store.read({ tags: { coupon: 'x' } }));
+    await Array.fromAsync(store.read({ tags: { coupon: 'x' } }));
     assert.equal((await store.erase({ tags: { email: 'user3' } })).events, 1);
     assert.deepEqual([warnings, await client.definitions()], [[], []]);
   }),
@@ -258,7 +257,7 @@ test(
     await assert.rejects(store.erase({ tags: { email: 'ann' } }), NEEDED);
     await store.migrate();
     await store.erase({ tags: { email: 'ann' } });
-    assert.deepEqual(await toArray(client.scheduled()), []);
+    assert.deepEqual(await Array.fromAsync(client.scheduled()), []);
   }),
 );
 

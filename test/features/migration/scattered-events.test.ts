@@ -4,7 +4,6 @@ import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { RaftGroup } from '../../../src/raft-group/index.js';
 import { startTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 import { addresses, importUsers, release } from './fixture.js';
 
 function limit(context: TestContext, limits: Partial<Record<keyof typeof LIMITS, number>>): void {
@@ -25,12 +24,14 @@ async function scatter(client: FlotillaClient, users: number, between: number, b
 async function migrate(client: FlotillaClient, users: number): Promise<{ requests: number; records: number }> {
   let requests = 0;
   await release(client).store.migrate({ onProgress: ({ phase }) => (requests += Number(phase === 'tagging')) });
-  const tags = (await toArray(client.read({ glob: '/users/**' }))).flatMap((event) => event.tags);
+  const tags = (await Array.fromAsync(client.read({ glob: '/users/**' }))).flatMap((event) => event.tags);
   assert.deepEqual(
     tags,
     addresses(users).map((address) => `email:${address}`),
   );
-  const records = (await toArray(client.readLog())).flatMap((part) => (part.kind === 'records' ? part.records : []));
+  const records = (await Array.fromAsync(client.readLog())).flatMap((part) =>
+    part.kind === 'records' ? part.records : [],
+  );
   return { requests, records: records.filter(({ kind }) => kind === 'tag-links').length };
 }
 

@@ -7,7 +7,6 @@ import { defineEvents, type FlotillaClient, type TagValues } from '../../../src/
 import { EventIndex } from '../../../src/stream/event-index/index.js';
 import { Stream } from '../../../src/stream/index.js';
 import { startTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { retain } from '../derived/fixture.js';
 import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED } from './fixture.js';
@@ -79,7 +78,7 @@ test('a call fails with its check, and a later command needs none', async (conte
   await assert.rejects(isTaken('ann').read(), { code: 'TOO_MANY_REQUESTS' });
   outage.mock.restore();
   await assert.rejects(register('ann'), NEEDED);
-  assert.equal((await toArray(cluster.client.read())).length, 1);
+  assert.equal((await Array.fromAsync(cluster.client.read())).length, 1);
 
   const migrated = release(cluster.connect());
   await migrated.store.migrate();
@@ -161,7 +160,7 @@ test('a check covers more kinds and bytes than one response holds', async () => 
   const store = client.typed(defineEvents(Object.fromEntries(names.map((name) => [name, kind]))));
   const count = store.aggregate({ tags: ['shop:1'] }, 0, (events) => events + 1);
   await assert.rejects(count.read(), NEEDED);
-  for (const glob of names) await assert.rejects(toArray(store.read({ glob, tags: ['shop:1'] })), NEEDED);
+  for (const glob of names) await assert.rejects(Array.fromAsync(store.read({ glob, tags: ['shop:1'] })), NEEDED);
 });
 
 test('a tag that one branch of another function returns is known, and is checked', async () => {
@@ -171,9 +170,9 @@ test('a tag that one branch of another function returns is known, and is checked
   const firm = { email: 'ann', coupon: 'firm' };
   const { store } = release(client, tagsOf);
   await store.produce(store.event(REGISTERED, { id: 1 }, firm));
-  assert.equal((await toArray(store.read({ tags: { vat: 'x' } }))).length, 1);
+  assert.equal((await Array.fromAsync(store.read({ tags: { vat: 'x' } }))).length, 1);
   const id = await importUsers(client, firm);
-  await assert.rejects(toArray(store.read({ tags: { vat: 'x' } })), missing(id));
+  await assert.rejects(Array.fromAsync(store.read({ tags: { vat: 'x' } })), missing(id));
 });
 
 test('a command may check one tag of an existing event, and another of its new event', async () => {
@@ -198,7 +197,7 @@ test('a check ignores the events that retention has removed', async () => {
   await client.typed(UNTAGGED).migrate();
   const id = await importUsers(client, 'ann', 'bob');
   await retain(client, 1);
-  const read = (email: string) => toArray(release(client).store.read({ tags: { email } }));
+  const read = (email: string) => Array.fromAsync(release(client).store.read({ tags: { email } }));
   assert.deepEqual(await read('ann'), []);
   await assert.rejects(read('bob'), missing(id));
 });

@@ -3,7 +3,6 @@ import { test } from 'node:test';
 import { LIMITS } from '../../../src/base/index.js';
 import { defineEvents } from '../../../src/client/index.js';
 import { startTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED, USER } from './fixture.js';
 
@@ -26,9 +25,9 @@ test('a selection is refused only if the untagged event also satisfies its where
   const tags = { email: 'ann' };
   const [earlier, later] = [Date.now() - 3_600_000, Date.now() + 3_600_000];
   for (const terms of [{ where: ['data.coupon = b'] }, { since: later }, { occurredUntil: earlier }])
-    assert.deepEqual(await toArray(store.read({ tags, ...terms })), []);
+    assert.deepEqual(await Array.fromAsync(store.read({ tags, ...terms })), []);
   for (const terms of [{ where: ['data.coupon = a'] }, { since: earlier }, { occurredUntil: later }, { where: [] }])
-    await assert.rejects(toArray(store.read({ tags, ...terms })), NEEDED);
+    await assert.rejects(Array.fromAsync(store.read({ tags, ...terms })), NEEDED);
   await store.group('before', { tags, where: ['data.coupon = b'] }).create();
   await store.group('before').delete();
   await store.migrate();
@@ -121,7 +120,7 @@ for (const isAccepted of [false, true])
       });
     assert.equal((await store.erase(ann, { accept: true, maxEvents: 21 })).events, 21);
     assert.deepEqual(
-      (await toArray(cluster.client.read())).map(({ id }) => id),
+      (await Array.fromAsync(cluster.client.read())).map(({ id }) => id),
       [kept],
     );
   });

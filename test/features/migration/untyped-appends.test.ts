@@ -11,7 +11,6 @@ import { defineEvents, FlotillaError, type Grant } from '../../../src/client/ind
 import { NODE_NAME } from '../../../src/grpc-transport/index.js';
 import { Dispatcher } from '../../../src/service/context/dispatcher.js';
 import { Cluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const events = defineEvents({
@@ -75,7 +74,8 @@ function cli(node: number, args: readonly string[], input?: string) {
   return cluster.command(cluster.node(node), line, input === undefined ? {} : { input });
 }
 
-const newest = async () => (await toArray(admin.read({ backwards: true, limit: 1, consistency: 'confirmed' })))[0];
+const newest = async () =>
+  (await Array.fromAsync(admin.read({ backwards: true, limit: 1, consistency: 'confirmed' })))[0];
 
 for (const node of [1, 2]) {
   test(`HTTP on node ${node} stores an event that states its version as sent`, async () => {
@@ -212,7 +212,7 @@ test('a retry gets its receipt although a migration has raised the version in be
     assert.match((await send(node, 'first', { ...BARE, data: '{}' })).text, /SEQUENCE_REUSED/);
     assert.match((await send(node, 'second')).text, REFUSAL);
   }
-  assert.deepEqual([first.status, (await toArray(plain.read())).length], [201, 1]);
+  assert.deepEqual([first.status, (await Array.fromAsync(plain.read())).length], [201, 1]);
   await plain.close();
 });
 
@@ -229,7 +229,7 @@ test('an untyped erasure by a tag that invalid events may lack needs accept in e
   await assert.rejects(admin.erase(filter), { code: 'MIGRATION_NEEDED', message });
   for (const node of [1, 2]) assert.match((await post(node, eraser, 'visits/erasures', { filter })).text, message);
   assert.match((await cli(1, ['erase', '--tag', 'visit:1', '--yes'])).stderr, message);
-  assert.deepEqual(await toArray(admin.erasures()), []);
+  assert.deepEqual(await Array.fromAsync(admin.erasures()), []);
   assert.equal((await admin.erase({ ...filter, glob: '/orders/*' })).events, 0);
   assert.ok((await admin.erase(filter, { accept: true, dryRun: true })).events > 0);
   assert.equal((await post(1, eraser, 'visits/erasures', { filter, accept: true, dryRun: true })).status, 200);

@@ -4,7 +4,6 @@ import { after, test } from 'node:test';
 import { z } from 'zod';
 import { defineEvents } from '../../../src/client/index.js';
 import { Cluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { start } from '../derived/fixture.js';
 
@@ -46,8 +45,8 @@ test('reads, tails and aggregates name the event, its field and a remedy, and ot
   const { store, id } = await withWrongEvent('reads');
   const message = new RegExp(`^event ${id} .*reason: .*"flotilla erase --stream reads --id ${id}".*#correct-a-wrong`);
   for (const call of [
-    () => toArray(store.read()),
-    () => toArray(store.tail()),
+    () => Array.fromAsync(store.read()),
+    () => Array.fromAsync(store.tail()),
     () => store.get(id),
     () => store.aggregate(Visit, { id: 2 }).read(),
     () => store.aggregate('/visits/2', 0, (count) => count + 1).read(),

@@ -8,7 +8,6 @@ import { Members } from '../../../src/raft-group/members.js';
 import { LeaderLocator } from '../../../src/service/context/leader-locator.js';
 import { type Cluster, withCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const ORDERS = 40;
@@ -37,7 +36,7 @@ const clientOf = (cluster: Cluster, { address }: ClusterNode, stream = 'default'
   cluster.client({ hosts: address, stream, discover: false, followLeader: false });
 
 async function assertServes(client: FlotillaClient): Promise<void> {
-  assert.equal((await toArray(client.read())).length, ORDERS);
+  assert.equal((await Array.fromAsync(client.read())).length, ORDERS);
   const order = client.aggregate(`/orders/${ORDERS}`, 0, (events) => events + 1);
   await order.change((seen) => [{ namespace: `/orders/${ORDERS}/paid`, data: String(seen) }], {
     idempotencyKey: 'pay',
@@ -64,13 +63,13 @@ test(
     await assertServes(client);
     // A busy learner can find its leader's heartbeats overdue.
     const overdue = context.mock.getter(Members.prototype, 'isParticipating', () => false);
-    assert.equal((await toArray(client.read({ consistency: 'local' }))).length, ORDERS + 1);
+    assert.equal((await Array.fromAsync(client.read({ consistency: 'local' }))).length, ORDERS + 1);
     overdue.mock.restore();
 
     release();
     await until('both nodes vote', async () => (await client.stream()).replicas.every(({ voter }) => voter));
     const forwarded = context.mock.method(LeaderLocator.prototype, 'leaderOf');
-    assert.equal((await toArray(client.read({ consistency: 'local' }))).length, ORDERS + 1);
+    assert.equal((await Array.fromAsync(client.read({ consistency: 'local' }))).length, ORDERS + 1);
     assert.equal(forwarded.mock.callCount(), 0);
   }),
 );
@@ -90,7 +89,7 @@ test(
     await assertServes(client);
 
     await Promise.all([1, 2].map((actor) => cluster.node(actor).kill('SIGTERM')));
-    const { length } = await toArray(client.read({ consistency: 'local' }));
+    const { length } = await Array.fromAsync(client.read({ consistency: 'local' }));
     assert.ok(length > 0 && length < REPLICATED_RECORDS, `${length} events`);
   }),
 );
@@ -105,11 +104,11 @@ test(
     holdReplication(context, returning);
     await cluster.start();
     const client = clientOf(cluster, returning);
-    await toArray(client.read({ consistency: 'confirmed' }));
+    await Array.fromAsync(client.read({ consistency: 'confirmed' }));
     const { id } = await client.produce({ namespace: '/own' });
     // The replica reaches the end of the backlog with which it started, or loses its leader.
     context.mock.getter(Members.prototype, 'isCatchingUp', () => false);
-    const [event] = await toArray(client.read({ glob: '/own', consistency: 'local' }));
+    const [event] = await Array.fromAsync(client.read({ glob: '/own', consistency: 'local' }));
     assert.equal(event?.id, id);
   }),
 );
@@ -131,7 +130,7 @@ test(
     assert.equal((await tail.next()).value.id, id);
     await tail.return();
     for (const consistency of ['local', 'confirmed'])
-      assert.equal((await toArray(client.read({ consistency }))).at(-1).id, id);
+      assert.equal((await Array.fromAsync(client.read({ consistency }))).at(-1).id, id);
     await fill(client);
     const purges = await (await client.erase({ tags: ['old'] })).progress();
     assert.match(purges.find(({ actorId }) => actorId === follower.actor).problem, /disk is too full/);
@@ -140,7 +139,7 @@ test(
     const forwarded = context.mock.method(LeaderLocator.prototype, 'leaderOf');
     await until('the follower serves reads', async () => {
       forwarded.mock.resetCalls();
-      assert.equal((await toArray(client.read({ consistency: 'local' }))).length, ORDERS + 1);
+      assert.equal((await Array.fromAsync(client.read({ consistency: 'local' }))).length, ORDERS + 1);
       return forwarded.mock.callCount() === 0;
     });
   }),

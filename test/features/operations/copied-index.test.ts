@@ -5,7 +5,6 @@ import { test } from 'node:test';
 import { IndexStatus } from '../../../src/stream/event-index/upkeep/index-status.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { filesHolding, newMarker } from '../../support/stored-markers.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const [BATCHES, BATCH_EVENTS, CUSTOMERS] = [60, 200, 100];
@@ -37,7 +36,7 @@ for (const lost of ['replica', 'index'])
       lag?.mock.restore();
 
       const local = cluster.client({ ca, identity, hosts: [follower.address], followLeader: false });
-      const orders = await toArray(local.read({ tags: ['customer:7'], consistency: 'confirmed' }));
+      const orders = await Array.fromAsync(local.read({ tags: ['customer:7'], consistency: 'confirmed' }));
       assert.deepEqual(
         orders.map(({ namespace }) => namespace),
         Array.from({ length: (BATCHES * BATCH_EVENTS) / CUSTOMERS }, (_, at) => `/orders/${at * CUSTOMERS + 7}/placed`),

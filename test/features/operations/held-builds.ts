@@ -11,7 +11,6 @@ import { IndexFault } from '../../../src/stream/event-index/index.js';
 import { Indexer } from '../../../src/stream/event-index/upkeep/indexer.js';
 import type { Cluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 export const ORDERS = 60;
@@ -81,7 +80,7 @@ export async function checkReadersOutlastBuild(context: TestContext, cluster: Cl
   const typed = client.typed(library.defineEvents({ '/orders/50/{step}': {} }));
   const [glob, stop] = ['/*/50/placed', new AbortController()];
   const { signal } = stop;
-  const read = async (options: object) => (await toArray(client.read({ glob, ...options })))[0].namespace;
+  const read = async (options: object) => (await Array.fromAsync(client.read({ glob, ...options })))[0].namespace;
   const first = (consumer, nameOf) =>
     new Promise((resolve, reject) => consumer.run((input) => resolve(nameOf(input)), { signal }).catch(reject));
   const load = (options: object) => client.aggregate('/orders/50', '', (_, event) => event.namespace, options).read();
@@ -102,7 +101,7 @@ export async function checkReadersOutlastBuild(context: TestContext, cluster: Cl
   };
   const results = Object.entries(readers).map(async ([name, result]) => `${name} ${await result.catch(String)}`);
   try {
-    for (let round = 0; round < 2; round++) await assert.rejects(toArray(client.namespaces()));
+    for (let round = 0; round < 2; round++) await assert.rejects(Array.fromAsync(client.namespaces()));
     builds.release(node);
     assert.deepEqual(
       await Promise.all(results),

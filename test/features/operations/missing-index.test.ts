@@ -11,7 +11,6 @@ import { IndexNotReady, IndexWaits } from '../../../src/stream/event-index/upkee
 import { Rebuilder } from '../../../src/stream/event-index/upkeep/rebuild.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { checkReadersOutlastBuild, fill, holdBuilds, isBuilding, ORDERS, PROGRESS } from './held-builds.js';
 
@@ -38,7 +37,7 @@ test(
     await builds.restartWithoutIndex([node]);
     const client = cluster.client();
     // The load of a command is local, unless it is the client's first read.
-    await toArray(client.read({ limit: 1 }));
+    await Array.fromAsync(client.read({ limit: 1 }));
     const tail = client.read({ glob: '/orders/50/**', tail: true })[Symbol.asyncIterator]();
     const tailed = tail.next();
     const read = readOverHttp(node);
@@ -196,7 +195,7 @@ test(
     await builds.restartWithoutIndex([node]);
     Object.assign(LIMITS, { indexWaitMs: Number.POSITIVE_INFINITY });
     const client = cluster.client({ timeoutMs: 3000 });
-    await toArray(client.read({ limit: 1 }));
+    await Array.fromAsync(client.read({ limit: 1 }));
     const rejection = { code: 'NOT_READY', message: PROGRESS, uncertain: false };
     await Promise.all([
       assert.rejects(command(client, 50), rejection),
@@ -237,8 +236,8 @@ test(
     await builds.restartWithoutIndex([node]);
     const [client, onStarted] = [cluster.client(), context.mock.fn()];
     const overHttp = readOverHttp(node);
-    const tailed = toArray(client.read({ glob: '/orders/50/**', tail: true, limit: 1, onStarted }));
-    const read = toArray(client.read({ glob: '/orders/50/**' }));
+    const tailed = Array.fromAsync(client.read({ glob: '/orders/50/**', tail: true, limit: 1, onStarted }));
+    const read = Array.fromAsync(client.read({ glob: '/orders/50/**' }));
     await until('the tail has started', () => onStarted.mock.callCount() > 0);
     const { firstId } = await client.stream();
     await client.setStream({ maxEvents: 40 });

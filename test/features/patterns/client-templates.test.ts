@@ -5,7 +5,6 @@ import { defineEvents, type FlotillaClient } from '../../../src/client/index.js'
 import { FILTER_KINDS } from '../../../src/client/read/filter-options.js';
 import { Receiver } from '../../support/clients/receiver.js';
 import { Cluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { clientOptions, optionsWith } from './pattern-options.js';
 
@@ -31,7 +30,7 @@ for await (const delivery of parking.deliveries()) {
 
 let names = 0;
 const newName = () => `n${++names}`;
-const idsOf = async (events) => (await toArray(events)).flat().map((each) => (each.event ?? each).id);
+const idsOf = async (events) => (await Array.fromAsync(events)).flat().map((each) => (each.event ?? each).id);
 const filterIn = ({ glob, exclude, templates, anyOf, priorities }) => ({ glob, exclude, templates, anyOf, priorities });
 const outcomeOf = (append: Promise<unknown>) =>
   append.then(
@@ -65,7 +64,7 @@ const CALLS: Record<string, (client: FlotillaClient, options) => Promise<unknown
     );
   },
   'FlotillaClient.scheduled': (client, options) => idsOf(client.scheduled(options)),
-  'FlotillaClient.namespaces': (client, glob) => toArray(client.namespaces(glob)),
+  'FlotillaClient.namespaces': (client, glob) => Array.fromAsync(client.namespaces(glob)),
   'FlotillaClient.aggregate': async (client, scope) =>
     (await client.aggregate(scope, 0, (sum) => sum + 1).load()).state,
   'FlotillaClient.erase': async (client, options) => (await client.erase(inOrders(options), { dryRun: true })).events,

@@ -5,7 +5,6 @@ import { defineEvents, type FlotillaClient } from '../../../src/client/index.js'
 import { EventIndex } from '../../../src/stream/event-index/index.js';
 import { withTestCluster } from '../../support/in-memory.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 
 const EVENT_REFUSED = { code: 'INVALID_ARGUMENT', message: /would overlook .*%2E.*subtree.*skipDotted/ };
@@ -96,7 +95,7 @@ test(
       await client.produce(ANN);
       for (const change of [{ type: 'paid' }, { data: { total: 2 } }, { tags: ['urgent'] }])
         await assert.rejects(client.produce({ ...ANN, ...change }), EVENT_REFUSED);
-      assert.equal((await toArray(client.read({ subtree: '/mails' }))).length, 2);
+      assert.equal((await Array.fromAsync(client.read({ subtree: '/mails' }))).length, 2);
     });
 
     await context.test('stays guarded while other settings change, and skipDotted is part of the filter', async () => {

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defineEvents } from '../../../src/client/index.js';
 import { startTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 
 const SENT = '/parcels/{id}/sent';
 const BOOKED = '/t/{tenant}/rooms/{room}';
@@ -13,7 +12,7 @@ test("a typed append refuses a template as the event's namespace", async () => {
   const store = cluster.client.typed(events);
   for (const input of [{ namespace: SENT }, { namespace: SENT, type: 'own' }, { namespace: '/t/a/rooms/{room}' }])
     await assert.rejects(store.produce(input as never), { code: 'INVALID_ARGUMENT', message: /filled in.*event\(/ });
-  assert.deepEqual(await toArray(cluster.client.read()), []);
+  assert.deepEqual(await Array.fromAsync(cluster.client.read()), []);
 });
 
 test('a parameter may look like a wildcard or a template', async () => {
@@ -26,7 +25,7 @@ test('a parameter may look like a wildcard or a template', async () => {
     const glob = events.glob('/parcels/{id}/*', { id });
     const receipt = await store.produce(JSON.parse(JSON.stringify(draft)), { expectNone: glob });
     await store.produce({ ...(await store.get(receipt.id)) });
-    assert.equal((await toArray(store.read({ glob }))).length, 2);
+    assert.equal((await Array.fromAsync(store.read({ glob }))).length, 2);
     for (const [at, kind] of kinds.entries())
       assert.equal((await store.aggregate(kind, { id }).change(() => [draft]))?.state, 3 + at);
   }

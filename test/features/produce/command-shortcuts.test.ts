@@ -1,7 +1,6 @@
 /** Tests that the work that a command skips or starts early does not change its result. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { deferred } from '../../../src/async/index.js';
 import { LIMITS } from '../../../src/base/index.js';
 import type { FlotillaClient } from '../../../src/client/index.js';
 import { findReceipt } from '../../../src/client/produce/find-receipt.js';
@@ -82,7 +81,7 @@ test('a burst of lookups waits in the client, like one of reads', async (context
   await using cluster = await startTestCluster();
   const { client } = cluster;
   await counter(client).change(() => ADD, KEYED);
-  const held = deferred<undefined>();
+  const held = Promise.withResolvers<undefined>();
   const { mock } = context.mock.method(KeyLookup.prototype, 'find', () => held.promise);
   const limit = LIMITS.sessionUnansweredCalls;
   const finding = Promise.all(Array.from({ length: 2 * limit }, (_, at) => client.findReceipt(`key ${at}`)));

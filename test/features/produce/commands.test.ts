@@ -3,11 +3,10 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Event, EventInput, FlotillaClient } from '../../../src/client/index.js';
 import { startTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 
 const add = (name: string, data: number): EventInput => ({ namespace: `/accounts/${name}`, data });
 const amountOf = (event: Event): number => Number(event.json());
-const amounts = async (client: FlotillaClient) => (await toArray(client.read())).map(amountOf);
+const amounts = async (client: FlotillaClient) => (await Array.fromAsync(client.read())).map(amountOf);
 const account = (client: FlotillaClient, name = 'ann') =>
   client.aggregate(`/accounts/${name}`, 0, (sum, event) => sum + amountOf(event), { history: 'partial' });
 

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { startTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 
 test('20 clients that contend for one aggregate need at most four attempts per command', async () => {
   await using cluster = await startTestCluster();
@@ -15,7 +14,7 @@ test('20 clients that contend for one aggregate need at most four attempts per c
       });
   };
   await Promise.all(Array.from({ length: 20 }, contend));
-  const counts = (await toArray(cluster.client.read())).map((event) => event.json());
+  const counts = (await Array.fromAsync(cluster.client.read())).map((event) => event.json());
   assert.deepEqual(counts, [...new Array(400).keys()]);
   assert.ok(attempts <= 4 * 400, `${attempts} attempts`);
 });

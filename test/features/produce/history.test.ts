@@ -4,7 +4,6 @@ import { z } from 'zod';
 import { defineEvents, type Event, type FlotillaClient } from '../../../src/client/index.js';
 import { FUTURE_ID, firstBatchId, idAt } from '../../support/ids.js';
 import { startTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 import { captureWarnings } from '../../support/warnings.js';
 
 const cluster = await startTestCluster({ nodes: 1 });
@@ -31,7 +30,7 @@ async function newStream(stream: string): Promise<FlotillaClient> {
 }
 
 async function usersOf(client: FlotillaClient): Promise<(string | undefined)[]> {
-  return (await toArray(client.read())).map(({ metadata }) => metadata.get('user'));
+  return (await Array.fromAsync(client.read())).map(({ metadata }) => metadata.get('user'));
 }
 
 test('a copy of an event has an occurrence time only if the original was given one', async (t) => {
@@ -46,7 +45,7 @@ test('a copy of an event has an occurrence time only if the original was given o
     const copies = [typed, { ...typed }, structuredClone(typed), JSON.parse(JSON.stringify(typed))];
     await client.append([plain, plain.toJSON(), ...copies]);
     await store.append(copies);
-    const stored = await toArray(client.read({ startAfter: id }));
+    const stored = await Array.fromAsync(client.read({ startAfter: id }));
     assert.deepEqual(
       stored.map((event) => event.toJSON().occurredAt),
       new Array(10).fill(given),
@@ -114,7 +113,7 @@ test('fold gives the state of a load for every form of the events', async () => 
     paid(2, '2024-01-01'),
   ];
   await client.append(drafts);
-  const typed = await toArray(store.read());
+  const typed = await Array.fromAsync(store.read());
   const Years = bank.aggregate(
     { tags: ['account'] },
     {
@@ -122,7 +121,7 @@ test('fold gives the state of a load for every form of the events', async () => 
       evolve: { [PAID]: (all, { occurredAt }) => [...all, occurredAt.getUTCFullYear()] },
     },
   );
-  const plain = await toArray(client.read());
+  const plain = await Array.fromAsync(client.read());
   const parsed: (typeof drafts)[] = JSON.parse(JSON.stringify([drafts, typed, plain]));
   for (const events of [drafts, typed, plain, ...parsed]) {
     assert.deepEqual(Account.fold(ANN, events), [1, 2]);

@@ -6,7 +6,6 @@ import { defineEvents, type FlotillaClient, type ImportRow } from '../../../src/
 import { linesOf } from '../../support/docs.js';
 import { idAt, ordinalOf } from '../../support/ids.js';
 import { textsOf } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { fill, restoredCopy, retain, securedNode } from '../derived/fixture.js';
@@ -41,7 +40,7 @@ test(
       client.import('negative', source(['{"id":-1234567890123456789}'])),
       /cursor 0: has the number/,
     );
-    assert.equal((await toArray(client.read())).length, 3);
+    assert.equal((await Array.fromAsync(client.read())).length, 3);
   }),
 );
 
@@ -163,7 +162,7 @@ test(
     const run = (name: string, ...cursors: unknown[]) => client.import(name, () => rowsAt(cursors));
     await assert.rejects(run('unsorted', 1, 3, 2), { code: 'INVALID_ARGUMENT' });
     await assert.rejects(run('large', '9007199254740993', '9007199254740992'), /follows cursor/);
-    assert.equal((await toArray(client.read())).length, 12);
+    assert.equal((await Array.fromAsync(client.read())).length, 12);
     assert.equal((await run('objects', { id: 2 }, { id: 1 })).imported, 2);
     assert.equal((await run('tokens', 'f3', '92', '17')).imported, 3);
   }),
@@ -184,7 +183,7 @@ test(
       client.import('misspelled', () => [{ cursor: 2, event: undated }]),
       refusal,
     );
-    assert.equal((await toArray(client.read())).length, 4);
+    assert.equal((await Array.fromAsync(client.read())).length, 4);
     const { matched, pending } = await store.verifyImport('typed', source({ occurredAt: undefined }));
     assert.deepEqual([matched, pending], [2, 1]);
     const draft = { ...JSON.parse(JSON.stringify(eventAt({}))), timestamp: null };
@@ -271,7 +270,7 @@ test(
     assert.deepEqual(await store.import('old', () => rows, { dryRun: true }), report);
     assert.deepEqual(await store.imports(), []);
     assert.deepEqual(await store.withMetadata({ user: 'u7' }).import('old', () => rows), report);
-    const [event] = await toArray(client.read({ tags: ['slot:8'] }));
+    const [event] = await Array.fromAsync(client.read({ tags: ['slot:8'] }));
     assert.deepEqual([event?.occurredAt, event?.metadata.get('user')], [new Date(5), 'u7']);
     const verified = await store.withMetadata({ user: 'u8' }).verifyImport('old', () => rows);
     assert.deepEqual([verified.ok, verified.dropped], [true, dropped]);

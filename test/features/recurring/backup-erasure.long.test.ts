@@ -13,7 +13,6 @@ import {
 } from '../../../src/offline/index.js';
 import { FIRST_ACTOR } from '../../support/ids.js';
 import { newMarker } from '../../support/stored-markers.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { captureWarnings } from '../../support/warnings.js';
 import { backupFixture, untilBackedUp } from '../backup/fixture.js';
@@ -82,7 +81,7 @@ test("a successor's erasure removes a schedule's event from the history that it 
   assert.deepEqual(await withEvents(), ['job']);
 
   const { client } = await fixture.open({ 'backup-purge-delay': '200ms' }, { dataDir });
-  const [erasure] = await toArray(client.erasures());
+  const [erasure] = await Array.fromAsync(client.erasures());
   await until('the backup is purged', async () => (await erasure?.backupProgress())?.state === 'purged');
   const left = await eraseInBackup({ directory: url, filter: { globs: ['/ann'] }, dryRun: true });
   assert.deepEqual([left, await withEvents()], [{ events: 0, copies: 0 }, ['job']]);

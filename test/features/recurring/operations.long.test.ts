@@ -11,7 +11,6 @@ import { FIRST_ACTOR } from '../../support/ids.js';
 import { startTestCluster } from '../../support/in-memory.js';
 import { withEmbeddedCluster } from '../../support/processes/cluster.js';
 import { newMarker } from '../../support/stored-markers.js';
-import { toArray } from '../../support/to-array.js';
 import { until } from '../../support/until.js';
 import { backupFixture, untilBackedUp } from '../backup/fixture.js';
 import { assertGone, assertStored, populate, versionIsActive } from '../erasure/fixture.js';
@@ -48,7 +47,7 @@ test('a year with leader changes has each occurrence exactly once', async () => 
   }
   await advanceTo(endMs);
   for (const [at, { event }] of schedules.entries()) {
-    const events = await toArray(client.read({ glob: event.namespace }));
+    const events = await Array.fromAsync(client.read({ glob: event.namespace }));
     assert.equal(events.length, 366);
     assert.deepEqual(
       events.map(({ occurredAt }) => +occurredAt),
@@ -66,7 +65,7 @@ test('more simultaneous occurrences than fit in one record all run', async () =>
   for (let at = 0; at <= LIMITS.recurringRuns; at++) await set(`s${at}`);
   await cluster.advanceTime(DAY);
   assert.deepEqual(
-    (await toArray(client.read())).map(({ id, namespace }) => [id, namespace]),
+    (await Array.fromAsync(client.read())).map(({ id, namespace }) => [id, namespace]),
     (await client.recurringSchedules()).map(({ lastEventId, name }) => [lastEventId, `/${name}`]),
   );
 });
@@ -134,7 +133,7 @@ test('an erasure purges current, replaced and deleted events from the node and i
   await erase('nobody');
   const inBucket = async (): Promise<string> => {
     const [{ runs }] = (await chooseHistory(openObjectStore(fixture.url), {})).streams;
-    const records = (await toArray(runs[0].records())).flat();
+    const records = (await Array.fromAsync(runs[0].records())).flat();
     return [...gone, kept].filter((id) => records.some(({ bytes }) => Buffer.from(bytes).includes(id))).join();
   };
   assert.equal(await inBucket(), [...gone, kept].join());
@@ -165,7 +164,7 @@ test('a restore pauses schedules until they are resumed, and applies later erasu
   const backupDirectory = fixture.path('backup');
   await backUp({ client, stream: 'default', directory: backupDirectory });
   await client.erase({ glob: '/ann' });
-  const erasures = await toArray(client.exportErasures());
+  const erasures = await Array.fromAsync(client.exportErasures());
   const { nextSteps } = await restoreInto({ client, backupDirectory, stream: 'copy', erasures });
   assert.match(nextSteps.join(), /flotilla recurring resume job --stream copy/);
   const copy = store.connect({ stream: 'copy' });

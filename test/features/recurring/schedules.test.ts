@@ -4,7 +4,6 @@ import { z } from 'zod';
 import { LIMITS } from '../../../src/base/index.js';
 import { defineEvents, type FlotillaClient, type RecurringOptions } from '../../../src/client/index.js';
 import { startTestCluster } from '../../support/in-memory.js';
-import { toArray } from '../../support/to-array.js';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;
@@ -15,7 +14,8 @@ async function hourly(client: FlotillaClient, given: RecurringOptions['event'] =
   const schedule = client.recurring('hourly');
   const set = () => schedule.set({ everyMs: HOUR, event: given });
   const startMs = Number((await set()).nextRunAt) - HOUR;
-  const hours = async () => (await toArray(client.read())).map(({ occurredAt }) => (+occurredAt - startMs) / HOUR);
+  const hours = async () =>
+    (await Array.fromAsync(client.read())).map(({ occurredAt }) => (+occurredAt - startMs) / HOUR);
   return { schedule, set, hours };
 }
 
@@ -35,7 +35,7 @@ test('a nightly job runs every night, although one run is parked and its group i
   assert.deepEqual([nights, (await group.info()).parked], [10, 1]);
   await group.reset('beginning');
   await cluster.advanceTime(DAY);
-  assert.equal((await toArray(client.read())).length, 11);
+  assert.equal((await Array.fromAsync(client.read())).length, 11);
 });
 
 test('set, pause, resume, trigger and delete keep the rhythm', async () => {
@@ -86,7 +86,7 @@ test('advanceTime() runs close occurrences after a long quiet period', async () 
   const month = ((new Date(cluster.now()).getUTCMonth() + 6) % 12) + 1;
   await client.recurring('burst').set({ cron: `0-4 0 1 ${month} *`, event });
   await cluster.advanceTime(300 * DAY);
-  assert.equal((await toArray(client.read({ glob: event.namespace }))).length, 5);
+  assert.equal((await Array.fromAsync(client.read({ glob: event.namespace }))).length, 5);
 });
 
 test('an invalid schedule is refused, and nothing is stored', async () => {
@@ -153,7 +153,7 @@ test('a typed event keeps its version, tags and default metadata', async () => {
   const shop = cluster.client.withMetadata({ by: 'ann' }).typed(events);
   await shop.recurring('bill').set({ everyMs: DAY, event: shop.event('/plans/{id}/due', { id: '7' }, { cents: 500 }) });
   await cluster.advanceTime(DAY + HOUR);
-  const [stored] = await toArray(shop.read({ tags: { plan: '7' } }));
+  const [stored] = await Array.fromAsync(shop.read({ tags: { plan: '7' } }));
   assert.deepEqual([stored.data, stored.metadata?.get('by')], [{ cents: 500 }, 'ann']);
   await assert.rejects(shop.recurring('bill').set({ everyMs: DAY, event } as never), { code: 'INVALID_ARGUMENT' });
 });

@@ -12,9 +12,9 @@ import {
 } from '../../../src/state-machines/stream/index.js';
 import { fc } from '../../support/fast-check.js';
 
-test('the arithmetic across gaps agrees with a list of the counters', () => {
+test('the arithmetic across gaps agrees with a list of the counters', async () => {
   const runs = fc.array(fc.tuple(fc.nat(3), fc.nat(4)), { maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(runs, fc.nat(40), fc.nat(40), (lengths, one, other) => {
       const events: number[] = [];
       let next = 1;

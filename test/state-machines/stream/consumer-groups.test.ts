@@ -31,13 +31,13 @@ function created(): ConsumerGroups {
   return groups;
 }
 
-test('tracks exactly the settled and failed events in any order, using minimal ranges', () => {
+test('tracks exactly the settled and failed events in any order, using minimal ranges', async () => {
   const anyProgress = fc.record({
     position: fc.nat({ max: 40 }),
     settled: fc.array(fc.tuple(fc.integer({ min: 1, max: 60 }), fc.nat({ max: 5 })), { maxLength: 6 }),
     failed: fc.array(fc.integer({ min: 1, max: 60 }), { maxLength: 3 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyProgress, { maxLength: 20 }), (all) => {
       let groups = created();
       const settled = new Set<number>();
@@ -92,11 +92,11 @@ test('ignores progress from an older generation or a deleted consumer group', ()
   assert.deepEqual([groups.get('a')?.generation, groups.get('a')?.position], [3, 5]);
 });
 
-test('`without` returns the set difference as sorted, disjoint ranges', () => {
+test('`without` returns the set difference as sorted, disjoint ranges', async () => {
   const anyRanges = fc
     .array(fc.tuple(fc.integer({ min: 1, max: 40 }), fc.nat({ max: 6 })), { maxLength: 8 })
     .map((all) => mergeRanges(all.map(([first, more]): CounterRange => [first, first + more])));
-  fc.assert(
+  await fc.assert(
     fc.property(anyRanges, anyRanges, (ranges, others) => {
       const left = without(ranges, others);
       for (let counter = 0; counter <= 50; counter++)

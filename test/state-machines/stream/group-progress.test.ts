@@ -60,8 +60,8 @@ function modelAfter(before: ConsumerGroup, progress: GroupProgress, { replays, d
   return { position: all[0]?.[1], settled: all.slice(1), failed };
 }
 
-test('progress gives the same state as rebuilding the lists, and leaves earlier states unchanged', () => {
-  fc.assert(
+test('progress gives the same state as rebuilding the lists, and leaves earlier states unchanged', async () => {
+  await fc.assert(
     fc.property(fc.array(anyStep, { minLength: 30, maxLength: 50 }), (steps) => {
       // Nothing reads the lists of the second replica until the end.
       let replicas = [0, 1].map(() => new ConsumerGroups([groupAt(0)], 1));
@@ -131,14 +131,14 @@ test('a progress record reads few of the failed events and settled ranges', () =
   assert.equal(groups.get('a')?.failed.length, 19_998);
 });
 
-test('a tree of ranges equals a list after additions and subtractions, and stays balanced', () => {
+test('a tree of ranges equals a list after additions and subtractions, and stays balanced', async () => {
   const heightOf = (tree: RangeTree): number => {
     if (tree === undefined) return 0;
     const [left, right] = [heightOf(tree.left), heightOf(tree.right)];
     assert.ok(Math.abs(left - right) <= 1);
     return Math.max(left, right) + 1;
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.boolean(), fc.nat(500), fc.nat(9)), { minLength: 100 }), (steps) => {
       let tree: RangeTree;
       let list: readonly CounterRange[] = [];

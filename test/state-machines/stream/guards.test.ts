@@ -75,8 +75,8 @@ function unplaced(events: readonly LastEvent[]): UnplacedEvents {
   return sorted;
 }
 
-test('a batch is appended only if its conditions hold, and is never rejected for an uncommitted event', () => {
-  fc.assert(
+test('a batch is appended only if its conditions hold, and is never rejected for an uncommitted event', async () => {
+  await fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 40 }), (steps) => {
       const admission = new StreamAdmission(term(1));
       const log: Appended[] = [];
@@ -224,11 +224,11 @@ test('a large batch counts fully toward the recent-events limit even if it has f
   assert.equal(recent.forget(logIndex(20)), 17);
 });
 
-test('a search across many small parts and batches without events finds the same event as a scan', () => {
+test('a search across many small parts and batches without events finds the same event as a scan', async () => {
   const anyBatch = fc.record({ events: fc.array(anyEvent, { maxLength: 3 }), isLarge: fc.boolean() });
   const anyTerms = fc.oneof(anyItem, anyCondition);
   const log = fc.array(anyBatch, { maxLength: 20, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(log, anyTerms, fc.nat(10), fc.integer({ min: 1, max: 8 }), (batches, terms, after, partNames) => {
       const recent = new RecentEvents({ partNames, keptNames: 1000 });
       const all: Appended['events'][number][] = [];

@@ -29,8 +29,8 @@ function appendedBy(places: readonly TimedPosition[], position: number): number 
 
 const log = fc.array(fc.record({ timeMs: fc.nat({ max: 30 }), setBack: fc.boolean() }), { maxLength: 24 });
 
-test('a time search matches a record only if it and all later records are at or after that time', () => {
-  fc.assert(
+test('a time search matches a record only if it and all later records are at or after that time', async () => {
+  await fc.assert(
     fc.property(log, fc.nat({ max: 32 }), (drawn, soughtMs) => {
       const { places, corrections } = logOf(drawn);
       const isLate = timeBound(corrections, soughtMs, logIndex(0));

@@ -3,13 +3,13 @@ import { test } from 'node:test';
 import { NO_ROW, ProducerRows } from '../../../src/state-machines/stream/producer-rows.js';
 import { fc } from '../../support/fast-check.js';
 
-test('behaves like a Map under random additions and deletions', () => {
+test('behaves like a Map under random additions and deletions', async () => {
   const id = fc.oneof(
     fc.integer({ min: 1, max: 60 }),
     fc.integer({ min: 0, max: 60 }).map((high) => 7 + high * 2 ** 32),
   );
   const step = fc.record({ id, isAdded: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 300 }), (steps) => {
       const [rows, model] = [new ProducerRows(), new Map<number, number>()];
       for (const [row, { id: each, isAdded }] of steps.entries()) {

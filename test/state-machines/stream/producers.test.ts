@@ -283,7 +283,7 @@ test('incremental encoding captures the state at its first step, despite later r
   assert.notDeepEqual(log.machine.encode(), large);
 });
 
-test('a decoded producer table encodes identically and applies further records identically', () => {
+test('a decoded producer table encodes identically and applies further records identically', async () => {
   const step = fc.oneof(
     fc.record({ open: fc.integer({ min: 1, max: 6 }), name: fc.constantFrom('a', 'b') }),
     fc.record({
@@ -305,7 +305,7 @@ test('a decoded producer table encodes identically and applies further records i
       else log.append(each);
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step), fc.array(step), (before, after) => {
       const [whole, resumed] = [new Log(), new Log()];
       carryOut(whole, before);

@@ -158,7 +158,7 @@ test('a producer that is evicted while it has batches in flight stays expired', 
   assert.equal(leader.send(stamp(3)), 'PRODUCER_EXPIRED, unless overtaken');
 });
 
-test('each batch is appended at most once and in sequence, under any order of sends and retries', () => {
+test('each batch is appended at most once and in sequence, under any order of sends and retries', async () => {
   const step = fc.oneof(
     fc.record({
       sequence: fc.integer({ min: 1, max: 12 }),
@@ -167,7 +167,7 @@ test('each batch is appended at most once and in sequence, under any order of se
     }),
     fc.record({ apply: fc.integer({ min: 1, max: 4 }) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const leader = new Leader();
       for (const each of steps) {

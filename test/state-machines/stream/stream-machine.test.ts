@@ -165,7 +165,7 @@ const ERASURE: ErasurePart = {
   isLast: true,
 };
 
-test('resuming from an encoded state gives the same result as applying all records', () => {
+test('resuming from an encoded state gives the same result as applying all records', async () => {
   const bound = fc.option(fc.integer({ min: 0, max: Number.MAX_SAFE_INTEGER }), { nil: undefined });
   const step: fc.Arbitrary<Step> = fc.oneof(
     fc.integer({ min: 1, max: 5 }).map(events),
@@ -203,7 +203,7 @@ test('resuming from an encoded state gives the same result as applying all recor
       .tuple(fc.constantFrom('a', 'A', 'b'), fc.constantFrom('create', 'set', 'delete'))
       .map(([name, action]) => webhook(name, action)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step), fc.nat(20), (steps, taken) => {
       const whole = machineAfter(...steps);
       const half = machineAfter(...steps.slice(0, taken));

@@ -73,7 +73,7 @@ async function refused(path: string, values: Values): Promise<number> {
 
 async function readEach(database: DiskDatabase, values: Values): Promise<Set<number>> {
   const found = new Set<number>();
-  for (let at = 0; at < values.length; ) {
+  for (let at = 0; at < values.length;) {
     const read = await database.read(FIRST + at, FIRST + values.length - 1, 64 * 1024).catch(dataLoss);
     for (const bytes of read) {
       assert.deepEqual(bytes, values[at]);

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { deferred } from '../../../src/async/index.js';
 import type { Disk } from '../../../src/storage/disk/index.js';
 import { nodeDisk, unsyncedDisk } from '../../../src/storage/level/index.js';
 import { append, checksums, newNode, openNode, RecordChain, readAll, scratchDirectory } from '../fixture.js';
@@ -46,7 +45,7 @@ test('a read or a truncation continues with LevelDB, and sees the earlier writes
 test('a log is complete once its storage has closed intact, and a lost table prevents that', async (t) => {
   for (const losesTable of [false, true]) {
     const dataDir = await scratchDirectory(t);
-    const failed = deferred<void>();
+    const failed = Promise.withResolvers<void>();
     const writeFile: Disk['writeFile'] = async (path, content) => {
       if (!losesTable || !path.endsWith('.ldb')) return await nodeDisk.writeFile(path, content);
       failed.resolve();

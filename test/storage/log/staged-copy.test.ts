@@ -77,7 +77,7 @@ async function stageRound(from: OpenNode, to: OpenNode): Promise<LogCopy> {
 }
 
 async function copyAll(from: OpenNode, to: OpenNode): Promise<void> {
-  for (let index = 0; index < 4 * PER_SEGMENT; ) {
+  for (let index = 0; index < 4 * PER_SEGMENT;) {
     const copy = await stageRound(from, to);
     await to.storage.persist([{ group: GROUP, records: [], copy }]);
     await copy.discard();

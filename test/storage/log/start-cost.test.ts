@@ -39,7 +39,7 @@ async function filledNode(t: TestContext): Promise<string> {
   const dir = await scratchDirectory(t);
   const node = await newNode(t, dir, SEGMENT_BYTES);
   const events = [{ namespace: '/secret', data: new Uint8Array(2 * SEGMENT_BYTES) }];
-  for (let tail = EMPTY_LOG_TAIL; tail.index < LAST; ) {
+  for (let tail = EMPTY_LOG_TAIL; tail.index < LAST;) {
     const record = sealBatches(tail, tail.index < SEGMENTS ? [{ events }] : []);
     await node.storage.persist(append([record]));
     tail = tailAfter(record);

@@ -1,7 +1,6 @@
 /** A replica that lacks its index copies it from a peer, and falls back to its log whenever that fails. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { deferred } from '../../../src/async/index.js';
 import { LIMITS, seededRandom } from '../../../src/base/index.js';
 import { packBody, SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
 import type { NewEvent } from '../../../src/event/index.js';
@@ -97,7 +96,7 @@ async function requireComplete(cluster: TestCluster, actor: number, draws = new 
 
 /** Holds the requests for files from the given one on, until the result is called. */
 function holdFrom(count: number, beforeFetch: (hook: (request: IndexRequest) => unknown) => void) {
-  const held = deferred<void>();
+  const held = Promise.withResolvers<void>();
   let parts = 0;
   beforeFetch((request) => isPart(request) && ++parts >= count && held.promise);
   return { isReached: () => parts >= count, release: held.resolve };

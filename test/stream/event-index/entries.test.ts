@@ -8,7 +8,7 @@ import { fc } from '../../support/fast-check.js';
 const key = fc.string({ unit: fc.constantFrom('\0', 'a', '\xff'), maxLength: 6 });
 const keys = fc.array(key, { maxLength: 200, size: 'max' });
 
-test('merged entries are in the order of a stable sort, and a search finds the first that is not less', () => {
+test('merged entries are in the order of a stable sort, and a search finds the first that is not less', async () => {
   const check = (olderKeys: string[], newerKeys: string[], sought: string, index: number): void => {
     const sink = new ByteSink();
     const all = [...olderKeys, ...newerKeys].map((text) => {
@@ -31,5 +31,5 @@ test('merged entries are in the order of a stable sort, and a search finds the f
     const less = all.filter(({ text, entry }) => text < sought || (text === sought && entry < index));
     assert.equal(lowerBound(sorted, sought, index), less.length);
   };
-  fc.assert(fc.property(keys, keys, key, fc.nat(1000), check), { numRuns: 300 });
+  await fc.assert(fc.property(keys, keys, key, fc.nat(1000), check), { numRuns: 300 });
 });

@@ -15,7 +15,6 @@ import { TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
 import { referenceFilter } from '../../support/selection/reference-filter.js';
-import { toArray } from '../../support/to-array.js';
 import { filled, finished } from './filled-stream.js';
 import { scanAll } from './scan-model.js';
 
@@ -31,7 +30,8 @@ function hide({ group }: Stream, counters: readonly number[]): void {
   group.redaction = () => ({ ...erased, apply: (records) => records.map((one) => finish(purgingRecord(one, erased))) });
 }
 
-const list = (stream: Stream, glob: string) => toArray(stream.namespaces({ namespaces: compileGlob(glob), after: '' }));
+const list = (stream: Stream, glob: string) =>
+  Array.fromAsync(stream.namespaces({ namespaces: compileGlob(glob), after: '' }));
 
 for (let seed = 1; seed <= scaled(2, 40); seed++)
   test(`listings and latest reads leave out exactly the hidden events (seed ${seed})`, async (context) => {

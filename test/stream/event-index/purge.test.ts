@@ -187,7 +187,7 @@ for (let seed = 1; seed <= scaled(2, 60); seed++) {
       if (record % 6 === 5) await addRandomTags(cluster, 1, draws);
     }
     const counters: CounterRange[] = [];
-    for (let first = 1 + draws.below(5); first < stream.state.nextCounter; ) {
+    for (let first = 1 + draws.below(5); first < stream.state.nextCounter;) {
       const last = first + draws.pick([0, 0, 0, 1, 40]);
       counters.push([first, last]);
       first = last + 2 + draws.below(seed % 2 === 0 ? 30 : 300);

@@ -12,7 +12,6 @@ import { trackPromise } from '../../support/fakes/group-parts.js';
 import { GROUP, type TestCluster } from '../../support/fakes/test-cluster.js';
 import { scaled } from '../../support/scale.js';
 import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { toArray } from '../../support/to-array.js';
 import { aggregate, append, deposit, filesWith, filled, finished, namesIn } from './filled-stream.js';
 import { addRandomTags, compareWithScan, scanAll } from './scan-model.js';
 
@@ -307,7 +306,8 @@ test('listings leave out hidden events after repairs during a pending purge', as
   const { cluster, stream } = await filled((at) => deposit(at % 50), 4096, 800);
   await cluster.advance(TICKS_MS);
   await append(cluster, (at) => deposit(at % 50), 100);
-  const list = () => finished(cluster, toArray(stream.namespaces({ namespaces: compileGlob('/**'), after: '' })));
+  const list = () =>
+    finished(cluster, Array.fromAsync(stream.namespaces({ namespaces: compileGlob('/**'), after: '' })));
   const [row, ...others] = await list();
   const expected = [{ ...row, count: 17, first: { counter: 51, actor: 1 } }, ...others];
   await erase(cluster, 1);

@@ -121,7 +121,7 @@ export async function searched(stream: Stream, filter: GroupFilter, draws: Rando
   const backwards = draws.chance(0.5);
   const search = stream.search(filter, { backwards, limit: draws.pick([1, 50, 1000]) });
   const steps: Event[][] = [];
-  for (let [from, to] = [stream.first.index + 1, stream.group.commitIndex]; from <= to; ) {
+  for (let [from, to] = [stream.first.index + 1, stream.group.commitIndex]; from <= to;) {
     const found = await search.next(from, to);
     steps.push(finish(selected(found, filter, stream.first.firstCounter - 1)));
     [from, to] = backwards ? [from, found.through - 1] : [found.through + 1, to];

@@ -59,7 +59,7 @@ async function assertCopied(cluster: TestCluster, erased = 0): Promise<void> {
   const { runs } = treeOf(cluster);
   const { group } = cluster.stream(1);
   const table = new MemoryTable(EMPTY_LOG_TAIL, 0);
-  for (const last = runs.at(-1)?.tail.index ?? assert.fail(); table.tail.index < last; )
+  for (const last = runs.at(-1)?.tail.index ?? assert.fail(); table.tail.index < last;)
     for (const record of await group.read(logIndex(table.tail.index + 1), last, 2 ** 20)) finish(table.adding(record));
   assert.deepEqual(await tagPostingsOf(runs), await tagPostingsOf([table], erased));
 }

@@ -23,12 +23,7 @@ import type { FakeLog } from './fake-log.js';
  * failure, end the gRPC stream with an error, or crash. `onBatch` can return a promise to delay the response.
  */
 export type Verdict =
-  | 'append'
-  | 'append-silently'
-  | 'ignore'
-  | { failure: Partial<proto.Failure> }
-  | { end: FlotillaError }
-  | 'kill';
+  'append' | 'append-silently' | 'ignore' | { failure: Partial<proto.Failure> } | { end: FlotillaError } | 'kill';
 
 /** An in-process node that speaks the real protocol on a real port and can be scripted to misbehave. */
 export class FakeNode {

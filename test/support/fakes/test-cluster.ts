@@ -303,7 +303,7 @@ export class TestCluster {
   async recordsOf(actor: number, through: number): Promise<LogRecord[]> {
     const { group } = this.stream(actor);
     const records: LogRecord[] = [];
-    for (let next = group.begin.index + 1; next <= through; ) {
+    for (let next = group.begin.index + 1; next <= through;) {
       const part = await group.read(logIndex(next), logIndex(through), 4096);
       if (part.length === 0) throw new Error(`node ${actor} returns no records at ${next}`);
       records.push(...part);

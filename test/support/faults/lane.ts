@@ -117,7 +117,7 @@ export class Lane {
 }
 
 /**
- * Closes a socket with a TCP reset, unless it is already ending. Node 20 never releases a socket that is reset in that
+ * Closes a socket with a TCP reset, unless it is already ending. Node.js may leak a socket that is reset in that
  * state, and spins at process exit.
  */
 export function resetSocket(socket: Socket): void {

@@ -184,8 +184,8 @@ test("resets the caller's connection if the target is not listening", async () =
   await proxy.close();
 });
 
-test('never loses, changes or reorders data under random cuts, delays and throttling', () =>
-  fc.assert(
+test('never loses, changes or reorders data under random cuts, delays and throttling', async () =>
+  await fc.assert(
     fc.asyncProperty(
       fc.array(fc.oneof(fc.constantFrom('cut', 'heal', 'delay', 'drip'), fc.integer({ min: 1, max: 70_000 })), {
         maxLength: 12,

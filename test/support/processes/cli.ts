@@ -1,7 +1,7 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
-import { NO_EXTRA_CERTIFICATES, QUICK_COMMAND, QUICK_START } from './command-process.js';
+import { NO_EXTRA_CERTIFICATES, QUICK_COMMAND } from './command-process.js';
 
 /** The built CLI, as users run it. Compiling it for each run would take longer than the run itself. */
 export const COMMAND = fileURLToPath(new URL('../../../cli/flotilla.cjs', import.meta.url));
@@ -26,14 +26,12 @@ export function startCli(
   args: readonly string[],
   env: Readonly<Record<string, string>> = {},
 ): ChildProcessByStdio<Writable, Readable, Readable> {
-  return spawn(process.execPath, commandLineOf(args), {
+  return spawn(process.execPath, [QUICK_COMMAND, ...args], {
     env: environmentWith(env),
     stdio: ['pipe', 'pipe', 'pipe'],
     timeout: HANGING_MS,
   });
 }
-
-const commandLineOf = (args: readonly string[]): string[] => [...QUICK_START, QUICK_COMMAND, ...args];
 
 function environmentWith(env: Readonly<Record<string, string>>): NodeJS.ProcessEnv {
   const inherited = Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('FLOTILLA_')));
@@ -45,7 +43,7 @@ export async function runCliWith(
   stdio: [stdin: number | 'ignore', stdout: number | 'ignore', stderr: 'pipe'],
   args: readonly string[],
 ): Promise<Pick<CliResult, 'code' | 'stderr'>> {
-  const child = spawn(process.execPath, commandLineOf(args), { env: environmentWith({}), stdio });
+  const child = spawn(process.execPath, [QUICK_COMMAND, ...args], { env: environmentWith({}), stdio });
   const stderr: Buffer[] = [];
   child.stderr?.on('data', (chunk: Buffer) => stderr.push(chunk));
   const code = await new Promise<number | null>((resolve) => child.on('close', resolve));

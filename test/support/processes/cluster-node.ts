@@ -9,7 +9,7 @@ import { RpcClient } from '../../../src/grpc-transport/index.js';
 import { readRequest } from '../fakes/read-request.js';
 import type { ProxyLaunchOptions } from '../faults/network.js';
 import { IS_SOAK } from '../scale.js';
-import { type Exit, NO_EXTRA_CERTIFICATES, plainEnvironment, QUICK_COMMAND, QUICK_START } from './command-process.js';
+import { type Exit, NO_EXTRA_CERTIFICATES, plainEnvironment, QUICK_COMMAND } from './command-process.js';
 import { channelWith, getOverTls, type TestKey } from './secure-cluster.js';
 
 const CALL_TIMEOUT_MS = 30_000;
@@ -21,10 +21,7 @@ const LOOP_MONITOR = fileURLToPath(new URL('./loop-monitor.cjs', import.meta.url
  * The server makes V8 optimize code early, which uses 40 % of the CPU time of a node that lives for a few seconds. Soak
  * runs and the fault scripts keep the production setting.
  */
-const OPTIMISE_LATE =
-  process.versions.node.startsWith('20.') && 'COMPILED_TESTS' in process.env && !IS_SOAK
-    ? ['--interrupt-budget=1000000']
-    : [];
+const OPTIMISE_LATE = 'COMPILED_TESTS' in process.env && !IS_SOAK ? ['--invocation-count-for-turbofan=10000'] : [];
 
 /** A slow event loop iteration of a node, measured in CPU time of its main thread. */
 interface LongTurn {
@@ -130,7 +127,7 @@ export class ClusterNode {
     const { nodeArguments = [], environment = {} } = this.options.dialling ?? {};
     const limited = ['sh', '-c', `ulimit -n ${this.openFiles} && exec "$0" "$@"`, this.runtime];
     const [command = this.runtime, ...prefix] = this.openFiles === undefined ? [] : limited;
-    const v8Flags = this.runtime === process.execPath ? [...OPTIMISE_LATE, ...QUICK_START] : [];
+    const v8Flags = this.runtime === process.execPath ? OPTIMISE_LATE : [];
     const child = spawn(
       command,
       [...prefix, ...v8Flags, '--require', LOOP_MONITOR, ...nodeArguments, ...this.program, ...this.args],

@@ -21,9 +21,6 @@ export const QUICK_COMMAND = process.env['COMMAND_BUNDLE']
   ? join(ROOT, 'test/support/processes/bundled-command.cjs')
   : COMMAND;
 
-/** Arguments of this Node.js that make a command start faster. */
-export const QUICK_START: readonly string[] = JSON.parse(process.env['QUICK_START'] ?? '[]');
-
 /** Returns the command of a built checkout, which is the bundle for this one. */
 export function commandOf(root: string): string {
   const command = join(root, 'cli/flotilla.cjs');
@@ -80,8 +77,7 @@ export class CommandProcess {
 
   constructor(program: string, args: readonly string[], options: CommandOptions = {}) {
     const { cwd, uid, env = {} } = options;
-    const isCommand = program === process.execPath && /(flotilla|bundled-command)\.cjs$/.test(args[0] ?? '');
-    this.child = spawn(program, isCommand && uid === undefined ? [...QUICK_START, ...args] : args, {
+    this.child = spawn(program, args, {
       env: plainEnvironment(env),
       stdio: ['pipe', 'pipe', 'pipe'],
       ...(cwd === undefined ? {} : { cwd }),

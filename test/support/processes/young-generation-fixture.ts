@@ -23,5 +23,5 @@ for (let round = 0; round < 400; round++) {
   sizes.push(getHeapSpaceStatistics().find(({ space_name: name }) => name === 'new_space')?.space_size ?? 0);
   await turn();
 }
-// The semi-spaces only grow under this load, but Node.js 24 briefly adds the pages that a collection has pinned.
+// The semi-spaces only grow under this load, but V8 briefly adds the pages that a collection has pinned.
 process.stdout.write(`${sizes.slice(-100).sort((a, b) => a - b)[50]}`);

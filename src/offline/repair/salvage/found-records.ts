@@ -122,7 +122,7 @@ function consistentBatches(bytes: Uint8Array): StoredBatch[] | undefined {
   const batches: StoredBatch[] = [];
   let count = 0;
   const end = bytes.byteLength - (bytes[0] === PURGED_RECORD_FORMAT ? TRAILER_BYTES : 0);
-  for (let at = RECORD_HEADER_BYTES; at < end; ) {
+  for (let at = RECORD_HEADER_BYTES; at < end;) {
     const batch = readBatch(bytes, at);
     if (batch === undefined) return undefined;
     if (batch.header.count > 0 && batch.header.baseCounter !== firstCounter + count) return undefined;

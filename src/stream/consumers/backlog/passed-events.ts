@@ -54,7 +54,7 @@ export class PassedEvents {
     const end = this.log.group.state.machine.lastCounter;
     const templates: string[] = [];
     let first = end + 1;
-    for (let [left, next] = [candidates, 1]; left.length > 0; ) {
+    for (let [left, next] = [candidates, 1]; left.length > 0;) {
       const filter = { namespaces: compileNamespaces({ templates: left }) };
       const { event, first: counter } = await this.findFirst(filter, [next, end], untilMs - this.clock.nowMs());
       if (counter > end) templates.push(...left);

@@ -92,7 +92,7 @@ export async function scanToCount(
     const step = await steps.next();
     return step.done !== true && onStep(step.value) && step.value.through < range[1];
   };
-  for (let hasMore = true; hasMore && log.group.role === 'leader'; ) {
+  for (let hasMore = true; hasMore && log.group.role === 'leader';) {
     // Other streams share the slots, so none may be held during a build.
     if (log.index.actionFor('background') === 'wait') await log.index.admit(log.slices);
     hasMore = await log.countingReads.run(read);

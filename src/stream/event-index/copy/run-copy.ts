@@ -68,7 +68,7 @@ export class RunCopy {
 
   private async indexThrough(last: number): Promise<void> {
     const { tree, log, slices } = this.options;
-    for (let after = this.plan.keptThrough; after < last; ) {
+    for (let after = this.plan.keptThrough; after < last;) {
       const table = tree.newTable(await tailAt(log, after));
       if (table.after !== after) throw new FlotillaError('POSITION_REMOVED', 'retention has overtaken the index');
       await fillTable(table, last, this.options);

@@ -132,7 +132,7 @@ export async function scanSchedule(log: CommittedLog, span: Span, query: Schedul
     keys.sort().splice(limit + 1);
     highest = keys[limit] ?? highest;
   };
-  for (let next = span.from; next <= span.to; ) {
+  for (let next = span.from; next <= span.to;) {
     for (const record of await log.read(logIndex(next), logIndex(span.to), LIMITS.entryBytes)) {
       for (const key of scheduleKeysOf(record)) keep(key);
       next = record.index + 1;

@@ -38,7 +38,7 @@ export class Shapes implements PartShapes {
     let covered = after;
     await cursor.visit(SHAPES_KEY, WHOLE_LOG, false, ({ index, first, bytes, start, end }) => {
       if (first > covered) return false;
-      for (const source = new ByteSource(bytes, start); source.position < end; ) {
+      for (const source = new ByteSource(bytes, start); source.position < end;) {
         const typeHash = String.fromCharCode(...source.prefixed());
         shapes.include(
           typeHash,

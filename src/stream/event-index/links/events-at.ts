@@ -51,7 +51,7 @@ export async function* eventsAt(
 ): AsyncGenerator<RecordEvents, void, undefined> {
   let previous: LogRecord | undefined;
   let readBytes = 0;
-  for (let at = 0; at < counters.length; ) {
+  for (let at = 0; at < counters.length;) {
     const [start, first] = [at, counter(counters[at] ?? 0)];
     if (previous !== undefined && first - tailAfter(previous).nextCounter > LIMITS.linkGapEvents) previous = undefined;
     if (previous === undefined) readBytes += SEARCH_BYTES;

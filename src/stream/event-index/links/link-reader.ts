@@ -40,7 +40,7 @@ export class LinkReader {
   async *records(first: number, last: number): AsyncGenerator<LogRecord, void, undefined> {
     for (const extent of this.log.state.machine.links?.extents.toReversed() ?? []) {
       if (extent.lastCounter < first || extent.firstCounter > last) continue;
-      for (let index = extent.lastIndex; index >= extent.firstIndex && index > this.log.begin.index; ) {
+      for (let index = extent.lastIndex; index >= extent.firstIndex && index > this.log.begin.index;) {
         let header = this.headers?.get(index);
         if (header === undefined || overlaps(header, first, last)) {
           const record = await this.read(index);

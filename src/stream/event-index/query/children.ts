@@ -18,11 +18,11 @@ export async function* childPostings(
   span: Span,
 ): AsyncGenerator<{ readonly parent: number; readonly posting: Posting }, void, undefined> {
   const cursor = part.cursor();
-  for (let parent = parents.nextParent(0); parent < Number.POSITIVE_INFINITY; ) {
+  for (let parent = parents.nextParent(0); parent < Number.POSITIVE_INFINITY;) {
     const key = counterKey(KEY_KINDS.parent, parent);
     const found = counterIn(KEY_KINDS.parent, await cursor.seek(key));
     if (found === undefined) return;
-    for (let { from } = span; found === parent; ) {
+    for (let { from } = span; found === parent;) {
       const page: Posting[] = [];
       await cursor.visit(
         key,

@@ -83,7 +83,7 @@ export class KeyCounter {
   async list(prefix: string): Promise<string[] | undefined> {
     const { cursor, slices, lead, keysMax } = this.terms;
     const keys: string[] = [];
-    for (let from = lead + prefix; !this.listed.has(prefix) && ++this.examined <= keysMax; ) {
+    for (let from = lead + prefix; !this.listed.has(prefix) && ++this.examined <= keysMax;) {
       if (slices.isDue) await slices.next();
       const key = await cursor.seek(from);
       if (key?.startsWith(lead + prefix)) {

@@ -36,7 +36,7 @@ export async function dottedNames(
 }
 
 function* dottedInTable(table: MemoryTable): Generator<string[]> {
-  for (let at = undottedPostings.get(table) ?? 0; at < table.postingCount; ) {
+  for (let at = undottedPostings.get(table) ?? 0; at < table.postingCount;) {
     const end = Math.min(table.postingCount, at + POSTINGS_AT_ONCE);
     const dotted: string[] = [];
     table.visitAdded(at, (key) => void (isDotted(key) && dotted.push(key)), end);

@@ -247,7 +247,7 @@ export class PostingWindow {
 
   /** A seek often ends at or beyond the start of the next range, so a namespace subtree costs only one. */
   private addKeys(walk: KeyWalk, first: Found<string>): boolean | Promise<boolean> {
-    for (let key = first; ; ) {
+    for (let key = first; ;) {
       if (key instanceof Promise) return key.then(this.addKeys.bind(this, walk));
       const range = walk.set.ranges[walk.rangeAt];
       if (key === undefined || range === undefined) return true;

@@ -91,7 +91,7 @@ export class VisibleCounts {
 
   /** Visits the postings of a summary in time slices. */
   private async walk({ oldest, newest }: KeySummary, backwards: boolean, visitor: PostingVisitor): Promise<void> {
-    for (let rest: Span | undefined = { from: oldest.index, to: newest.index }; rest !== undefined; ) {
+    for (let rest: Span | undefined = { from: oldest.index, to: newest.index }; rest !== undefined;) {
       const span: Span = rest;
       let left = POSTINGS_AT_ONCE;
       rest = undefined;

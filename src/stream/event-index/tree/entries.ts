@@ -130,7 +130,7 @@ function sortSome(
   unsorted: Uint32Array,
   digits: Uint16Array,
 ): void {
-  for (let work = 0; work < SORTED_AT_ONCE; ) {
+  for (let work = 0; work < SORTED_AT_ONCE;) {
     const range = ranges.pop();
     if (range === undefined) return;
     const { start, end } = range;
@@ -203,7 +203,7 @@ export function mergeEntries(bytes: Uint8Array, older: Uint32Array, newer: Uint3
     const entry = newer[at] ?? 0;
     let low = taken;
     while (low + stride < older.length && !isLess(bytes, entry, older[low + stride] ?? 0, 0)) low += stride;
-    for (let high = Math.min(low + stride, older.length); low < high; ) {
+    for (let high = Math.min(low + stride, older.length); low < high;) {
       const middle = (low + high) >>> 1;
       if (isLess(bytes, entry, older[middle] ?? 0, 0)) high = middle;
       else low = middle + 1;
@@ -218,7 +218,7 @@ export function mergeEntries(bytes: Uint8Array, older: Uint32Array, newer: Uint3
 /** Inserts an entry into a sorted list, after the entries with the same key. */
 export function insertEntry(bytes: Uint8Array, entries: number[], entry: number): void {
   let low = 0;
-  for (let high = entries.length; low < high; ) {
+  for (let high = entries.length; low < high;) {
     const middle = (low + high) >>> 1;
     if (isLess(bytes, entry, entries[middle] ?? 0, 0)) high = middle;
     else low = middle + 1;

@@ -88,7 +88,7 @@ export class PurgePlan {
     const cursor = this.run.cursor();
     let next = 0;
     for (const [first, last] of counters) {
-      for (next = Math.max(next, first); next <= last; ) {
+      for (next = Math.max(next, first); next <= last;) {
         const key = await cursor.seek(counterKey(KEY_KINDS.record, next));
         const page = key?.charCodeAt(0) === KEY_KINDS.record ? await firstPosting(cursor, key, WHOLE_LOG) : undefined;
         if (page === undefined) return;

@@ -95,7 +95,7 @@ export class RunCursor implements KeyCursor {
   /** Returns false if the span or the visitor ends within the row. */
   private visitRow(key: string, { start, end }: Row, span: Span, visitor: PostingVisitor): boolean {
     const { bytes } = this.leaf;
-    for (const source = new ByteSource(bytes, start); source.position < end; ) {
+    for (const source = new ByteSource(bytes, start); source.position < end;) {
       const posting = nextPosting(key, bytes, source);
       if (posting.index > span.to || (posting.index >= span.from && !visitor(posting))) return false;
     }

@@ -100,7 +100,7 @@ export class RunStore {
   async removeUnused(names: readonly string[]): Promise<void> {
     const isUnused = (name: string): boolean =>
       !this.used.has(name) && ![...this.unfinished].some((output) => isOutput(name, output));
-    for (const left = names.filter(isUnused); left.length > 0; )
+    for (const left = names.filter(isUnused); left.length > 0;)
       await Promise.all(
         left
           .splice(0, REMOVALS_AT_ONCE)

@@ -1,4 +1,3 @@
-import { deferred } from '../../../async/index.js';
 import { present } from '../../../base/index.js';
 import type { IndexFolder, IndexOutput } from './folder.js';
 
@@ -8,12 +7,12 @@ export class StreamedFile {
   bytes = 0;
   /** Rejects if the file cannot be created. */
   private readonly opened: Promise<IndexOutput | undefined>;
-  private readonly filled = deferred<{ readonly failure: unknown } | undefined>();
+  private readonly filled = Promise.withResolvers<{ readonly failure: unknown } | undefined>();
   private readonly stored: Promise<void>;
 
   /** Call {@link append} at once, because it reports a failure to create the file. */
   constructor(folder: Pick<IndexFolder, 'write'>, name: string) {
-    const output = deferred<IndexOutput>();
+    const output = Promise.withResolvers<IndexOutput>();
     this.stored = folder.write(name, async (opened) => {
       output.resolve(opened);
       const outcome = await this.filled.promise;

@@ -82,7 +82,7 @@ class Copies {
       const nameStart = encoded.byteLength;
       writeRowNamespace(encoded, textOf(leaf.key(at)));
       const nameEnd = encoded.byteLength;
-      for (const source = new ByteSource(bytes, start); source.position < end; ) {
+      for (const source = new ByteSource(bytes, start); source.position < end;) {
         const posting = nextPosting('', bytes, source);
         for (const row of posting.form === FORMS.rows ? splitRows(posting, '') : []) {
           const slot = OFFSETS * (row.counter - this.firstCounter);
@@ -103,7 +103,7 @@ class Copies {
       const { bytes, entry, start, end } = row.atRow(leaf, at);
       if (bytes[entry + 2] !== KEY_KINDS.tag) writer.add(row);
       else
-        for (const source = new ByteSource(bytes, start); source.position < end; ) {
+        for (const source = new ByteSource(bytes, start); source.position < end;) {
           const { position } = source;
           const posting = nextPosting('', bytes, source);
           const isCopied = awaitsCopies(posting) && this.encode(posting);

@@ -43,7 +43,7 @@ export class IndexWriter {
   /** Adds the next records. `stored` resolves once the log has them, because a link record reads its events there. */
   add(records: readonly LogRecord[], stored?: Promise<unknown>): Promise<void> {
     return this.attempt(async (tree) => {
-      for (let at = 0; at < records.length; ) {
+      for (let at = 0; at < records.length;) {
         const first = records[at];
         let linked: LinkedEvents[] | undefined;
         if (first?.kind === 'tag-links') {

@@ -117,7 +117,7 @@ export class Indexer implements BudgetUser {
     await this.tasks.get('purge');
     this.purgingThrough = Math.max(this.purgingThrough, purge.through);
     await this.tasks.get('rebuild');
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const { tree, tasks, status } = this;
       if (status.indexing.isActive) throw purgeDelayed(status.indexing.reason);
       if (status.rebuilder?.isRepairing === true) throw purgeDelayed(status.progress);

@@ -1,7 +1,6 @@
 import assert from 'node:assert/strict';
 import type { defineEvents, FlotillaClient } from '../../../../src/client/index.js';
 import { parseEventId } from '../../../../src/event/index.js';
-import { toArray } from '../../../support/to-array.js';
 import { until } from '../../../support/until.js';
 
 const tags = ['customer:7'];
@@ -26,7 +25,7 @@ async function useTags(client: FlotillaClient): Promise<string> {
   const { id } = await client.append([event], { idempotencyKey: 'joined' });
   assert.equal((await client.findReceipt('joined'))?.id, id);
   assert.deepEqual(
-    (await toArray(client.read({ tags }))).map((each) => [each.id, each.tags]),
+    (await Array.fromAsync(client.read({ tags }))).map((each) => [each.id, each.tags]),
     [[id, tags]],
   );
   await assert.rejects(client.append([event], { expectNone: [{ tags }] }), { code: 'CONDITION_FAILED' });
@@ -38,10 +37,10 @@ async function useErasure(client: FlotillaClient, id: string): Promise<void> {
   await erasure.purged();
   await assert.rejects(client.get(id), { code: 'NOT_FOUND' });
   assert.deepEqual(
-    (await toArray(client.erasures())).map(({ events, reason }) => [events, reason]),
+    (await Array.fromAsync(client.erasures())).map(({ events, reason }) => [events, reason]),
     [[1, 'request 481']],
   );
-  const ranges = (await toArray(client.exportErasures())).flatMap((erased) => erased.ranges);
+  const ranges = (await Array.fromAsync(client.exportErasures())).flatMap((erased) => erased.ranges);
   assert.ok(ranges.some(([first]) => first === parseEventId(id, 'id').counter));
 }
 
@@ -54,7 +53,7 @@ async function useIdempotencyKeys(client: FlotillaClient): Promise<void> {
 async function useLatest(client: FlotillaClient): Promise<void> {
   const ids = (await client.append([{ namespace: '/state/1' }, { namespace: '/state/1' }])).ids();
   assert.deepEqual(
-    (await toArray(client.read({ glob: '/state/*', latest: true }))).map(({ id }) => id),
+    (await Array.fromAsync(client.read({ glob: '/state/*', latest: true }))).map(({ id }) => id),
     ids.slice(1),
   );
 }
@@ -84,7 +83,7 @@ async function useImports(client: FlotillaClient): Promise<void> {
     assert.equal((await client.import('history', rowsAfter, { onReceivers: () => true })).imported, imported);
   assert.equal((await client.verifyImport('history', rowsAfter)).matched, 2);
   assert.deepEqual(
-    (await toArray(client.read({ occurredUntil: '2020-01-02' }))).map(({ occurredAt }) => occurredAt),
+    (await Array.fromAsync(client.read({ occurredUntil: '2020-01-02' }))).map(({ occurredAt }) => occurredAt),
     [new Date('2020-01-01T09:00:00Z')],
   );
   await client.deleteImport('history');

@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import type { FlotillaClient } from '../../../../src/client/index.js';
-import { toArray } from '../../../support/to-array.js';
 
 export async function useSchedules(client: FlotillaClient): Promise<void> {
   await useScheduledEvents(client);
@@ -12,12 +11,12 @@ async function useScheduledEvents(client: FlotillaClient): Promise<void> {
   const deliverAt = new Date('2120-01-01T00:00:00Z');
   const { id } = await client.produce({ namespace: '/reminders/1', deliverAt });
   assert.deepEqual(
-    (await toArray(client.scheduled())).map((event) => [event.id, event.deliverAt]),
+    (await Array.fromAsync(client.scheduled())).map((event) => [event.id, event.deliverAt]),
     [[id, deliverAt]],
   );
   assert.equal(await client.scheduledState(id), 'pending');
   await client.cancelScheduled(id);
-  assert.deepEqual(await toArray(client.scheduled()), []);
+  assert.deepEqual(await Array.fromAsync(client.scheduled()), []);
   // If the cancel call for managers finds nothing, the node tries the call for producers.
   await assert.rejects(client.cancelScheduled('999.1'), { code: 'NOT_FOUND' });
 }

@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import type { defineEvents, FlotillaClient } from '../../../../src/client/index.js';
 import { Receiver } from '../../../support/clients/receiver.js';
-import { toArray } from '../../../support/to-array.js';
 import { until } from '../../../support/until.js';
 import { useConsumers } from './consumers.js';
 import { useEventFeatures } from './events.js';
@@ -40,7 +39,7 @@ async function useEvents(client: FlotillaClient, url: string): Promise<string[]>
   assert.deepEqual(await idsOf(client.read({ glob: '/a/*', backwards: true })), [second, first]);
   assert.deepEqual(await idsOf(client.read({ startAfter: first, limit: 1 })), [second]);
   assert.deepEqual(
-    (await toArray(client.namespaces('/a/*'))).map(({ lastId }) => lastId),
+    (await Array.fromAsync(client.namespaces('/a/*'))).map(({ lastId }) => lastId),
     [first, second],
   );
   assert.ok(JSON.stringify(await client.trace(first)).includes(second));
@@ -70,7 +69,7 @@ async function useGroups(client: FlotillaClient, url: string, ids: readonly stri
   }
   assert.equal((await group.info()).parked, 2);
   assert.deepEqual(
-    (await toArray(group.parked())).map(({ event, reason }) => [event.id, reason]),
+    (await Array.fromAsync(group.parked())).map(({ event, reason }) => [event.id, reason]),
     ids.map((id) => [id, 'not now']),
   );
   assert.deepEqual([await group.dropParked({ glob: '/a/1' }), await group.replayParked()], [1, 1]);
@@ -106,7 +105,7 @@ async function useWebhooks(client: FlotillaClient, ids: readonly string[]): Prom
 }
 
 async function useBackups(client: FlotillaClient): Promise<void> {
-  const [head, ...parts] = await toArray(client.readLog());
+  const [head, ...parts] = await Array.fromAsync(client.readLog());
   assert.ok(head?.kind === 'start' && head.start.checkpoint !== undefined);
   async function* records() {
     for (const part of parts) if (part.kind === 'records') yield part.records;
@@ -117,5 +116,5 @@ async function useBackups(client: FlotillaClient): Promise<void> {
 }
 
 async function idsOf(events: AsyncIterable<{ readonly id: string }>): Promise<string[]> {
-  return (await toArray(events)).map(({ id }) => id);
+  return (await Array.fromAsync(events)).map(({ id }) => id);
 }

@@ -1,4 +1,4 @@
-/** Tests behavior that depends on the version of Node.js. */
+/** Tests behavior that depends on the version of Node.js, on the oldest supported one. */
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -10,21 +10,17 @@ import { COMMAND, CommandProcess, ROOT } from '../support/processes/command-proc
 import { run } from './packed-package.js';
 import { projectWith } from './tools.js';
 
-const OLDEST = '20.19.0';
-const NEWEST = '26.15.1';
-/** This version's zstd decoder stops after one frame and accepts truncated input. */
-const EARLY_ZSTD = '22.24.0';
+const OLDEST = '26.10.0';
 
 let folder = '';
 before(async () => {
-  const packageOf = (version: string) => `node-${version}@npm:node-${process.platform}-${process.arch}@${version}`;
-  folder = await projectWith([OLDEST, NEWEST, EARLY_ZSTD].map(packageOf));
+  folder = await projectWith([`node-${process.platform}-${process.arch}@${OLDEST}`]);
 });
 
-const binaryOf = (version: string): string => join(folder, 'node_modules', `node-${version}`, 'bin/node');
+const oldestNode = (): string => join(folder, `node_modules/node-${process.platform}-${process.arch}/bin/node`);
 
-async function startOn(version: string, cluster: Cluster): Promise<void> {
-  for (const node of cluster.nodes) Object.assign(node, { runtime: binaryOf(version), program: [COMMAND] });
+async function startOnOldest(cluster: Cluster): Promise<void> {
+  for (const node of cluster.nodes) Object.assign(node, { runtime: oldestNode(), program: [COMMAND] });
   await cluster.start();
 }
 
@@ -32,7 +28,7 @@ async function startOn(version: string, cluster: Cluster): Promise<void> {
 async function healthOf({ port }: ClusterNode): Promise<number | null> {
   const [, command = ''] = /^HEALTHCHECK .*\n +CMD (.*)/m.exec(readFileSync(join(ROOT, 'Dockerfile'), 'utf8')) ?? [];
   const env = { FLOTILLA_SERVER_HTTP_PORT: String(port + 1000) };
-  return (await new CommandProcess(binaryOf(NEWEST), JSON.parse(command).slice(1), { env }).result()).code;
+  return (await new CommandProcess(oldestNode(), JSON.parse(command).slice(1), { env }).result()).code;
 }
 
 async function certificateFor(address: string): Promise<{ readonly certificate: string; readonly key: string }> {
@@ -43,7 +39,7 @@ async function certificateFor(address: string): Promise<{ readonly certificate: 
 }
 
 test(
-  `a secured cluster serves clients and survives a failure on Node.js ${NEWEST}`,
+  `a secured cluster serves clients and survives a failure on Node.js ${OLDEST}`,
   withCluster({ isSecure: true }, async (cluster) => {
     const [own, misnamed] = [await certificateFor('127.0.0.1'), await certificateFor('127.0.0.2')];
     const shownBy = ({ actor }: ClusterNode) => (actor === 3 ? misnamed : own);
@@ -52,12 +48,12 @@ test(
         FLOTILLA_SERVER_TLS_CERT: shownBy(node).certificate,
         FLOTILLA_SERVER_TLS_KEY: shownBy(node).key,
       };
-    await startOn(NEWEST, cluster);
+    await startOnOldest(cluster);
     const { access } = cluster.client({ ca: cluster.key.ca, identity: cluster.key.identity });
     const { secret } = await access.createKey('shop', [{ actions: ['append', 'read'] }]);
     const command = (node: ClusterNode, ...args: string[]) => {
       const connection = ['-H', node.address, '--ca', shownBy(node).certificate, '--api-key', secret];
-      return new CommandProcess(binaryOf(NEWEST), [COMMAND, ...args, ...connection]).result();
+      return new CommandProcess(oldestNode(), [COMMAND, ...args, ...connection]).result();
     };
     const refused = await command(cluster.node(3), 'consume');
     assert.match(refused.stderr, /127\.0\.0\.1 is not in the cert's list/);
@@ -73,10 +69,10 @@ test(
 );
 
 test(
-  `a cluster of Node.js ${OLDEST} and ${NEWEST} passes the client contract`,
+  `a cluster of Node.js ${OLDEST} and this version passes the client contract`,
   withCluster({ args: ['--webhook-allow', '127.0.0.1'] }, async (cluster, context) => {
     for (const node of cluster.nodes)
-      Object.assign(node, { runtime: binaryOf(node.actor === 1 ? OLDEST : NEWEST), program: [COMMAND] });
+      Object.assign(node, { runtime: node.actor === 1 ? oldestNode() : process.execPath, program: [COMMAND] });
     await cluster.start();
     for (const [index, [title, body]] of Object.entries(CLIENT_CONTRACT).entries()) {
       await context.test(title, async () => {
@@ -97,25 +93,24 @@ const COMPRESS = `
 const line = () => JSON.stringify({ namespace: '/a', data: crypto.randomUUID().repeat(20) }) + '\\n';
 zlib.zstdCompressSync(Array.from({ length: 500 }, line).join('')).toString('base64')`;
 
-for (const version of [EARLY_ZSTD, NEWEST])
-  test(
-    `a zstd body is accepted or rejected as a whole on Node.js ${version}`,
-    withCluster({ nodes: 1 }, async (cluster) => {
-      await startOn(version, cluster);
-      const node = cluster.node(1);
-      const frame = Buffer.from((await run(binaryOf(version), ['--print', COMPRESS])).stdout, 'base64');
-      const skippable = Buffer.from('502a4d1801000000ff', 'hex');
-      // A raw block with a complete line, which is not marked as the last block.
-      const unfinished = Buffer.concat([Buffer.from('28b52ffd0058980000', 'hex'), Buffer.from('{"namespace":"/a"}\n')]);
-      const post = async (...parts: Buffer[]): Promise<string> => {
-        const headers = { 'content-type': 'application/x-ndjson', 'content-encoding': 'zstd' };
-        const url = `http://127.0.0.1:${node.port + 1000}/v1/streams/default/events`;
-        return await (await fetch(url, { method: 'POST', headers, body: Buffer.concat(parts) })).text();
-      };
-      for (const parts of [[unfinished], [frame, frame.subarray(0, -1)], [frame, Buffer.from('more')]])
-        assert.match(await post(...parts), /"status":400.*does not match its content-encoding/);
-      assert.match(await post(skippable, frame, skippable, frame), /"count":1000/);
-      assert.equal((await node.dump()).length, 1000);
-      assert.equal(await healthOf(node), 0);
-    }),
-  );
+test(
+  `a zstd body is accepted or rejected as a whole on Node.js ${OLDEST}`,
+  withCluster({ nodes: 1 }, async (cluster) => {
+    await startOnOldest(cluster);
+    const node = cluster.node(1);
+    const frame = Buffer.from((await run(process.execPath, ['--print', COMPRESS])).stdout, 'base64');
+    const skippable = Buffer.from('502a4d1801000000ff', 'hex');
+    // A raw block with a complete line, which is not marked as the last block.
+    const unfinished = Buffer.concat([Buffer.from('28b52ffd0058980000', 'hex'), Buffer.from('{"namespace":"/a"}\n')]);
+    const post = async (...parts: Buffer[]): Promise<string> => {
+      const headers = { 'content-type': 'application/x-ndjson', 'content-encoding': 'zstd' };
+      const url = `http://127.0.0.1:${node.port + 1000}/v1/streams/default/events`;
+      return await (await fetch(url, { method: 'POST', headers, body: Buffer.concat(parts) })).text();
+    };
+    for (const parts of [[unfinished], [frame, frame.subarray(0, -1)], [frame, Buffer.from('more')]])
+      assert.match(await post(...parts), /"status":400.*does not match its content-encoding/);
+    assert.match(await post(skippable, frame, skippable, frame), /"count":1000/);
+    assert.equal((await node.dump()).length, 1000);
+    assert.equal(await healthOf(node), 0);
+  }),
+);
