@@ -13,12 +13,10 @@ afterEach(() => apis.close());
 
 const TAIL = 'GET /v1/streams/s/events HTTP/1.1\r\nHost: localhost\r\nAccept: text/event-stream\r\n\r\n';
 const LIVE = 'GET /livez HTTP/1.1\r\nHost: localhost\r\n\r\n';
-const UPGRADES = {
-  'a websocket':
-    'GET /v1/streams/s/socket HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n' +
-    'Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n',
-  'HTTP/2': 'GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n',
-};
+const WEBSOCKET =
+  'GET /v1/streams/s/socket HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: websocket\r\n' +
+  'Sec-WebSocket-Version: 13\r\nSec-WebSocket-Key: AAAAAAAAAAAAAAAAAAAAAA==\r\n\r\n';
+const OFFER = 'GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n';
 
 interface Raw {
   readonly socket: Socket;
@@ -50,19 +48,37 @@ test('serves pipelined requests in order, and drops those queued behind an SSE r
   assert.equal(readers.length, 1);
 });
 
-for (const [what, upgrade] of Object.entries(UPGRADES))
-  test(`an upgrade to ${what} with responses pending closes only that connection`, async () => {
-    const readInto: EventUseCases['readInto'] = async (_, __, ___, signal) => {
-      if (!signal.aborted) await once(signal, 'abort');
-    };
-    const address = await apis.serve({ events: { readInto } });
-    for (const before of [TAIL, LIVE]) {
-      const { socket } = send(address, `${before}${upgrade}`);
-      await once(socket, 'close');
+test('an upgrade to a websocket with responses pending closes only that connection', async () => {
+  const readInto: EventUseCases['readInto'] = async (_, __, ___, signal) => {
+    if (!signal.aborted) await once(signal, 'abort');
+  };
+  const address = await apis.serve({ events: { readInto } });
+  for (const before of [TAIL, LIVE]) {
+    const { socket } = send(address, `${before}${WEBSOCKET}`);
+    await once(socket, 'close');
+  }
+  const next = send(address, LIVE);
+  await until('another connection is served', () => next.heard().includes('{"live":true}'));
+  next.socket.destroy();
+});
+
+test('an offer of HTTP/2 is served in its turn, as the last request of its connection', async () => {
+  const { socket, heard } = send(await apis.serve({}), `${LIVE}${OFFER}${LIVE}`);
+  await once(socket, 'close');
+  assert.deepEqual(heard().match(/^connection: .*/gim), ['Connection: keep-alive', 'Connection: close']);
+  assert.equal(heard().split('{"live":true}').length, 3);
+});
+
+for (const header of ['Content-Length: 5', 'Transfer-Encoding: chunked'])
+  test(`an upgrade to a websocket with ${header} is refused`, async () => {
+    const address = await apis.serve({});
+    const request = WEBSOCKET.replace('\r\n\r\n', `\r\n${header}\r\n\r\n`);
+    for (const text of [request, request.replace('/socket', '/missing')]) {
+      const { socket, heard } = send(address, text);
+      await until('it has a response', () => heard() !== '');
+      assert.match(heard(), /^HTTP\/1.1 4\d\d /);
+      socket.destroy();
     }
-    const next = send(address, LIVE);
-    await until('another connection is served', () => next.heard().includes('{"live":true}'));
-    next.socket.destroy();
   });
 
 test('closes a connection that pipelines too many requests', async () => {

@@ -12,6 +12,7 @@ import { packedPackage, ROOT, run } from './packed-package.js';
 const cluster = await Cluster.plan({ nodes: 1 });
 const { folder, installed } = await packedPackage();
 const TSC = join(ROOT, 'node_modules/typescript/bin/tsc');
+const ESBUILD = join(ROOT, 'node_modules/.bin/esbuild');
 
 before(() => cluster.start());
 after(() => cluster.close());
@@ -95,7 +96,7 @@ test('a program bundled with the client runs without any installed package', asy
   context.after(() => rmSync(elsewhere, { recursive: true, force: true }));
   const bundle = join(elsewhere, 'bundle.cjs');
   const options = ['--bundle', '--minify', '--platform=node', `--outfile=${bundle}`, '--log-level=warning'];
-  const { stderr } = await run(tool('esbuild'), [write('bundled.mjs', ES_MODULE), ...options]);
+  const { stderr } = await run(ESBUILD, [write('bundled.mjs', ES_MODULE), ...options]);
   assert.equal(stderr, '');
   await assertPrintsHello(bundle);
 });
@@ -110,7 +111,7 @@ test('an ES module bundle runs with the banner that the guide shows', async () =
     `--outfile=${bundle}`,
     String(banner).replaceAll('"', ''),
   ];
-  await run(tool('esbuild'), [write('bundled.mjs', ES_MODULE), ...options]);
+  await run(ESBUILD, [write('bundled.mjs', ES_MODULE), ...options]);
   await assertPrintsHello(bundle);
 });
 

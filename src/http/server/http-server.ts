@@ -75,6 +75,8 @@ export class HttpServer {
     this.handler = handler;
     const scheduler = new RequestScheduler();
     this.server = boundedServer(certificates, (request, response) => {
+      // After a declined upgrade, Node.js drops the rest of the chunk, so it cannot find the next request.
+      if (request.headers.upgrade !== undefined) response.shouldKeepAlive = false;
       const sentAfterMs = handler.sentAfterMs(request.socket);
       scheduler.request(request, response, () => void handler.handle(request, response, sentAfterMs));
     });
@@ -90,7 +92,6 @@ export class HttpServer {
       // Node.js removes its error listener on upgrade, and an unhandled error would crash the process.
       socket.on('error', () => undefined);
       scheduler.upgrade(request, () => {
-        if (!isWebSocket(request)) return serveWithoutUpgrade(this.server, request, socket, head);
         const response = new ServerResponse(request);
         response.shouldKeepAlive = false;
         response.assignSocket(socket);
@@ -147,23 +148,13 @@ export class HttpServer {
   }
 }
 
-function isWebSocket({ headers }: IncomingMessage): boolean {
-  return headers.upgrade?.toLowerCase() === 'websocket';
-}
-
 /**
- * Serves a non-WebSocket upgrade request as plain HTTP/1.1. Node.js sends every upgrade request to the `upgrade`
- * listener, and `curl --http2` asks for one each time, so the request is re-injected without its upgrade headers. The
- * connection closes after the response, because each re-injection adds listeners to the socket.
+ * Any other request that offers an upgrade, as `curl --http2` does, is served as plain HTTP/1.1. A handshake has no
+ * body, and Node.js would not pass the socket itself for a request whose body is still arriving.
  */
-function serveWithoutUpgrade(server: Server, request: IncomingMessage, socket: Socket, head: Buffer): void {
-  const { method, url, rawHeaders } = request;
-  const lines = [`${method} ${url} HTTP/1.1`, 'Connection: close'];
-  for (let at = 0; at < rawHeaders.length; at += 2)
-    if (!/^(upgrade|connection|http2-settings)$/i.test(rawHeaders[at] ?? ''))
-      lines.push(`${rawHeaders[at]}: ${rawHeaders[at + 1]}`);
-  socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]));
-  server.emit('encrypted' in socket ? 'secureConnection' : 'connection', socket);
+function isWebSocketHandshake({ headers }: IncomingMessage): boolean {
+  const hasBody = headers['transfer-encoding'] !== undefined || Number(headers['content-length']) > 0;
+  return headers.upgrade?.toLowerCase() === 'websocket' && !hasBody;
 }
 
 function boundedServer(certificates: ServerCertificates | undefined, handler: RequestListener): Server {
@@ -174,6 +165,7 @@ function boundedServer(certificates: ServerCertificates | undefined, handler: Re
     requestTimeout: 0,
     keepAliveTimeout: LIMITS.httpIdleMs,
     connectionsCheckingInterval: CHECK_INTERVAL_MS,
+    shouldUpgradeCallback: isWebSocketHandshake,
   };
   const server =
     certificates === undefined ? createServer(options, handler) : secureServer(certificates, options, handler);

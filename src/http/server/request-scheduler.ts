@@ -23,6 +23,8 @@ export class RequestScheduler {
       socket.destroy();
     if (socket.destroyed) return;
     response.once('close', () => {
+      // The connection is closing, so no later request could get its response.
+      if (!response.shouldKeepAlive) return;
       pipeline.shift();
       const [next] = pipeline;
       if (next === undefined) return;
