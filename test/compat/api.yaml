@@ -2011,6 +2011,7 @@ types:
   $PostgresTransaction:
     connect: { (): { returns: { Promise<0>: { query: generic, release: { (): { returns: void } } } } } }
     end: { (): { returns: { Promise<0>: void } } }
+    options: object
     query: generic
   $Producer:
     (class): "true"

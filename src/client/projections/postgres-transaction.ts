@@ -25,6 +25,8 @@ export interface PostgresTransaction<Pool extends PostgresPool = PostgresPool> {
   connect(): Promise<{ readonly query: Pool['query']; release(): void }>;
   /** Does nothing, because the store owns the connection. */
   end(): Promise<void>;
+  /** Empty. Kysely requires it of a pool. */
+  readonly options: object;
 }
 
 /** Savepoints are allowed. */
@@ -84,7 +86,7 @@ async function lend<Pool extends PostgresPool>(
   };
   const shared = { query, release: (): void => undefined };
   try {
-    await work({ query, connect: async () => shared, end: async () => undefined });
+    await work({ query, connect: async () => shared, end: async () => undefined, options: {} });
   } finally {
     isOpen = false;
   }
