@@ -33,6 +33,7 @@ export * from './rate-limit.js';
 export * from './recurring.js';
 export * from './released-wording.js';
 export * from './retention-hold.js';
+export { checkRuntime } from './runtime.js';
 export * from './secret-file.js';
 export * from './secrets.js';
 export { requireCheckedStreams } from './unchecked-streams.js';

@@ -1,4 +1,5 @@
 import { setMaxListeners } from 'node:events';
+import { checkRuntime } from '../base/index.js';
 import { proto } from '../codecs/index.js';
 import { Access } from './admin/access.js';
 import { addTags, type TagAddition } from './admin/added-tags.js';
@@ -112,6 +113,7 @@ export class FlotillaClient extends Administration implements AsyncDisposable {
 
   constructor(options: ClientOptions = {}) {
     super();
+    checkRuntime(process.versions);
     // Remove the listener limit, because every call in flight adds a listener to this signal.
     setMaxListeners(0, this.closing.signal);
     const inherited = INHERITED.get(options);

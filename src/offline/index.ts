@@ -1,5 +1,7 @@
 /** Provides the tools that inspect, back up, restore, repair and recover a node's data. */
 
+import { checkRuntime } from '../base/index.js';
+
 export { backupsIn, type ClusterBackupSummary, describeClusterBackup } from '../backup/directory/index.js';
 export type { ExportedErasure } from '../state-machines/stream/index.js';
 export { actorsIn as nodesIn } from '../storage/directory/index.js';
@@ -40,3 +42,5 @@ export { previewRestore, type RestorePreview, type RestoreReport } from './resto
 export type { RestorePoint } from './restore/restore-point.js';
 export type { RestoreSelection } from './restore/restore-source.js';
 export type { RestoredContents } from './restore/restore-stream.js';
+
+checkRuntime(process.versions);

@@ -1,6 +1,7 @@
 /** An in-memory test cluster for applications, with fault injection and a controllable clock. */
 
 // This file's declarations are published unchanged, so its exported types may only refer to the client.
+import { checkRuntime } from '../base/index.js';
 import type { ClientOptions, FlotillaClient } from '../client/index.js';
 import { MemoryCluster } from './memory-cluster.js';
 
@@ -56,6 +57,7 @@ export interface TestCluster extends AsyncDisposable {
  * await cluster.close();
  */
 export async function createTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
+  checkRuntime(process.versions);
   const cluster = await MemoryCluster.start(options);
   return {
     client: cluster.connect(),

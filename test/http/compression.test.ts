@@ -2,10 +2,13 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
+import { Readable } from 'node:stream';
+import { text } from 'node:stream/consumers';
 import { afterEach, describe, it } from 'node:test';
 import zlib, { gunzipSync, gzipSync } from 'node:zlib';
 import { actorId, counter, LIMITS } from '../../src/base/index.js';
 import type { Event, NewEvent } from '../../src/event/index.js';
+import { decoded, isEncodingError } from '../../src/http/server/compression.js';
 import type { EventUseCases, NewBatch, Receipt } from '../../src/service/index.js';
 import { HttpApis } from '../support/clients/http-api.js';
 
@@ -89,6 +92,31 @@ describe('compression over HTTP', () => {
     const body = zlib.zstdCompressSync('{"namespace":"/a"}');
     const answer = await post(url, body, { 'content-encoding': 'zstd' });
     assert.deepEqual([answer.status, taken], [201, ['/a']]);
+  });
+
+  it('accepts a cut zstd body only at the end of a frame, however it is split', async () => {
+    const frame = zlib.zstdCompressSync('line\n');
+    const skippable = Buffer.from('502a4d1801000000ff', 'hex');
+    const whole = Buffer.concat([frame, skippable, frame]);
+    for (let split = 1; split <= whole.length; split++) {
+      const accepted = [];
+      for (let length = 0; length <= whole.length; length++) {
+        const body = whole.subarray(0, length);
+        const request = Readable.from([body.subarray(0, split), body.subarray(split)].filter((it) => it.length > 0));
+        const { pieces } = decoded(Object.assign(request, { headers: { 'content-encoding': 'zstd' } }));
+        try {
+          accepted.push([length, await text(pieces)]);
+        } catch (error) {
+          assert.ok(isEncodingError(error), error);
+        }
+      }
+      const expected = [
+        [frame.length, 'line\n'],
+        [frame.length + skippable.length, 'line\n'],
+        [whole.length, 'line\nline\n'],
+      ];
+      assert.deepEqual(accepted, expected, `split at ${split}`);
+    }
   });
 
   it('rejects a body that is truncated or does not match its content-encoding', async () => {

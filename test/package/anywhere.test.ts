@@ -95,12 +95,19 @@ for (const [manager, add] of Object.entries(MANAGERS)) {
 }
 
 for (const version of UNSUPPORTED)
-  test(`on Node.js ${version}, the command and the setup fail and name the supported versions`, async () => {
+  test(`on Node.js ${version}, every entry point fails and names the supported versions`, async () => {
     const { engines } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
     const on = (...args: string[]) => run(join(tools, `node-${version}/bin/node`), args, { cwd: ROOT });
     const requirement = `Flotilla requires Node.js ${engines.node}; found ${version}\n`;
     await assert.rejects(on('cli/flotilla.cjs', 'keygen'), { code: 1, stdout: '', stderr: `error: ${requirement}` });
     await assert.rejects(on('scripts/setup.mjs'), { code: 1, stderr: `setup: ${requirement}` });
+    for (const program of [
+      "new (await import('flotilla/client')).FlotillaClient()",
+      `await (await import('flotilla')).open({ directory: ${JSON.stringify(join(work, 'unused'))} })`,
+      "await (await import('flotilla/testing')).createTestCluster()",
+      "await import('flotilla/offline')",
+    ])
+      await assert.rejects(on('--input-type=module', '--eval', program), ({ stderr }) => stderr.includes(requirement));
   });
 
 test('the client works unmodified with Jest, webpack and Vite', async () => {

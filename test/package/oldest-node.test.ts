@@ -107,7 +107,12 @@ test(
       const url = `http://127.0.0.1:${node.port + 1000}/v1/streams/default/events`;
       return await (await fetch(url, { method: 'POST', headers, body: Buffer.concat(parts) })).text();
     };
-    for (const parts of [[unfinished], [frame, frame.subarray(0, -1)], [frame, Buffer.from('more')]])
+    for (const parts of [
+      [unfinished],
+      [frame, frame.subarray(0, -1)],
+      [frame, frame.subarray(0, 2)],
+      [frame, Buffer.from('more')],
+    ])
       assert.match(await post(...parts), /"status":400.*does not match its content-encoding/);
     assert.match(await post(skippable, frame, skippable, frame), /"count":1000/);
     assert.equal((await node.dump()).length, 1000);

@@ -10,7 +10,12 @@ type Decoder = Transform & zlib.Zlib;
 const ZSTD_WINDOW_LOG = 21;
 
 const PIECE_BYTES = 64 * 1024;
-const ZSTD_OPTIONS = { chunkSize: PIECE_BYTES, params: { [zlib.constants.ZSTD_d_windowLogMax]: ZSTD_WINDOW_LOG } };
+const ZSTD_OPTIONS = {
+  chunkSize: PIECE_BYTES,
+  // Otherwise, a body that ends within the magic number of a later frame would count as complete.
+  rejectGarbageAfterEnd: true,
+  params: { [zlib.constants.ZSTD_d_windowLogMax]: ZSTD_WINDOW_LOG },
+};
 /** Tools that write fixed blocks pad a gzip file with zeros. */
 const PADDING_BYTES = 1024 * 1024;
 
@@ -79,7 +84,7 @@ async function* decodeWhole(input: AsyncIterable<Buffer>, decoder: Decoder): Asy
 
 /** Whether a read error means that the body did not match its content encoding. */
 export function isEncodingError(error: unknown): error is Error {
-  return error instanceof Error && 'code' in error && /^Z(STD)?_/.test(String(error.code));
+  return error instanceof Error && 'code' in error && /^(Z_|ZSTD_|ERR_TRAILING_JUNK_)/.test(String(error.code));
 }
 
 export function acceptsGzip(headers: IncomingHttpHeaders): boolean {

@@ -1,6 +1,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import {
+  checkRuntime,
   FlotillaError,
   IN_PROCESS,
   invalidArgument,
@@ -57,6 +58,7 @@ export function open(options: OpenOptions): Promise<Store> {
 
 /** Tests replace parts of the environment. */
 export async function openIn(environment: NodeEnvironment, options: OpenOptions): Promise<Store> {
+  checkRuntime(process.versions);
   const config = await configOf(options);
   const bindsPort = options.port !== undefined;
   const openVolume: NodeEnvironment['openVolume'] = async (...parts) => {
