@@ -243,7 +243,8 @@ async function withLastUploadLost(context: TestContext): Promise<World> {
   captureWarnings(context);
   const world = new World(context, 1);
   for (const step of ['restart', 'changeStreams', 'changeStreams'] as const) await world[step]();
-  await untilBackedUp(world.client);
+  // Otherwise, the lost upload could be the one that confirms a new stream, and `backups verify` would notice.
+  await until('the backup reports nothing', async () => (await world.check()) === '');
   await world.append(world.live[1]);
   await untilBackedUp(world.client);
   const rounds = context.mock.method(HistoryWriter.prototype, 'upload');
