@@ -6,7 +6,7 @@ plugins:
     out: src/codecs/gen
     opt:
       - esModuleInterop=true
-      - importSuffix=.js
+      - importSuffix=.ts
       - forceLong=number
       - useJsTypeOverride=true
       - outputServices=generic-definitions
@@ -18,6 +18,8 @@ plugins:
       - unrecognizedEnum=false
       - removeEnumPrefix=true
       - stringEnums=false
+      # Node.js runs no `enum`, because it only strips types.
+      - enumsAsLiterals=true
       - useOptionals=none
       - comments=false
       # Keeps the utility types private to each file, so that re-exporting all files causes no name conflicts.

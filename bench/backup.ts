@@ -9,12 +9,12 @@ import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import type { FlotillaClient } from '../src/client/index.js';
-import { type S3Server, startS3 } from '../test/support/s3-servers.js';
-import { type Cluster, SECOND_PORT_OFFSET, startCluster } from './harness/cluster.js';
-import { median, print } from './harness/figures.js';
-import { afterSeconds, type IsOver, type Pair, repeat, times } from './harness/load.js';
-import { choices, count, defineBenchmark, type Settings, seconds } from './harness/options.js';
+import type { FlotillaClient } from '../src/client/index.ts';
+import { type S3Server, startS3 } from '../test/support/s3-servers.ts';
+import { type Cluster, SECOND_PORT_OFFSET, startCluster } from './harness/cluster.ts';
+import { median, print } from './harness/figures.ts';
+import { afterSeconds, type IsOver, type Pair, repeat, times } from './harness/load.ts';
+import { choices, count, defineBenchmark, type Settings, seconds } from './harness/options.ts';
 
 const BATCH = 1000;
 const AGGREGATES = 50_000;

@@ -7,11 +7,11 @@
 import assert from 'node:assert/strict';
 import { randomBytes, randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlotillaClient } from '../src/client/index.js';
-import { type Cluster, startCluster } from './harness/cluster.js';
-import { print } from './harness/figures.js';
-import type { Pair } from './harness/load.js';
-import { count, defineBenchmark, type Settings, seconds } from './harness/options.js';
+import type { FlotillaClient } from '../src/client/index.ts';
+import { type Cluster, startCluster } from './harness/cluster.ts';
+import { print } from './harness/figures.ts';
+import type { Pair } from './harness/load.ts';
+import { count, defineBenchmark, type Settings, seconds } from './harness/options.ts';
 
 const OPTIONS = {
   events: count('events in the stream', 1_000_000),

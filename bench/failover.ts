@@ -6,12 +6,12 @@
 import assert from 'node:assert/strict';
 import { loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlotillaClient } from '../src/client/index.js';
-import { type Cluster, startCluster } from './harness/cluster.js';
-import { median, print } from './harness/figures.js';
-import type { NodeProcess } from './harness/node-process.js';
-import { count, defineBenchmark, type Settings } from './harness/options.js';
-import { REPEATED } from './harness/payloads.js';
+import type { FlotillaClient } from '../src/client/index.ts';
+import { type Cluster, startCluster } from './harness/cluster.ts';
+import { median, print } from './harness/figures.ts';
+import type { NodeProcess } from './harness/node-process.ts';
+import { count, defineBenchmark, type Settings } from './harness/options.ts';
+import { REPEATED } from './harness/payloads.ts';
 
 const OPTIONS = { rounds: count('failovers with each signal', 20) };
 

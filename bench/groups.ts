@@ -5,12 +5,12 @@
  * Warm-up rounds are printed but not counted. V8 needs about ten thousand log entries to optimize the hot code.
  */
 import assert from 'node:assert/strict';
-import type { FlotillaClient } from '../src/client/index.js';
-import { BACKLOG_BATCH_EVENTS, drainBacklog, fillBacklog } from './harness/backlog.js';
-import { startCluster } from './harness/cluster.js';
-import { median, print } from './harness/figures.js';
-import { count, defineBenchmark, type Settings } from './harness/options.js';
-import { REPEATED } from './harness/payloads.js';
+import type { FlotillaClient } from '../src/client/index.ts';
+import { BACKLOG_BATCH_EVENTS, drainBacklog, fillBacklog } from './harness/backlog.ts';
+import { startCluster } from './harness/cluster.ts';
+import { median, print } from './harness/figures.ts';
+import { count, defineBenchmark, type Settings } from './harness/options.ts';
+import { REPEATED } from './harness/payloads.ts';
 
 const OPTIONS = {
   events: count('events in the backlog', 200_000, BACKLOG_BATCH_EVENTS),

@@ -4,12 +4,12 @@
  * the quartiles of both.
  */
 import assert from 'node:assert/strict';
-import type { FlotillaError } from '../src/client/index.js';
-import { startCluster } from './harness/cluster.js';
-import { scratchKey } from './harness/cluster-key.js';
-import { print, quartiles } from './harness/figures.js';
-import { alternate, type Operation, type Pair, times } from './harness/load.js';
-import { count, defineBenchmark, type Settings } from './harness/options.js';
+import type { FlotillaError } from '../src/client/index.ts';
+import { startCluster } from './harness/cluster.ts';
+import { scratchKey } from './harness/cluster-key.ts';
+import { print, quartiles } from './harness/figures.ts';
+import { alternate, type Operation, type Pair, times } from './harness/load.ts';
+import { count, defineBenchmark, type Settings } from './harness/options.ts';
 
 const BATCH_EVENTS = 1000;
 const OPTIONS = {

@@ -7,11 +7,11 @@ import { execFile } from 'node:child_process';
 import { appendFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { FlotillaClient } from '../src/client/index.js';
-import { type Cluster, startCluster } from './harness/cluster.js';
-import { median, print } from './harness/figures.js';
-import { alternate, times } from './harness/load.js';
-import { count, defineBenchmark, type Settings } from './harness/options.js';
+import type { FlotillaClient } from '../src/client/index.ts';
+import { type Cluster, startCluster } from './harness/cluster.ts';
+import { median, print } from './harness/figures.ts';
+import { alternate, times } from './harness/load.ts';
+import { count, defineBenchmark, type Settings } from './harness/options.ts';
 
 const BATCH = 1000;
 const OPTIONS = {

@@ -1,10 +1,10 @@
 /** Measures how soon `waitFor()` resolves after a handler has called `respond()`, or has returned. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlotillaClient } from '../src/client/index.js';
-import { startCluster } from './harness/cluster.js';
-import { median, print } from './harness/figures.js';
-import { count, defineBenchmark, type Settings } from './harness/options.js';
+import type { FlotillaClient } from '../src/client/index.ts';
+import { startCluster } from './harness/cluster.ts';
+import { median, print } from './harness/figures.ts';
+import { count, defineBenchmark, type Settings } from './harness/options.ts';
 
 /** One job runs at a time, long enough for the wait to reach the leader first. */
 const WORK_MS = 10;

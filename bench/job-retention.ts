@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Delivery, FlotillaClient } from '../src/client/index.js';
-import { type Cluster, startCluster } from './harness/cluster.js';
-import { median, print } from './harness/figures.js';
-import { count, defineBenchmark, type Settings } from './harness/options.js';
+import type { Delivery, FlotillaClient } from '../src/client/index.ts';
+import { type Cluster, startCluster } from './harness/cluster.ts';
+import { median, print } from './harness/figures.ts';
+import { count, defineBenchmark, type Settings } from './harness/options.ts';
 
 const BATCH_JOBS = 250;
 const MAX_EVENTS = 10_000;

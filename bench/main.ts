@@ -1,34 +1,34 @@
 /** `npm run bench -- [NAME] [OPTION...]` runs a benchmark on local nodes. See docs/reference/benchmarks.md. */
 import { constants } from 'node:os';
-import { print } from './harness/figures.js';
-import { type Benchmark, UsageError } from './harness/options.js';
+import { print } from './harness/figures.ts';
+import { type Benchmark, UsageError } from './harness/options.ts';
 
 /** Loaded on demand, so that the libraries of one benchmark do not enlarge the heap of another. */
 const BENCHMARKS = new Map<string, () => Promise<{ benchmark: Benchmark }>>([
-  ['throughput', () => import('./throughput.js')],
-  ['postgres', () => import('./postgres/compare.js')],
-  ['service', () => import('./service/compare.js')],
-  ['consumers', () => import('./consumers/compare.js')],
-  ['history', () => import('./history/compare.js')],
-  ['interfaces', () => import('./interfaces/compare.js')],
-  ['groups', () => import('./groups.js')],
-  ['job-retention', () => import('./job-retention.js')],
-  ['job-results', () => import('./job-results.js')],
-  ['fairness', () => import('./fairness/compare.js')],
-  ['erasure', () => import('./erasure.js')],
-  ['routine-erasures', () => import('./routine-erasures.js')],
-  ['backup', () => import('./backup.js')],
-  ['import', () => import('./import.js')],
-  ['migrate', () => import('./migrate.js')],
-  ['scaling', () => import('./scaling.js')],
-  ['aged', () => import('./aged/compare.js')],
-  ['operations', () => import('./aged/operations/run.js')],
-  ['streams', () => import('./streams.js')],
-  ['schedules', () => import('./schedules.js')],
-  ['failover', () => import('./failover.js')],
-  ['paired', () => import('./paired.js')],
-  ['security', () => import('./security.js')],
-  ['hidden-events', () => import('./hidden-events.js')],
+  ['throughput', () => import('./throughput.ts')],
+  ['postgres', () => import('./postgres/compare.ts')],
+  ['service', () => import('./service/compare.ts')],
+  ['consumers', () => import('./consumers/compare.ts')],
+  ['history', () => import('./history/compare.ts')],
+  ['interfaces', () => import('./interfaces/compare.ts')],
+  ['groups', () => import('./groups.ts')],
+  ['job-retention', () => import('./job-retention.ts')],
+  ['job-results', () => import('./job-results.ts')],
+  ['fairness', () => import('./fairness/compare.ts')],
+  ['erasure', () => import('./erasure.ts')],
+  ['routine-erasures', () => import('./routine-erasures.ts')],
+  ['backup', () => import('./backup.ts')],
+  ['import', () => import('./import.ts')],
+  ['migrate', () => import('./migrate.ts')],
+  ['scaling', () => import('./scaling.ts')],
+  ['aged', () => import('./aged/compare.ts')],
+  ['operations', () => import('./aged/operations/run.ts')],
+  ['streams', () => import('./streams.ts')],
+  ['schedules', () => import('./schedules.ts')],
+  ['failover', () => import('./failover.ts')],
+  ['paired', () => import('./paired.ts')],
+  ['security', () => import('./security.ts')],
+  ['hidden-events', () => import('./hidden-events.ts')],
 ]);
 
 async function printList(): Promise<void> {

@@ -7,11 +7,11 @@ import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import * as v from 'valibot';
-import type * as Client from '../src/client/index.js';
-import { startCluster } from './harness/cluster.js';
-import { median, print } from './harness/figures.js';
-import { afterSeconds, alternate, repeat, times } from './harness/load.js';
-import { count, defineBenchmark, type Settings, seconds } from './harness/options.js';
+import type * as Client from '../src/client/index.ts';
+import { startCluster } from './harness/cluster.ts';
+import { median, print } from './harness/figures.ts';
+import { afterSeconds, alternate, repeat, times } from './harness/load.ts';
+import { count, defineBenchmark, type Settings, seconds } from './harness/options.ts';
 
 const BATCH = 1000;
 const EVENTS_PER_TAG = 20;

@@ -1,11 +1,11 @@
 /** The loads with which two checkouts are compared. */
 import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
-import type { FlotillaClient } from '../src/client/index.js';
-import { BACKLOG_BATCH_EVENTS, drainBacklog, fillBacklog } from './harness/backlog.js';
-import { afterSeconds, repeat, times } from './harness/load.js';
-import { BATCH_EVENTS, plainEvents } from './harness/payloads.js';
-import { type Deposit, deposit } from './postgres/store.js';
+import type { FlotillaClient } from '../src/client/index.ts';
+import { BACKLOG_BATCH_EVENTS, drainBacklog, fillBacklog } from './harness/backlog.ts';
+import { afterSeconds, repeat, times } from './harness/load.ts';
+import { BATCH_EVENTS, plainEvents } from './harness/payloads.ts';
+import { type Deposit, deposit } from './postgres/store.ts';
 
 interface Sizes {
   readonly seconds: number;

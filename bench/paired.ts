@@ -6,14 +6,14 @@
  * Prints one JSON line per load, with the quartiles over the pairs of two ratios (this checkout / the other): the rate,
  * and the nodes' CPU time per operation, for which a value above 1 is worse.
  */
-import type { FlotillaClient } from '../src/client/index.js';
-import { BACKLOG_BATCH_EVENTS } from './harness/backlog.js';
-import { type Cluster, SECOND_PORT_OFFSET, startCluster } from './harness/cluster.js';
-import { median, print, quartiles, rounded, sum } from './harness/figures.js';
-import { afterCalls, alternate, type Pair, repeat } from './harness/load.js';
-import { checkout, choices, count, defineBenchmark, type Settings, seconds, UsageError } from './harness/options.js';
-import { plainEvents } from './harness/payloads.js';
-import { LOADS, type Slice } from './paired-loads.js';
+import type { FlotillaClient } from '../src/client/index.ts';
+import { BACKLOG_BATCH_EVENTS } from './harness/backlog.ts';
+import { type Cluster, SECOND_PORT_OFFSET, startCluster } from './harness/cluster.ts';
+import { median, print, quartiles, rounded, sum } from './harness/figures.ts';
+import { afterCalls, alternate, type Pair, repeat } from './harness/load.ts';
+import { checkout, choices, count, defineBenchmark, type Settings, seconds, UsageError } from './harness/options.ts';
+import { plainEvents } from './harness/payloads.ts';
+import { LOADS, type Slice } from './paired-loads.ts';
 
 const OPTIONS = {
   against: checkout('the other checkout (required)'),

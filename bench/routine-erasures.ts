@@ -7,11 +7,11 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Erasure, FlotillaClient } from '../src/client/index.js';
-import { type Cluster, startCluster } from './harness/cluster.js';
-import { print, sum } from './harness/figures.js';
-import { times } from './harness/load.js';
-import { count, defineBenchmark, type Settings, seconds } from './harness/options.js';
+import type { Erasure, FlotillaClient } from '../src/client/index.ts';
+import { type Cluster, startCluster } from './harness/cluster.ts';
+import { print, sum } from './harness/figures.ts';
+import { times } from './harness/load.ts';
+import { count, defineBenchmark, type Settings, seconds } from './harness/options.ts';
 
 const OPTIONS = {
   customers: count('customers, with ten events each', 10_000),

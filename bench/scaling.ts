@@ -1,12 +1,12 @@
 /** Measures speed and memory against log size, event size and number of streams, with random payloads. */
 import { randomInt } from 'node:crypto';
-import type { EventInput, FlotillaClient } from '../src/client/index.js';
-import { startCluster } from './harness/cluster.js';
-import { print, rounded } from './harness/figures.js';
-import { afterSeconds, type IsOver, repeat, times } from './harness/load.js';
-import { choices, counts, defineBenchmark, path, type Settings, seconds } from './harness/options.js';
-import { cycle, plainEvents, randomPayloads } from './harness/payloads.js';
-import { type Row, type Sweep, saveSweep } from './scaling-plots.js';
+import type { EventInput, FlotillaClient } from '../src/client/index.ts';
+import { startCluster } from './harness/cluster.ts';
+import { print, rounded } from './harness/figures.ts';
+import { afterSeconds, type IsOver, repeat, times } from './harness/load.ts';
+import { choices, counts, defineBenchmark, path, type Settings, seconds } from './harness/options.ts';
+import { cycle, plainEvents, randomPayloads } from './harness/payloads.ts';
+import { type Row, type Sweep, saveSweep } from './scaling-plots.ts';
 
 const OPTIONS = {
   sweeps: choices('what to vary', ['log-size', 'event-size', 'streams']),

@@ -1,9 +1,9 @@
 /** Compares two idle clusters that run side by side: one with waiting recurring schedules, and one without. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Cluster, SECOND_PORT_OFFSET, startCluster } from './harness/cluster.js';
-import { print } from './harness/figures.js';
-import { count, defineBenchmark, type Settings, seconds } from './harness/options.js';
+import { type Cluster, SECOND_PORT_OFFSET, startCluster } from './harness/cluster.ts';
+import { print } from './harness/figures.ts';
+import { count, defineBenchmark, type Settings, seconds } from './harness/options.ts';
 
 const OPTIONS = {
   schedules: count('recurring schedules to create', 1000),

@@ -4,13 +4,13 @@
  * measures several pairs. Prints the quartiles of the rate (secured / unsecured) and of the added median latency.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlotillaClient } from '../src/client/index.js';
-import { SECOND_PORT_OFFSET, startCluster } from './harness/cluster.js';
-import { scratchKey } from './harness/cluster-key.js';
-import { median, print, quartiles } from './harness/figures.js';
-import { afterSeconds, alternate, type Pair, repeat, times } from './harness/load.js';
-import { count, defineBenchmark, type Settings, seconds } from './harness/options.js';
-import { BATCH_EVENTS, plainEvents, REPEATED } from './harness/payloads.js';
+import type { FlotillaClient } from '../src/client/index.ts';
+import { SECOND_PORT_OFFSET, startCluster } from './harness/cluster.ts';
+import { scratchKey } from './harness/cluster-key.ts';
+import { median, print, quartiles } from './harness/figures.ts';
+import { afterSeconds, alternate, type Pair, repeat, times } from './harness/load.ts';
+import { count, defineBenchmark, type Settings, seconds } from './harness/options.ts';
+import { BATCH_EVENTS, plainEvents, REPEATED } from './harness/payloads.ts';
 
 const OPTIONS = {
   pairs: count('pairs of new clusters', 3),

@@ -6,11 +6,11 @@
 import assert from 'node:assert/strict';
 import { loadavg } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Cluster, startCluster } from './harness/cluster.js';
-import { print, sum } from './harness/figures.js';
-import { repeat } from './harness/load.js';
-import type { NodeProcess } from './harness/node-process.js';
-import { count, defineBenchmark, type Settings, seconds } from './harness/options.js';
+import { type Cluster, startCluster } from './harness/cluster.ts';
+import { print, sum } from './harness/figures.ts';
+import { repeat } from './harness/load.ts';
+import type { NodeProcess } from './harness/node-process.ts';
+import { count, defineBenchmark, type Settings, seconds } from './harness/options.ts';
 
 const OPTIONS = {
   streams: count('streams to create', 1000),

@@ -6,11 +6,11 @@
  * takes two to three times as long.
  */
 import assert from 'node:assert/strict';
-import { startCluster } from './harness/cluster.js';
-import { median, print, quantile } from './harness/figures.js';
-import { afterCalls, afterSeconds, type IsOver, repeat } from './harness/load.js';
-import { choice, count, defineBenchmark, type Settings, seconds } from './harness/options.js';
-import { BATCH_EVENTS, plainEvents, randomPayloads } from './harness/payloads.js';
+import { startCluster } from './harness/cluster.ts';
+import { median, print, quantile } from './harness/figures.ts';
+import { afterCalls, afterSeconds, type IsOver, repeat } from './harness/load.ts';
+import { choice, count, defineBenchmark, type Settings, seconds } from './harness/options.ts';
+import { BATCH_EVENTS, plainEvents, randomPayloads } from './harness/payloads.ts';
 
 const OPTIONS = {
   payload: { ...choice('the bytes of an event', ['repeated', 'random']), fallback: 'repeated' },

@@ -1,73 +1,73 @@
 import { Command, CommanderError, Option } from 'commander';
-import { MASK, maskSecrets, oneLine } from '../src/base/index.js';
-import { VERSION } from '../src/node/config/index.js';
-import { findSubcommand, withAliases } from './aliases.js';
-import { type CommandWord, findCommandWord, similarName } from './command-word.js';
-import { addFlagChecks } from './flag-checks.js';
-import { COMMAND_HELP, overviewOf } from './help.js';
-import { fullName } from './io/environment.js';
-import { invalidUtf8Problem } from './io/invalid-utf8.js';
-import { COMMON_OPTIONS } from './io/options.js';
-import { EXIT, printError, reportError } from './io/output.js';
-import { intendedCommand, usageHint } from './usage-hints.js';
+import { MASK, maskSecrets, oneLine } from '../src/base/index.ts';
+import { VERSION } from '../src/node/config/index.ts';
+import { findSubcommand, withAliases } from './aliases.ts';
+import { type CommandWord, findCommandWord, similarName } from './command-word.ts';
+import { addFlagChecks } from './flag-checks.ts';
+import { COMMAND_HELP, overviewOf } from './help.ts';
+import { fullName } from './io/environment.ts';
+import { invalidUtf8Problem } from './io/invalid-utf8.ts';
+import { COMMON_OPTIONS } from './io/options.ts';
+import { EXIT, printError, reportError } from './io/output.ts';
+import { intendedCommand, usageHint } from './usage-hints.ts';
 
 type Commands = Readonly<Record<string, () => Promise<Command>>>;
 
 /** The commands under each heading of --help. They load lazily, because startup dominates a short run. */
 const DEFINITIONS: Readonly<Record<string, Commands>> = {
   Running: {
-    serve: async () => (await import('./server/serve.js')).serveCommand(),
-    dev: async () => (await import('./dev/dev.js')).devCommand(),
+    serve: async () => (await import('./server/serve.ts')).serveCommand(),
+    dev: async () => (await import('./dev/dev.ts')).devCommand(),
   },
   Events: {
-    produce: async () => (await import('./events/produce.js')).produceCommand(),
-    consume: async () => (await import('./events/consume.js')).consumeCommand(),
-    get: async () => (await import('./events/get.js')).getCommand(),
-    trace: async () => (await import('./events/trace.js')).traceCommand(),
-    namespaces: async () => (await import('./events/namespaces.js')).namespacesCommand(),
-    import: async () => (await import('./import/import.js')).importCommand(),
-    imports: async () => (await import('./streams/imports.js')).importsCommand(),
-    export: async () => (await import('./events/export.js')).exportCommand(),
-    scheduled: async () => (await import('./schedule/scheduled.js')).scheduledCommand(),
-    recurring: async () => (await import('./schedule/recurring.js')).recurringCommand(),
-    erase: async () => (await import('./events/erase.js')).eraseCommand(),
-    erasures: async () => (await import('./events/erase.js')).erasuresCommand(),
+    produce: async () => (await import('./events/produce.ts')).produceCommand(),
+    consume: async () => (await import('./events/consume.ts')).consumeCommand(),
+    get: async () => (await import('./events/get.ts')).getCommand(),
+    trace: async () => (await import('./events/trace.ts')).traceCommand(),
+    namespaces: async () => (await import('./events/namespaces.ts')).namespacesCommand(),
+    import: async () => (await import('./import/import.ts')).importCommand(),
+    imports: async () => (await import('./streams/imports.ts')).importsCommand(),
+    export: async () => (await import('./events/export.ts')).exportCommand(),
+    scheduled: async () => (await import('./schedule/scheduled.ts')).scheduledCommand(),
+    recurring: async () => (await import('./schedule/recurring.ts')).recurringCommand(),
+    erase: async () => (await import('./events/erase.ts')).eraseCommand(),
+    erasures: async () => (await import('./events/erase.ts')).erasuresCommand(),
   },
   Consumers: {
-    group: async () => (await import('./consumers/group.js')).groupCommand(),
-    webhook: async () => (await import('./consumers/webhook.js')).webhookCommand(),
-    projection: async () => (await import('./streams/projection.js')).projectionCommand(),
-    channel: async () => (await import('./streams/channel.js')).channelCommand(),
+    group: async () => (await import('./consumers/group.ts')).groupCommand(),
+    webhook: async () => (await import('./consumers/webhook.ts')).webhookCommand(),
+    projection: async () => (await import('./streams/projection.ts')).projectionCommand(),
+    channel: async () => (await import('./streams/channel.ts')).channelCommand(),
   },
   Cluster: {
-    cluster: async () => (await import('./cluster/cluster.js')).clusterCommand(),
-    stream: async () => (await import('./streams/stream.js')).streamCommand(),
-    doctor: async () => (await import('./cluster/doctor.js')).doctorCommand(),
+    cluster: async () => (await import('./cluster/cluster.ts')).clusterCommand(),
+    stream: async () => (await import('./streams/stream.ts')).streamCommand(),
+    doctor: async () => (await import('./cluster/doctor.ts')).doctorCommand(),
   },
   Backups: {
-    backup: async () => (await import('./data/backup.js')).backupCommand(),
-    backups: async () => (await import('./data/backups.js')).backupsCommand(),
-    restore: async () => (await import('./data/restore.js')).restoreCommand(),
+    backup: async () => (await import('./data/backup.ts')).backupCommand(),
+    backups: async () => (await import('./data/backups.ts')).backupsCommand(),
+    restore: async () => (await import('./data/restore.ts')).restoreCommand(),
   },
   Access: {
-    keygen: async () => (await import('./auth/keygen.js')).keygenCommand(),
-    key: async () => (await import('./auth/key.js')).keyCommand(),
-    user: async () => (await import('./auth/user.js')).userCommand(),
-    token: async () => (await import('./auth/token.js')).tokenCommand(),
+    keygen: async () => (await import('./auth/keygen.ts')).keygenCommand(),
+    key: async () => (await import('./auth/key.ts')).keyCommand(),
+    user: async () => (await import('./auth/user.ts')).userCommand(),
+    token: async () => (await import('./auth/token.ts')).tokenCommand(),
   },
   'Stopped nodes': {
-    inspect: async () => (await import('./data/inspect.js')).inspectCommand(),
-    verify: async () => (await import('./data/verify.js')).verifyCommand(),
-    dump: async () => (await import('./data/dump.js')).dumpCommand(),
-    salvage: async () => (await import('./data/salvage.js')).salvageCommand(),
-    repair: async () => (await import('./data/repair.js')).repairCommand(),
-    resync: async () => (await import('./data/resync.js')).resyncCommand(),
+    inspect: async () => (await import('./data/inspect.ts')).inspectCommand(),
+    verify: async () => (await import('./data/verify.ts')).verifyCommand(),
+    dump: async () => (await import('./data/dump.ts')).dumpCommand(),
+    salvage: async () => (await import('./data/salvage.ts')).salvageCommand(),
+    repair: async () => (await import('./data/repair.ts')).repairCommand(),
+    resync: async () => (await import('./data/resync.ts')).resyncCommand(),
   },
   Tools: {
-    context: async () => (await import('./cluster/context.js')).contextCommand(),
-    completion: async () => (await import('./completion.js')).completionCommand(),
-    bench: async () => (await import('./cluster/bench.js')).benchCommand(),
-    sim: async () => (await import('./server/sim.js')).simCommand(),
+    context: async () => (await import('./cluster/context.ts')).contextCommand(),
+    completion: async () => (await import('./completion.ts')).completionCommand(),
+    bench: async () => (await import('./cluster/bench.ts')).benchCommand(),
+    sim: async () => (await import('./server/sim.ts')).simCommand(),
   },
 };
 
@@ -177,7 +177,7 @@ async function run(command: Command, args: readonly string[]): Promise<number> {
 async function complete(words: readonly string[]): Promise<number> {
   const program = new Command('flotilla');
   for (const command of await allCommands()) program.addCommand(command);
-  await (await import('./completion.js')).complete(program, words);
+  await (await import('./completion.ts')).complete(program, words);
   return EXIT.success;
 }
 

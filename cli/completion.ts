@@ -1,10 +1,10 @@
 import { readdirSync } from 'node:fs';
 import { Argument, Command } from 'commander';
-import { findWord } from '../src/base/index.js';
-import { findSubcommand } from './aliases.js';
-import { findCommandWord } from './command-word.js';
-import { COMMON_OPTIONS } from './io/options.js';
-import { EXIT, printResult } from './io/output.js';
+import { findWord } from '../src/base/index.ts';
+import { findSubcommand } from './aliases.ts';
+import { findCommandWord } from './command-word.ts';
+import { COMMON_OPTIONS } from './io/options.ts';
+import { EXIT, printResult } from './io/output.ts';
 
 const SHELLS = ['bash', 'zsh', 'fish', 'powershell'] as const;
 

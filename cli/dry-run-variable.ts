@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import { parseBoolean } from '../src/base/index.js';
-import { readsVariable, variableName } from './io/environment.js';
-import { Settings } from './io/options.js';
+import { parseBoolean } from '../src/base/index.ts';
+import { readsVariable, variableName } from './io/environment.ts';
+import { Settings } from './io/options.ts';
 
 /** The verbs that delete or overwrite data, settings, positions or credentials. */
 const DESTRUCTIVE =

@@ -1,13 +1,13 @@
 import type { Command, Option } from 'commander';
-import { DEFAULT_STREAM } from '../src/event/index.js';
-import { isAlias } from './aliases.js';
-import { similarName } from './command-word.js';
-import { checkDryRunVariable } from './dry-run-variable.js';
-import { ENVIRONMENT_PREFIX, isOnCommandLine, readsVariable, variableName, variableUse } from './io/environment.js';
-import { FILTER_OPTIONS } from './io/filter-options.js';
-import { checkRewrittenPaths } from './io/git-bash.js';
-import { Settings, unreadFlags } from './io/options.js';
-import { EXIT, warn } from './io/output.js';
+import { DEFAULT_STREAM } from '../src/event/index.ts';
+import { isAlias } from './aliases.ts';
+import { similarName } from './command-word.ts';
+import { checkDryRunVariable } from './dry-run-variable.ts';
+import { ENVIRONMENT_PREFIX, isOnCommandLine, readsVariable, variableName, variableUse } from './io/environment.ts';
+import { FILTER_OPTIONS } from './io/filter-options.ts';
+import { checkRewrittenPaths } from './io/git-bash.ts';
+import { Settings, unreadFlags } from './io/options.ts';
+import { EXIT, warn } from './io/output.ts';
 
 // The patterns below list the options that a script may override by repeating them. Repeating any other option is
 // rejected, because its earlier value could have selected or protected data, or stated a condition or a permission.

@@ -1,6 +1,6 @@
 /** Lays out the output of --help. */
 import { type Command, Help, type HelpConfiguration } from 'commander';
-import { CONNECTION_HEADING } from './io/options.js';
+import { CONNECTION_HEADING } from './io/options.ts';
 
 const INTRODUCTION = `Usage: flotilla [command] [options]
 A Raft-replicated, clustered event store.

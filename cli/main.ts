@@ -1,8 +1,8 @@
 #!/usr/bin/env node
-import { nameLookups, outsideFiles } from '../src/blocking-io/index.js';
-import { exitWithoutThreads, preventExitDeadlock } from '../src/platform/index.js';
-import { runCommandLine } from './command-line.js';
-import { printClientWarnings, watchStdout } from './io/output.js';
+import { nameLookups, outsideFiles } from '../src/blocking-io/index.ts';
+import { exitWithoutThreads, preventExitDeadlock } from '../src/platform/index.ts';
+import { runCommandLine } from './command-line.ts';
+import { printClientWarnings, watchStdout } from './io/output.ts';
 
 preventExitDeadlock();
 process.on('exit', (exitCode) => {

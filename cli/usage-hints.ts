@@ -1,7 +1,7 @@
 /** Names the right form for common mistakes that are not misspellings. */
 import type { Command } from 'commander';
-import { findSubcommand } from './aliases.js';
-import { backupsHint } from './command-word.js';
+import { findSubcommand } from './aliases.ts';
+import { backupsHint } from './command-word.ts';
 
 /** Verbs of the TypeScript client and of similar tools, and the command for the same task. */
 const INTENDED_COMMANDS: ReadonlyMap<string, string> = new Map([

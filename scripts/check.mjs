@@ -21,7 +21,7 @@ const CHECKS = [
   { name: 'console types', command: [process.execPath, TSC, '-p', 'web'] },
   {
     name: 'console API types are up to date',
-    command: [process.execPath, '--import', 'tsx', 'scripts/console-types.ts', '--check'],
+    command: [process.execPath, 'scripts/console-types.ts', '--check'],
     remedy: 'npm run docs',
   },
   { name: 'format and lint', command: [tool('biome'), 'check', '--error-on-warnings'], remedy: 'npm run fix' },
@@ -36,7 +36,7 @@ const CHECKS = [
   { name: 'protocol lint', command: [tool('buf'), 'lint'] },
   {
     name: 'protocol is compatible with each release',
-    command: [process.execPath, '--import', 'tsx', 'scripts/compat/check-protocol.ts'],
+    command: [process.execPath, 'scripts/compat/check-protocol.ts'],
     remedy: 'see docs/internals/compatibility-checks.md',
   },
   {
@@ -46,7 +46,7 @@ const CHECKS = [
   },
   {
     name: 'generated references are up to date',
-    command: [process.execPath, '--import', 'tsx', 'scripts/reference-docs.ts', '--check'],
+    command: [process.execPath, 'scripts/reference-docs.ts', '--check'],
     remedy: 'npm run docs',
   },
   { name: 'documentation links', command: [process.execPath, 'scripts/check-links.mjs'] },

@@ -1,8 +1,8 @@
 /** Generates the console's API types from the OpenAPI document (`--write`), or checks that they are current. */
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import openApiToTypes, { astToString } from 'openapi-typescript';
-import { openApiOf } from '../src/http/openapi/openapi.js';
-import { documentedRoutes } from '../test/support/clients/http-operations.js';
+import { openApiOf } from '../src/http/openapi/openapi.ts';
+import { documentedRoutes } from '../test/support/clients/http-operations.ts';
 
 const FILE = new URL('../web/gen/openapi.d.ts', import.meta.url);
 

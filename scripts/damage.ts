@@ -12,12 +12,12 @@
  * `--only` selects cases by regular expression. If a case fails, keeps its data and exits with code 1.
  */
 import { parseArgs } from 'node:util';
-import { DAMAGE_CASES } from './damage/cases.js';
-import { damageSingleNode } from './damage/one-node.js';
-import { STALE_CASES } from './damage/stale-cases.js';
-import { restoreStaleFiles } from './damage/stale-files.js';
-import { Table } from './damage/table.js';
-import { damageOneOfThree } from './damage/three-nodes.js';
+import { DAMAGE_CASES } from './damage/cases.ts';
+import { damageSingleNode } from './damage/one-node.ts';
+import { STALE_CASES } from './damage/stale-cases.ts';
+import { restoreStaleFiles } from './damage/stale-files.ts';
+import { Table } from './damage/table.ts';
+import { damageOneOfThree } from './damage/three-nodes.ts';
 
 const { values, positionals } = parseArgs({
   options: { only: { type: 'string', default: '' } },

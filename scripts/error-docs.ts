@@ -4,7 +4,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { ERROR_REASONS, ERRORS } from '../src/base/index.js';
+import { ERROR_REASONS, ERRORS } from '../src/base/index.ts';
 
 export const ERROR_DOCS = fileURLToPath(new URL('../docs/reference/errors.md', import.meta.url));
 

@@ -45,21 +45,21 @@ import { mkdirSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { RecordedProducers } from '../test/support/clients/recorded-producers.js';
-import { Cluster } from '../test/support/processes/cluster.js';
-import type { ClusterNode } from '../test/support/processes/cluster-node.js';
-import { flotilla } from '../test/support/processes/command-process.js';
-import { until } from '../test/support/until.js';
-import { groupWork, pausedConsumer } from './faults/group-work.js';
-import { growth } from './faults/growth.js';
-import { hangingDisks } from './faults/hanging-disks.js';
-import { leaderOutages } from './faults/leader-outages.js';
-import { lostNode } from './faults/lost-node.js';
-import { mixedRun } from './faults/mixed/run.js';
-import { outsideHangs } from './faults/outside-hangs.js';
-import { pauses } from './faults/pauses.js';
-import { slowSync } from './faults/slow-sync.js';
-import { streamLives } from './faults/stream-lifecycle.js';
+import { RecordedProducers } from '../test/support/clients/recorded-producers.ts';
+import { Cluster } from '../test/support/processes/cluster.ts';
+import type { ClusterNode } from '../test/support/processes/cluster-node.ts';
+import { flotilla } from '../test/support/processes/command-process.ts';
+import { until } from '../test/support/until.ts';
+import { groupWork, pausedConsumer } from './faults/group-work.ts';
+import { growth } from './faults/growth.ts';
+import { hangingDisks } from './faults/hanging-disks.ts';
+import { leaderOutages } from './faults/leader-outages.ts';
+import { lostNode } from './faults/lost-node.ts';
+import { mixedRun } from './faults/mixed/run.ts';
+import { outsideHangs } from './faults/outside-hangs.ts';
+import { pauses } from './faults/pauses.ts';
+import { slowSync } from './faults/slow-sync.ts';
+import { streamLives } from './faults/stream-lifecycle.ts';
 
 /**
  * The size of the small disk, which must hold the writes of all rounds. With `3-one`, the other two nodes keep

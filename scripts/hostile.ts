@@ -18,10 +18,10 @@ import { arch } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import type { FlotillaClient } from '../src/client/index.js';
-import { RecordedProducers } from '../test/support/clients/recorded-producers.js';
-import { Cluster } from '../test/support/processes/cluster.js';
-import { readThrough } from '../test/support/processes/cluster-node.js';
+import type { FlotillaClient } from '../src/client/index.ts';
+import { RecordedProducers } from '../test/support/clients/recorded-producers.ts';
+import { Cluster } from '../test/support/processes/cluster.ts';
+import { readThrough } from '../test/support/processes/cluster-node.ts';
 
 const MB = 1_000_000;
 const RESIDENT_BYTES_MAX = 600 * MB;
@@ -106,11 +106,11 @@ async function fillLog(client: FlotillaClient): Promise<void> {
 
 /** Starts the attacker process, and counts its attacks in `made`. */
 function attack(cluster: Cluster, made: Map<string, number>, inFlight: Map<number, string>): ChildProcess {
-  const attacker = fork(
-    fileURLToPath(new URL('hostile/attacker.ts', import.meta.url)),
-    [values.seed, values.only, ...cluster.nodes.map(({ port }) => String(port))],
-    { execArgv: ['--import', import.meta.resolve('tsx')] },
-  );
+  const attacker = fork(fileURLToPath(new URL('hostile/attacker.ts', import.meta.url)), [
+    values.seed,
+    values.only,
+    ...cluster.nodes.map(({ port }) => String(port)),
+  ]);
   attacker.on('message', ({ lane, name, place }: { lane: number; name: string; place: number }) => {
     made.set(name, (made.get(name) ?? 0) + 1);
     inFlight.set(lane, `${name} on node ${place + 1}`);

@@ -1,8 +1,8 @@
 /** Generates the table of docs/reference/metrics.md. */
 import { Registry } from 'prom-client';
 import * as v from 'valibot';
-import { registerMetrics } from '../src/telemetry/metrics.js';
-import { table } from './markdown.js';
+import { registerMetrics } from '../src/telemetry/metrics.ts';
+import { table } from './markdown.ts';
 
 /** prom-client's types omit the label names. */
 const DEFINITION = v.object({ name: v.string(), type: v.string(), help: v.string(), labelNames: v.array(v.string()) });

@@ -22,7 +22,7 @@ function adapted(generated) {
   const code = generated.replace(SHARED_DEFAULTS, '$1: NO_BYTES');
   const imports = [
     'import { BinaryWriter } from "@bufbuild/protobuf/wire";',
-    'import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";',
+    'import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";',
   ];
   const defaults = code.includes('NO_BYTES') ? '\nconst NO_BYTES = new Uint8Array(0);\n' : '';
   return (code + defaults)

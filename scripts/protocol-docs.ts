@@ -18,7 +18,7 @@ import {
 } from '@bufbuild/protobuf/wkt';
 import { slug } from 'github-slugger';
 import MarkdownIt from 'markdown-it';
-import { escaped, table } from './markdown.js';
+import { escaped, table } from './markdown.ts';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 

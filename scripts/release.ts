@@ -7,8 +7,8 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, 
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { packChart, packClient, packServer } from './release/archives.js';
-import { addressesIn, disagreements, untrackedFiles } from './release/checks.js';
+import { packChart, packClient, packServer } from './release/archives.ts';
+import { addressesIn, disagreements, untrackedFiles } from './release/checks.ts';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 

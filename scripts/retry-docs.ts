@@ -1,6 +1,6 @@
 /** Builds the page on retried calls from the operation table, which the client's retries also follow. */
-import { OPERATIONS, type Operation } from '../src/operations/index.js';
-import { table } from './markdown.js';
+import { OPERATIONS, type Operation } from '../src/operations/index.ts';
+import { table } from './markdown.ts';
 
 const INTRODUCTION = `# Retried calls
 

@@ -1,11 +1,11 @@
 /**
  * Runs the JSON Schema Test Suite against src/schema, and fails on any wrong verdict.
  *
- *   node --import tsx scripts/schema-suite.ts PATH/TO/JSON-Schema-Test-Suite [optional]
+ *   node scripts/schema-suite.ts PATH/TO/JSON-Schema-Test-Suite [optional]
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { JsonSchema, SchemaError } from '../src/schema/index.js';
+import { JsonSchema, SchemaError } from '../src/schema/index.ts';
 
 interface Group {
   readonly description: string;

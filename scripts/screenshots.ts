@@ -6,10 +6,10 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { launchChromium } from '../test/support/browser/chromium.js';
-import { consoleUrl, DESKTOP, PHONE, Tab } from '../test/support/browser/tab.js';
-import { Cluster } from '../test/support/processes/cluster.js';
-import { CART, createShop, PASSWORD, runIncident, runShop } from './screenshots/shop.js';
+import { launchChromium } from '../test/support/browser/chromium.ts';
+import { consoleUrl, DESKTOP, PHONE, Tab } from '../test/support/browser/tab.ts';
+import { Cluster } from '../test/support/processes/cluster.ts';
+import { CART, createShop, PASSWORD, runIncident, runShop } from './screenshots/shop.ts';
 
 const { all } = parseArgs({ options: { all: { type: 'string' } } }).values;
 const IMAGES = fileURLToPath(new URL('../docs/images', import.meta.url));

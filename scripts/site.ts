@@ -7,11 +7,11 @@ import { cpSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { brokenLinks } from './site/broken-links.js';
-import { httpPages } from './site/http-pages.js';
-import { manualPages } from './site/manual-pages.js';
-import { navigationOf } from './site/navigation.js';
-import { typescriptPages } from './site/typescript-pages.js';
+import { brokenLinks } from './site/broken-links.ts';
+import { httpPages } from './site/http-pages.ts';
+import { manualPages } from './site/manual-pages.ts';
+import { navigationOf } from './site/navigation.ts';
+import { typescriptPages } from './site/typescript-pages.ts';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 const SITE = join(ROOT, 'site');

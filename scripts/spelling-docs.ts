@@ -1,6 +1,6 @@
 /** Generates the section of the CLI reference that lists the verbs and flags which `--help` hides. */
 import type { Command, Option } from 'commander';
-import { table } from './markdown.js';
+import { table } from './markdown.ts';
 
 type Spelling = readonly [hidden: string, meaning: string, command: string];
 

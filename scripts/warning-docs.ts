@@ -4,7 +4,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { WARNINGS } from '../src/base/warning-codes.js';
+import { WARNINGS } from '../src/base/warning-codes.ts';
 
 export const WARNING_DOCS = fileURLToPath(new URL('../docs/reference/warnings.md', import.meta.url));
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { preview } from 'vite';
-import { launchChromium } from '../test/support/browser/chromium.js';
+import { launchChromium } from '../test/support/browser/chromium.ts';
 
 /** What a new user may search for, and the page that must be among the first three results. */
 const SEARCHES = {

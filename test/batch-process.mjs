@@ -4,7 +4,6 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { FILE_MARKER } from './batch-reporter.mjs';
-import { compiledPath } from './compile.mjs';
 
 const OUTPUT_CHARACTERS_MAX = 20_000;
 /** The minimum timeout for loading a file, which includes starting the process. */
@@ -24,7 +23,7 @@ const NODE_ARGUMENTS = [
  */
 export async function runBatch(files, { timeoutMs, signal, onResult }) {
   const child = spawn(process.execPath, NODE_ARGUMENTS, {
-    env: { ...process.env, TEST_BATCH: JSON.stringify(files.map(compiledPath)) },
+    env: { ...process.env, TEST_BATCH: JSON.stringify(files) },
     stdio: ['pipe', 'pipe', 'pipe', 'pipe'],
   });
   const batch = new BatchProgress(files, onResult);

@@ -1,9 +1,8 @@
 /**
- * The entry point of a test process. Runs the compiled files of TEST_BATCH in order, and tells run.mjs which test is
+ * The entry point of a test process. Runs the files of TEST_BATCH in order, and tells run.mjs which test is
  * running. The messages are synchronous, so they arrive even if the test then blocks the thread.
  */
-import module from 'node:module';
-import { join } from 'node:path';
+import { flushCompileCache } from 'node:module';
 import { afterEach, beforeEach, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
@@ -11,7 +10,6 @@ import { FILE_MARKER, send } from './batch-reporter.mjs';
 
 const files = JSON.parse(process.env['TEST_BATCH']);
 Reflect.deleteProperty(process.env, 'TEST_BATCH');
-module.enableCompileCache(join(process.env['COMPILED_TESTS'], 'v8'));
 
 // The test harness reports an error outside a test only at exit, and without its stack.
 for (const event of ['uncaughtExceptionMonitor', 'unhandledRejection']) {
@@ -38,5 +36,7 @@ for (const [index, file] of files.entries()) {
     void test('the file loads', () => Promise.reject(error));
   }
 }
+// By default the cache is written at exit, too late for the processes that start while this one runs.
+flushCompileCache();
 send({ type: 'loaded' });
 onLoaded();

@@ -1,6 +1,6 @@
 /**
  * The tests start the command hundreds of times, and much of each start goes into loading 400 modules. This
- * bundles the built command and its JavaScript dependencies into one script for support/processes/run-bundle.cjs.
+ * bundles the command and its JavaScript dependencies into one script for support/processes/run-bundle.cjs.
  * The tests of the package, the examples and the docs, and all soak tests, run the command as it ships.
  */
 import { createHash } from 'node:crypto';
@@ -33,7 +33,7 @@ export async function bundleCommand(root) {
   const name = `${hash.digest('hex')}.cjs`;
   const path = join(folder, name);
   if (existsSync(path)) return path;
-  const script = await scriptOf(root);
+  const script = await scriptOf(root, 'cli/main.ts');
   mkdirSync(folder, { recursive: true });
   for (const old of readdirSync(folder)) if (!old.startsWith(name)) rmSync(join(folder, old), { force: true });
   writeFileSync(`${path}.${process.pid}`, script);
@@ -42,9 +42,9 @@ export async function bundleCommand(root) {
 }
 
 /** Returns the command of a built checkout as one script. Its worker threads must be in dist/bin. */
-export async function scriptOf(root) {
+export async function scriptOf(root, main) {
   const { outputFiles } = await build({
-    stdin: { contents: entryPoint(root), resolveDir: join(root, 'dist/cli') },
+    stdin: { contents: entryPoint(join(root, main)), resolveDir: dirname(join(root, main)), loader: 'ts' },
     bundle: true,
     write: false,
     banner: { js: BANNER },
@@ -72,7 +72,7 @@ function originalDirectories(root) {
 }
 
 /** A script cannot use `await` at the top level. */
-function entryPoint(root) {
-  const main = readFileSync(join(root, 'dist/cli/main.js'), 'utf8');
+function entryPoint(path) {
+  const main = readFileSync(path, 'utf8');
   return `${main.match(/^import .*/gm).join('\n')}\n(async () => {${main.replace(/^(import |#!).*/gm, '')}})();`;
 }

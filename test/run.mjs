@@ -16,7 +16,6 @@ import { onParentGone } from '../scripts/parent.mjs';
 import { runBatch } from './batch-process.mjs';
 import { bundleCommand } from './bundle-command.mjs';
 import { changedTests, ciSet, defaultBase } from './ci-set.mjs';
-import { compile, compiledPath, withSourcePositions } from './compile.mjs';
 import { recordDurations } from './durations.mjs';
 import { batchesOf, isLong, runsAlone, SETS } from './sets.mjs';
 
@@ -36,7 +35,8 @@ for (const name of Object.keys(process.env)) {
 }
 process.env['XDG_CONFIG_HOME'] = join(ROOT, '.setup/no-configuration');
 process.env['AWS_EC2_METADATA_DISABLED'] = 'true';
-process.env['COMPILED_TESTS'] = compiledPath('');
+// The cache holds each module with its types stripped, which halves the time that a process needs to load the sources.
+process.env['NODE_COMPILE_CACHE'] = join(ROOT, '.setup/compile-cache');
 
 const stop = new AbortController();
 // Every running process adds a listener.
@@ -52,8 +52,7 @@ async function main([first, ...rest]) {
   if (isList) return process.stdout.write(files.map((file) => `${file}\n`).join(''));
   if (files.length === 0) return fail(`no test file found${args.length > 0 ? ` for ${args.join(' ')}` : ''}`);
   if (args[0] === 'soak') process.env['SOAK'] = '1';
-  const [bundle = ''] = await Promise.all([process.env['SOAK'] ? undefined : bundleCommand(ROOT), compile()]);
-  process.env['COMMAND_BUNDLE'] = bundle;
+  process.env['COMMAND_BUNDLE'] = (process.env['SOAK'] ? undefined : await bundleCommand(ROOT)) ?? '';
 
   const results = [];
   const onResult = (result) => {
@@ -106,8 +105,8 @@ function countsOf(results) {
 function summarize(results, fileCount) {
   const failed = results.filter(({ failures }) => failures.length > 0);
   for (const { file, failures, output } of failed) {
-    for (const { name, details } of failures) console.log(`\n--- ${file}: ${name}\n${withSourcePositions(details)}`);
-    if (output !== '') console.log(`\n--- Output of ${file}\n${withSourcePositions(output.trimEnd())}`);
+    for (const { name, details } of failures) console.log(`\n--- ${file}: ${name}\n${details}`);
+    if (output !== '') console.log(`\n--- Output of ${file}\n${output.trimEnd()}`);
   }
   console.log();
   // Repeat the failures in short, because some CI systems keep only the end of the output.

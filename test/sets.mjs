@@ -6,7 +6,7 @@ import { DURATIONS } from './durations.mjs';
 const LONG = /^test\/(cluster|house|package)\/|\.(long|alone|release)\.test\.ts$/;
 /** The layers whose tests need no build. */
 const UNIT = /^test\/(base|event|grpc|state-machines|raft|raft-group|service|stream|testing|web|codecs)\//;
-const SCALABLE = /^import .*\/(scale|fast-check)\.js';$/m;
+const SCALABLE = /^import .*\/(scale|fast-check)\.ts';$/m;
 /**
  * Matches files that need their own process: they have top-level hooks or setup, which would last for the whole
  * process, or they read or change process-wide state.

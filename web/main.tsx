@@ -1,6 +1,6 @@
 import { render } from 'preact';
-import { App } from './shell/app.js';
-import { applyTheme } from './shell/theme.js';
+import { App } from './shell/app.tsx';
+import { applyTheme } from './shell/theme.ts';
 
 applyTheme();
 render(<App />, document.body.appendChild(document.createElement('div')));

@@ -2,11 +2,11 @@
 import { randomBytes } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { ClassicLevel } from 'classic-level';
-import { ownCpuTimeUs } from '../harness/cpu-time.js';
-import { median } from '../harness/figures.js';
-import { times } from '../harness/load.js';
-import { startDatabase } from '../postgres/database.js';
-import type { Shop } from './shop.js';
+import { ownCpuTimeUs } from '../harness/cpu-time.ts';
+import { median } from '../harness/figures.ts';
+import { times } from '../harness/load.ts';
+import { startDatabase } from '../postgres/database.ts';
+import type { Shop } from './shop.ts';
 
 const LEVEL_RECORDS = 200_000;
 const RECORD_BYTES = 300;

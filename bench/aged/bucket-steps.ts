@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
-import { requireFree } from '../harness/cluster.js';
-import { digestsOf } from './digests.js';
-import { ACTORS, Deployment, type DeploymentOptions } from './operations/deployment.js';
-import { untilBackedUp, untilIndexed } from './operations/health.js';
-import { copyFiles } from './operations/seed.js';
-import { orderNamespace, Shop } from './shop.js';
-import { type Figures, flushFiles } from './steps.js';
+import { requireFree } from '../harness/cluster.ts';
+import { digestsOf } from './digests.ts';
+import { ACTORS, Deployment, type DeploymentOptions } from './operations/deployment.ts';
+import { untilBackedUp, untilIndexed } from './operations/health.ts';
+import { copyFiles } from './operations/seed.ts';
+import { orderNamespace, Shop } from './shop.ts';
+import { type Figures, flushFiles } from './steps.ts';
 
 export interface BucketOptions extends Omit<DeploymentOptions, 'directory'> {
   readonly commands: number;

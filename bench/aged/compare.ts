@@ -3,15 +3,15 @@
  * size on, `growth` holds the ratios to the first.
  */
 import { once } from 'node:events';
-import { defaultSegmentBytes, messageOf, present } from '../../src/base/index.js';
-import { requireFree, startCluster } from '../harness/cluster.js';
-import { print } from '../harness/figures.js';
-import type { NodeProcess } from '../harness/node-process.js';
-import { checkout, choices, count, counts, defineBenchmark, path, type Settings, seconds } from '../harness/options.js';
-import { BUCKET_STEPS } from './bucket-steps.js';
-import { Shop } from './shop.js';
-import { type Figures, flushFiles, indexed, MIB, STEPS, type Trial } from './steps.js';
-import { cachedAgedStore } from './store.js';
+import { defaultSegmentBytes, messageOf, present } from '../../src/base/index.ts';
+import { requireFree, startCluster } from '../harness/cluster.ts';
+import { print } from '../harness/figures.ts';
+import type { NodeProcess } from '../harness/node-process.ts';
+import { checkout, choices, count, counts, defineBenchmark, path, type Settings, seconds } from '../harness/options.ts';
+import { BUCKET_STEPS } from './bucket-steps.ts';
+import { Shop } from './shop.ts';
+import { type Figures, flushFiles, indexed, MIB, STEPS, type Trial } from './steps.ts';
+import { cachedAgedStore } from './store.ts';
 
 type Step = keyof typeof STEPS;
 type BucketStep = keyof typeof BUCKET_STEPS;

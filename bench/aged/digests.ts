@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import type { FlotillaClient } from '../../src/client/index.js';
-import type { Shop } from './shop.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import type { Shop } from './shop.ts';
 
 /**
  * Describes an aged store's events up to an id, each line with a filter, a count and a checksum. The first line covers

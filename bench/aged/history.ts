@@ -1,7 +1,7 @@
 /** Appends the shop's commands directly to the log of a stopped node, as a leader would have written them. */
-import { actorId, finish, present, UNNAMED_PRINCIPALS } from '../../src/base/index.js';
-import { toNewEvents } from '../../src/client/produce/event-input.js';
-import { MACHINES } from '../../src/cluster/index.js';
+import { actorId, finish, present, UNNAMED_PRINCIPALS } from '../../src/base/index.ts';
+import { toNewEvents } from '../../src/client/produce/event-input.ts';
+import { MACHINES } from '../../src/cluster/index.ts';
 import {
   batchesOf,
   digesting,
@@ -11,10 +11,10 @@ import {
   packBody,
   sealRecord,
   tailAfter,
-} from '../../src/codecs/index.js';
-import { formatEventId } from '../../src/event/index.js';
-import { type RecoveredGroup, systemClock } from '../../src/raft-group/index.js';
-import { hashOfKey } from '../../src/service/produce/hashed-key.js';
+} from '../../src/codecs/index.ts';
+import { formatEventId } from '../../src/event/index.ts';
+import { type RecoveredGroup, systemClock } from '../../src/raft-group/index.ts';
+import { hashOfKey } from '../../src/service/produce/hashed-key.ts';
 import {
   appendCommand,
   checkpointProgress,
@@ -26,11 +26,11 @@ import {
   type StreamCommand,
   StreamMachine,
   UNNAMED_EPOCH,
-} from '../../src/state-machines/stream/index.js';
-import { type LevelStorage, openNodeDirectory, openStorage } from '../../src/storage/index.js';
-import { parkedCopy } from '../../src/stream/consumers/base/parked.js';
-import { DEFAULT_GROUP } from '../../src/stream/index.js';
-import { MAIL_GROUP, REVENUE_PROJECTION, type Shop, type ShopCommand } from './shop.js';
+} from '../../src/state-machines/stream/index.ts';
+import { type LevelStorage, openNodeDirectory, openStorage } from '../../src/storage/index.ts';
+import { parkedCopy } from '../../src/stream/consumers/base/parked.ts';
+import { DEFAULT_GROUP } from '../../src/stream/index.ts';
+import { MAIL_GROUP, REVENUE_PROJECTION, type Shop, type ShopCommand } from './shop.ts';
 
 const ACTOR = actorId(1);
 const CALLER = { principal: UNNAMED_PRINCIPALS.anonymous, permissions: [] };

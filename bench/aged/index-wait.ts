@@ -1,7 +1,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlotillaClient } from '../../src/client/index.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
 
 /** A node indexes its latest events only when a query needs them. A query during a build would slow the build down. */
 const SMALL_LAG_EVENTS = 5000;

@@ -7,16 +7,16 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import * as v from 'valibot';
-import type * as Client from '../../src/client/index.js';
-import { type Cluster, SECOND_PORT_OFFSET } from '../harness/cluster.js';
-import { untilIdle } from '../harness/cpu-time.js';
-import { median } from '../harness/figures.js';
-import type { NodeProcess } from '../harness/node-process.js';
-import { postgresBin } from '../postgres/sides.js';
-import { levelScanUs, postgresBytesOf, SCAN_ROUNDS } from './baselines.js';
-import { indexPathOf, untilIndexed } from './index-wait.js';
-import { orderNamespace, type Shop } from './shop.js';
-import { buildProjection } from './store.js';
+import type * as Client from '../../src/client/index.ts';
+import { type Cluster, SECOND_PORT_OFFSET } from '../harness/cluster.ts';
+import { untilIdle } from '../harness/cpu-time.ts';
+import { median } from '../harness/figures.ts';
+import type { NodeProcess } from '../harness/node-process.ts';
+import { postgresBin } from '../postgres/sides.ts';
+import { levelScanUs, postgresBytesOf, SCAN_ROUNDS } from './baselines.ts';
+import { indexPathOf, untilIndexed } from './index-wait.ts';
+import { orderNamespace, type Shop } from './shop.ts';
+import { buildProjection } from './store.ts';
 
 export type Figures = Readonly<Record<string, number>>;
 

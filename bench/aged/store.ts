@@ -10,14 +10,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import * as v from 'valibot';
-import { defaultSegmentBytes, LIMITS } from '../../src/base/index.js';
-import { defineEvents, type FlotillaClient } from '../../src/client/index.js';
-import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
-import { type open, openIn } from '../../src/node/embedded/store.js';
-import { HOST } from '../../src/node/environment.js';
-import { appendHistory } from './history.js';
-import { untilIndexed } from './index-wait.js';
-import { MAIL_GROUP, orderNamespace, REVENUE_PROJECTION, Shop } from './shop.js';
+import { defaultSegmentBytes, LIMITS } from '../../src/base/index.ts';
+import { defineEvents, type FlotillaClient } from '../../src/client/index.ts';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.ts';
+import { type open, openIn } from '../../src/node/embedded/store.ts';
+import { HOST } from '../../src/node/environment.ts';
+import { appendHistory } from './history.ts';
+import { untilIndexed } from './index-wait.ts';
+import { MAIL_GROUP, orderNamespace, REVENUE_PROJECTION, Shop } from './shop.ts';
 
 /** Increase this when the generated content changes, so that cached stores are not reused. */
 const CONTENT_REVISION = 2;

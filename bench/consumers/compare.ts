@@ -1,14 +1,14 @@
 /** Measures how much consumers slow down the commands on their stream. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startCluster } from '../harness/cluster.js';
-import { cpuTimeUs } from '../harness/cpu-time.js';
-import { median, print, sum } from '../harness/figures.js';
-import { collect, INSTANCES, Instance } from '../harness/instance.js';
-import { takeTurns, times } from '../harness/load.js';
-import { choices, count, defineBenchmark, type Settings, seconds } from '../harness/options.js';
-import type { InstanceOptions, Steps } from './instance-main.js';
-import { SHAPES, type ShapeName } from './shapes.js';
+import { startCluster } from '../harness/cluster.ts';
+import { cpuTimeUs } from '../harness/cpu-time.ts';
+import { median, print, sum } from '../harness/figures.ts';
+import { collect, INSTANCES, Instance } from '../harness/instance.ts';
+import { takeTurns, times } from '../harness/load.ts';
+import { choices, count, defineBenchmark, type Settings, seconds } from '../harness/options.ts';
+import type { InstanceOptions, Steps } from './instance-main.ts';
+import { SHAPES, type ShapeName } from './shapes.ts';
 
 const USUAL_SHAPES = ['10-get-all', '100-get-one-kind', '100-get-nothing'] as const;
 

@@ -2,11 +2,11 @@
 import { randomUUID } from 'node:crypto';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import type { Event, FlotillaClient } from '../../src/client/index.js';
-import { IN_FLIGHT, INSTANCES, nowMs, serve } from '../harness/instance.js';
-import { afterSeconds, repeat, times } from '../harness/load.js';
-import { cycle } from '../harness/payloads.js';
-import { KINDS, SHAPES, type ShapeName } from './shapes.js';
+import type { Event, FlotillaClient } from '../../src/client/index.ts';
+import { IN_FLIGHT, INSTANCES, nowMs, serve } from '../harness/instance.ts';
+import { afterSeconds, repeat, times } from '../harness/load.ts';
+import { cycle } from '../harness/payloads.ts';
+import { KINDS, SHAPES, type ShapeName } from './shapes.ts';
 
 export interface InstanceOptions {
   readonly checkout: string;

@@ -1,9 +1,9 @@
 /** A BullMQ queue with two priorities. It needs one for the backlog too, because jobs without any run first. */
 import { once } from 'node:events';
-import { times } from '../harness/load.js';
-import { REPEATED } from '../harness/payloads.js';
-import { requirePeer } from '../peers/packages.js';
-import type { JobQueue } from './workers.js';
+import { times } from '../harness/load.ts';
+import { REPEATED } from '../harness/payloads.ts';
+import { requirePeer } from '../peers/packages.ts';
+import type { JobQueue } from './workers.ts';
 
 interface Closable {
   close(): Promise<void>;

@@ -1,18 +1,18 @@
 /** Measures how long small tenants and urgent jobs wait behind a backlog, and what their turns cost. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlotillaClient, GroupOptions } from '../../src/client/index.js';
-import { type Cluster, startCluster } from '../harness/cluster.js';
-import { untilIdle } from '../harness/cpu-time.js';
-import { median, print } from '../harness/figures.js';
-import { alternate } from '../harness/load.js';
-import type { NodeProcess } from '../harness/node-process.js';
-import { checkout, choices, count, defineBenchmark, type Settings, seconds } from '../harness/options.js';
-import { benchmark as paired } from '../paired.js';
-import { prepareFor, startServers } from '../service/servers.js';
-import { bullmqQueue } from './bullmq-queue.js';
-import { FAIRNESS, fill, flotillaQueue, PRIORITIES } from './flotilla-queue.js';
-import { type JobQueue, runEmptyJobs, SLOTS, Workers } from './workers.js';
+import type { FlotillaClient, GroupOptions } from '../../src/client/index.ts';
+import { type Cluster, startCluster } from '../harness/cluster.ts';
+import { untilIdle } from '../harness/cpu-time.ts';
+import { median, print } from '../harness/figures.ts';
+import { alternate } from '../harness/load.ts';
+import type { NodeProcess } from '../harness/node-process.ts';
+import { checkout, choices, count, defineBenchmark, type Settings, seconds } from '../harness/options.ts';
+import { benchmark as paired } from '../paired.ts';
+import { prepareFor, startServers } from '../service/servers.ts';
+import { bullmqQueue } from './bullmq-queue.ts';
+import { FAIRNESS, fill, flotillaQueue, PRIORITIES } from './flotilla-queue.ts';
+import { type JobQueue, runEmptyJobs, SLOTS, Workers } from './workers.ts';
 
 const PARTS = { tenant, tenants, urgent, rate, growth, bullmq };
 

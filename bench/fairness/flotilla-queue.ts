@@ -1,9 +1,9 @@
 /** Jobs in `/exports/TENANT/CLASS/ID`, each with a namespace of its own. */
-import type { FlotillaClient, GroupOptions } from '../../src/client/index.js';
-import { BACKLOG_BATCH_EVENTS } from '../harness/backlog.js';
-import { times } from '../harness/load.js';
-import { REPEATED } from '../harness/payloads.js';
-import type { JobQueue } from './workers.js';
+import type { FlotillaClient, GroupOptions } from '../../src/client/index.ts';
+import { BACKLOG_BATCH_EVENTS } from '../harness/backlog.ts';
+import { times } from '../harness/load.ts';
+import { REPEATED } from '../harness/payloads.ts';
+import type { JobQueue } from './workers.ts';
 
 export const FAIRNESS: GroupOptions = { fairness: { by: '/exports/{tenant}' } };
 export const PRIORITIES: GroupOptions = { priorities: [{ glob: '/exports/*/urgent/**' }] };

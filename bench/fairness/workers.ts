@@ -1,6 +1,6 @@
 /** Counts the jobs that start before a marked one, in any job queue. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { median } from '../harness/figures.js';
+import { median } from '../harness/figures.ts';
 
 export const SLOTS = 16;
 const JOB_MS = 20;

@@ -1,8 +1,8 @@
 /** The work of a consumer group: 128-byte events in 10,000 namespaces. */
 import assert from 'node:assert/strict';
-import type { ConsumerGroup, Delivery, FlotillaClient } from '../../src/client/index.js';
-import { times } from './load.js';
-import { REPEATED } from './payloads.js';
+import type { ConsumerGroup, Delivery, FlotillaClient } from '../../src/client/index.ts';
+import { times } from './load.ts';
+import { REPEATED } from './payloads.ts';
 
 export const BACKLOG_BATCH_EVENTS = 500;
 const NAMESPACES = 10_000;

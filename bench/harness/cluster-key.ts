@@ -1,4 +1,4 @@
-import { CertificateAuthority, ClusterKey } from '../../src/security/index.js';
+import { CertificateAuthority, ClusterKey } from '../../src/security/index.ts';
 
 export interface ScratchKey {
   readonly text: string;

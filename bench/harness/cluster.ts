@@ -5,11 +5,11 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type { ClientOptions, FlotillaClient } from '../../src/client/index.js';
-import { sum } from './figures.js';
-import { times } from './load.js';
-import { NodeProcess } from './node-process.js';
-import { UsageError } from './options.js';
+import type { ClientOptions, FlotillaClient } from '../../src/client/index.ts';
+import { sum } from './figures.ts';
+import { times } from './load.ts';
+import { NodeProcess } from './node-process.ts';
+import { UsageError } from './options.ts';
 
 const HTTP_OFFSET = 1000;
 /** The distance between the first ports of two clusters that run at once. */

@@ -1,7 +1,7 @@
 /** Reads CPU times from /proc, so it needs Linux. */
 import { readdirSync, readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { sum } from './figures.js';
+import { sum } from './figures.ts';
 
 const TICK_US = 10_000;
 

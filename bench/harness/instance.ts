@@ -63,8 +63,6 @@ export class Instance<Steps extends AnySteps> implements AsyncDisposable {
 
 /** Makes this process an instance. If a step fails, its rejection is unhandled and ends the process. */
 export function serve<Name extends string>(steps: Readonly<Record<Name, AnySteps[string]>>): void {
-  // tsx turns source maps on, which makes stack traces slower than in an application.
-  process.setSourceMapsEnabled(false);
   process.on('disconnect', () => process.exit());
   process.on('message', async ({ step, args }: { step: Name; args: never[] }) => {
     process.send?.({ result: await steps[step](...args) });

@@ -4,7 +4,7 @@ import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import http from 'node:http';
 import https from 'node:https';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { cpuTimeUs } from './cpu-time.js';
+import { cpuTimeUs } from './cpu-time.ts';
 
 const READY_TIMEOUT_MS = 120_000;
 

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import type { EventInput } from '../../src/client/index.js';
-import { times } from './load.js';
+import type { EventInput } from '../../src/client/index.ts';
+import { times } from './load.ts';
 
 export const REPEATED = Buffer.alloc(128, 65);
 /** The number of 128-byte events in an encoded batch of about 64 KiB. */

@@ -3,13 +3,13 @@
  * alternates between the two, prints one JSON line per measurement, and ends with a table of the medians.
  */
 import assert from 'node:assert/strict';
-import { SECOND_PORT_OFFSET } from '../harness/cluster.js';
-import { ownCpuTimeUs, untilIdle } from '../harness/cpu-time.js';
-import { median, print } from '../harness/figures.js';
-import { times } from '../harness/load.js';
-import { choice, count, defineBenchmark, type Settings, seconds } from '../harness/options.js';
-import { postgresBin, printRatios, type Round, SIDES } from '../postgres/sides.js';
-import { startFlotilla } from './flotilla-orders.js';
+import { SECOND_PORT_OFFSET } from '../harness/cluster.ts';
+import { ownCpuTimeUs, untilIdle } from '../harness/cpu-time.ts';
+import { median, print } from '../harness/figures.ts';
+import { times } from '../harness/load.ts';
+import { choice, count, defineBenchmark, type Settings, seconds } from '../harness/options.ts';
+import { postgresBin, printRatios, type Round, SIDES } from '../postgres/sides.ts';
+import { startFlotilla } from './flotilla-orders.ts';
 import {
   EVENTS_PER_ORDER,
   KINDS,
@@ -17,8 +17,8 @@ import {
   ORDERS_PER_REFUND,
   type OrderStore,
   orderEvents,
-} from './orders.js';
-import { startPostgres } from './postgres-orders.js';
+} from './orders.ts';
+import { startPostgres } from './postgres-orders.ts';
 
 const OPTIONS = {
   only: choice('measure one store', SIDES),

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import type * as Client from '../../src/client/index.js';
-import { type ClusterOptions, startCluster } from '../harness/cluster.js';
-import { KINDS, ORDER_DATA, type OrderEvent, type OrderQuery, type OrderStore, token } from './orders.js';
+import type * as Client from '../../src/client/index.ts';
+import { type ClusterOptions, startCluster } from '../harness/cluster.ts';
+import { KINDS, ORDER_DATA, type OrderEvent, type OrderQuery, type OrderStore, token } from './orders.ts';
 
 const REBUILD_TIMEOUT_MS = 600_000;
 

@@ -1,6 +1,6 @@
 import * as v from 'valibot';
-import { startDatabase } from '../postgres/database.js';
-import { KINDS, ORDER_DATA, type OrderEvent, type OrderQuery, type OrderStore } from './orders.js';
+import { startDatabase } from '../postgres/database.ts';
+import { KINDS, ORDER_DATA, type OrderEvent, type OrderQuery, type OrderStore } from './orders.ts';
 
 const TABLES = `
   CREATE TABLE events (

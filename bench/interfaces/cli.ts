@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import type { Api, Query } from './api.js';
-import { linesOf } from './http.js';
+import type { Api, Query } from './api.ts';
+import { linesOf } from './http.ts';
 
 export interface Target {
   readonly checkout: string;

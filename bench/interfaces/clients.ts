@@ -1,7 +1,7 @@
 /** The plain and the typed client. */
 import * as v from 'valibot';
-import type * as Client from '../../src/client/index.js';
-import { type Api, aggregateOf, CONCURRENCY, countdown, countOf, type Input, JOBS, uniqueName } from './api.js';
+import type * as Client from '../../src/client/index.ts';
+import { type Api, aggregateOf, CONCURRENCY, countdown, countOf, type Input, JOBS, uniqueName } from './api.ts';
 
 const DEFINITION = { data: v.object({ amount: v.number(), note: v.string() }) };
 const KINDS = ['placed', 'paid', 'shipped', 'delivered', 'refunded', 'noted'];

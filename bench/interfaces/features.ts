@@ -1,8 +1,8 @@
 /** The work that is timed through each interface. */
 import assert from 'node:assert/strict';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { times } from '../harness/load.js';
-import { type Api, type Calls, countdown, type Input, JOBS, type Query, type Stop, uniqueName } from './api.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { times } from '../harness/load.ts';
+import { type Api, type Calls, countdown, type Input, JOBS, type Query, type Stop, uniqueName } from './api.ts';
 
 export interface Scene {
   /** Prepares the work that is timed. */

@@ -6,8 +6,8 @@ import type { AddressInfo } from 'node:net';
 import { createInterface } from 'node:readline';
 import { text } from 'node:stream/consumers';
 import { WebSocket } from 'ws';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { type Api, aggregateOf, CONCURRENCY, countdown, type Input, JOBS, type Query, uniqueName } from './api.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { type Api, aggregateOf, CONCURRENCY, countdown, type Input, JOBS, type Query, uniqueName } from './api.ts';
 
 type EventJson = { readonly id: string; readonly data: string };
 

@@ -1,6 +1,6 @@
 /** The features that a table of events and a table of jobs have in PostgreSQL. */
 import type { Pool } from 'pg';
-import { type Api, aggregateOf, type Input, type Query } from './api.js';
+import { type Api, aggregateOf, type Input, type Query } from './api.ts';
 
 export const tablesIn = (schema: string): string => `
   CREATE SCHEMA ${schema};

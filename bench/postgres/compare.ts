@@ -8,8 +8,8 @@
  * - tags: imports, loads and commands with two tags, and then without, on Flotilla only
  * - large: loads of a large log that is not in the page cache, memory, and a restart
  */
-import { SECOND_PORT_OFFSET } from '../harness/cluster.js';
-import { print } from '../harness/figures.js';
+import { SECOND_PORT_OFFSET } from '../harness/cluster.ts';
+import { print } from '../harness/figures.ts';
 import {
   choice,
   choices,
@@ -19,13 +19,13 @@ import {
   type Settings,
   seconds,
   UsageError,
-} from '../harness/options.js';
-import { drawChart } from './chart.js';
-import { startFlotilla } from './flotilla-store.js';
-import { startPostgres } from './postgres-store.js';
-import { BATCH_EVENTS, Run, type Scenario, type Sizes } from './scenarios.js';
-import { cell, figure, namesIn, postgresBin, printRatios, type Round, ratio, SIDES, type Side } from './sides.js';
-import type { Store } from './store.js';
+} from '../harness/options.ts';
+import { drawChart } from './chart.ts';
+import { startFlotilla } from './flotilla-store.ts';
+import { startPostgres } from './postgres-store.ts';
+import { BATCH_EVENTS, Run, type Scenario, type Sizes } from './scenarios.ts';
+import { cell, figure, namesIn, postgresBin, printRatios, type Round, ratio, SIDES, type Side } from './sides.ts';
+import type { Store } from './store.ts';
 
 const OPTIONS = {
   scenarios: choices('what to measure', ['standard', 'writer', 'tags', 'large'], ['standard', 'writer', 'tags']),

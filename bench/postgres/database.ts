@@ -1,5 +1,5 @@
 import pg, { type Pool } from 'pg';
-import { PostgresCluster } from './postgres-cluster.js';
+import { PostgresCluster } from './postgres-cluster.ts';
 
 export interface Database extends AsyncDisposable {
   readonly cluster: PostgresCluster;

@@ -2,9 +2,9 @@ import { existsSync, readdirSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Event, FlotillaClient } from '../../src/client/index.js';
-import { type ClusterOptions, startCluster } from '../harness/cluster.js';
-import { type Deposit, deposit, randomText, type Session, type Store } from './store.js';
+import type { Event, FlotillaClient } from '../../src/client/index.ts';
+import { type ClusterOptions, startCluster } from '../harness/cluster.ts';
+import { type Deposit, deposit, randomText, type Session, type Store } from './store.ts';
 
 const require = createRequire(import.meta.url);
 const CACHE_BYTES = 32 * 1024 * 1024;

@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process';
 import { appendFileSync, chownSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { ScratchKey } from '../harness/cluster-key.js';
-import { cpuTimeWithChildrenUs } from '../harness/cpu-time.js';
+import type { ScratchKey } from '../harness/cluster-key.ts';
+import { cpuTimeWithChildrenUs } from '../harness/cpu-time.ts';
 
 const REPLICAS = ['primary', 'standby1', 'standby2'] as const;
 

@@ -1,6 +1,6 @@
 import pg, { type Pool } from 'pg';
-import { PostgresCluster } from './postgres-cluster.js';
-import { type Deposit, deposit, type Session, type Store } from './store.js';
+import { PostgresCluster } from './postgres-cluster.ts';
+import { type Deposit, deposit, type Session, type Store } from './store.ts';
 
 /** The maximum number of connections per session. Further calls wait in the session's pool. */
 const CONNECTIONS = 16;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { median, quantile } from '../harness/figures.js';
-import { afterSeconds, type Operation, repeat, repeatEach, times } from '../harness/load.js';
-import type { Figures } from './sides.js';
-import type { Row, Session, Store } from './store.js';
+import { median, quantile } from '../harness/figures.ts';
+import { afterSeconds, type Operation, repeat, repeatEach, times } from '../harness/load.ts';
+import type { Figures } from './sides.ts';
+import type { Row, Session, Store } from './store.ts';
 
 export interface Sizes {
   readonly events: number;

@@ -1,6 +1,6 @@
 /** Selects the stores of a comparison with PostgreSQL, and summarizes its rounds. */
-import { median } from '../harness/figures.js';
-import { UsageError } from '../harness/options.js';
+import { median } from '../harness/figures.ts';
+import { UsageError } from '../harness/options.ts';
 
 export const SIDES = ['flotilla', 'postgres'] as const;
 export type Side = (typeof SIDES)[number];

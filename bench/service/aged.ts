@@ -1,8 +1,8 @@
 /** Gives Flotilla the history of the aged store, before the service's aggregates are imported. */
-import { defaultSegmentBytes } from '../../src/base/index.js';
-import { cachedAgedCluster } from '../aged/operations/seed.js';
-import { cachedAgedStore } from '../aged/store.js';
-import type { ClusterOptions } from '../harness/cluster.js';
+import { defaultSegmentBytes } from '../../src/base/index.ts';
+import { cachedAgedCluster } from '../aged/operations/seed.ts';
+import { cachedAgedStore } from '../aged/store.ts';
+import type { ClusterOptions } from '../harness/cluster.ts';
 
 const SEED_TIMEOUT_MS = 1_800_000;
 

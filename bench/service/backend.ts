@@ -1,6 +1,6 @@
 /** What the service needs from a store, and the data that it keeps there. */
-import { nowMs } from '../harness/instance.js';
-import type { StoreName } from './stores.js';
+import { nowMs } from '../harness/instance.ts';
+import type { StoreName } from './stores.ts';
 
 export const AGGREGATE_EVENTS = 20;
 export const BATCH_EVENTS = 500;

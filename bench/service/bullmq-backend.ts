@@ -1,7 +1,7 @@
 /** Stores jobs in BullMQ on Redis. It has no events. */
 import assert from 'node:assert/strict';
-import { requirePeer } from '../peers/packages.js';
-import { type Address, type Job, type JobQueue, WORKER_CONCURRENCY } from './backend.js';
+import { requirePeer } from '../peers/packages.ts';
+import { type Address, type Job, type JobQueue, WORKER_CONCURRENCY } from './backend.ts';
 
 interface Connection {
   call(command: string, ...args: number[]): Promise<unknown>;

@@ -2,17 +2,17 @@
  * Compares Flotilla with its peers as the store of a deployed service: four processes, each with its own client, get
  * requests at random times. Unlike the requests of one busy client, these rarely share a message or an fsync.
  */
-import { scratchKey } from '../harness/cluster-key.js';
-import { median, print, quantile } from '../harness/figures.js';
-import { takeTurns } from '../harness/load.js';
-import { defineBenchmark, UsageError } from '../harness/options.js';
-import type { Figures } from '../postgres/sides.js';
-import { printCounts } from './counts.js';
-import { Deployment, type Rate } from './deployment.js';
-import { printRatios, type Round } from './ratios.js';
-import { prepareFor, type Servers, startServers } from './servers.js';
-import { OPTIONS, type ServiceSettings } from './settings.js';
-import { isFlotilla, LOADS, type Load, STORE_NAMES, STORES, type StoreName } from './stores.js';
+import { scratchKey } from '../harness/cluster-key.ts';
+import { median, print, quantile } from '../harness/figures.ts';
+import { takeTurns } from '../harness/load.ts';
+import { defineBenchmark, UsageError } from '../harness/options.ts';
+import type { Figures } from '../postgres/sides.ts';
+import { printCounts } from './counts.ts';
+import { Deployment, type Rate } from './deployment.ts';
+import { printRatios, type Round } from './ratios.ts';
+import { prepareFor, type Servers, startServers } from './servers.ts';
+import { OPTIONS, type ServiceSettings } from './settings.ts';
+import { isFlotilla, LOADS, type Load, STORE_NAMES, STORES, type StoreName } from './stores.ts';
 
 const NOTES = `Loads:
   load         reads an aggregate of about 20 events

@@ -7,8 +7,8 @@ const { Session } = require('node:inspector');
 const { promiseHooks } = require('node:v8');
 const { isMainThread } = require('node:worker_threads');
 
-/** @typedef {import('./counter.js').Site} Site */
-/** @typedef {{ start(): void, stop(): import('./counter.js').Report }} Meter */
+/** @typedef {import('./counter.ts').Site} Site */
+/** @typedef {{ start(): void, stop(): import('./counter.ts').Report }} Meter */
 
 /** A run of a thousand requests gets thousands of samples, so the sampling error is about 1%. */
 const SAMPLING_INTERVAL_BYTES = 8192;

@@ -1,6 +1,6 @@
 /** What the counters of work per request have in common. */
-import type { Cluster } from '../harness/cluster.js';
-import type { Process } from './preload.js';
+import type { Cluster } from '../harness/cluster.ts';
+import type { Process } from './preload.ts';
 
 export const COUNT_KINDS = ['messages', 'bytes', 'calls'] as const;
 export type CountKind = (typeof COUNT_KINDS)[number];

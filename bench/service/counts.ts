@@ -1,13 +1,13 @@
 /** Counts Flotilla's work per request. Unlike timings, counts hardly depend on the machine or its other load. */
-import { scratchKey } from '../harness/cluster-key.js';
-import { print, rounded } from '../harness/figures.js';
-import type { Counter, CountKind, Tally } from './counter.js';
-import { Deployment } from './deployment.js';
-import { MessageCounter } from './message-counter.js';
-import { startFlotilla } from './servers.js';
-import type { ServiceSettings } from './settings.js';
-import type { Load } from './stores.js';
-import { WorkCounter } from './work-counter.js';
+import { scratchKey } from '../harness/cluster-key.ts';
+import { print, rounded } from '../harness/figures.ts';
+import type { Counter, CountKind, Tally } from './counter.ts';
+import { Deployment } from './deployment.ts';
+import { MessageCounter } from './message-counter.ts';
+import { startFlotilla } from './servers.ts';
+import type { ServiceSettings } from './settings.ts';
+import type { Load } from './stores.ts';
+import { WorkCounter } from './work-counter.ts';
 
 /** Each kind gets separate processes, because counting one changes the others. */
 export async function printCounts(settings: ServiceSettings): Promise<void> {

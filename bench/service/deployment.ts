@@ -1,11 +1,11 @@
-import { cpuTimeUs } from '../harness/cpu-time.js';
-import { sum } from '../harness/figures.js';
-import { collect, INSTANCES, Instance } from '../harness/instance.js';
-import { times } from '../harness/load.js';
-import { cycle } from '../harness/payloads.js';
-import type { Address } from './backend.js';
-import type { InstanceOptions, Steps } from './instance-main.js';
-import type { Load } from './stores.js';
+import { cpuTimeUs } from '../harness/cpu-time.ts';
+import { sum } from '../harness/figures.ts';
+import { collect, INSTANCES, Instance } from '../harness/instance.ts';
+import { times } from '../harness/load.ts';
+import { cycle } from '../harness/payloads.ts';
+import type { Address } from './backend.ts';
+import type { InstanceOptions, Steps } from './instance-main.ts';
+import type { Load } from './stores.ts';
 
 /** Requests per second over all instances, or two requests in flight in each. */
 export type Rate = number | 'unpaced';

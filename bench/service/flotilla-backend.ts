@@ -2,9 +2,9 @@ import { randomUUID } from 'node:crypto';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { defineEvents, Event, FlotillaClient } from '../../src/client/index.js';
-import { type Address, type Backend, type Deposit, deposit, type Job, token } from './backend.js';
-import { DEPOSIT_SCHEMA, typedDeposit } from './typed-deposit.js';
+import type { defineEvents, Event, FlotillaClient } from '../../src/client/index.ts';
+import { type Address, type Backend, type Deposit, deposit, type Job, token } from './backend.ts';
+import { DEPOSIT_SCHEMA, typedDeposit } from './typed-deposit.ts';
 
 interface BuiltClient {
   readonly FlotillaClient: typeof FlotillaClient;

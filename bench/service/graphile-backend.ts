@@ -1,9 +1,9 @@
 /** Adds Graphile Worker to the table of events. It runs the jobs, and a trigger feeds each consumer group. */
 import type { Pool } from 'pg';
-import { requirePeer } from '../peers/packages.js';
-import { type Address, type Backend, WORKER_CONCURRENCY } from './backend.js';
-import { Pollers } from './pollers.js';
-import { eventTable, openPool } from './postgres-backend.js';
+import { requirePeer } from '../peers/packages.ts';
+import { type Address, type Backend, WORKER_CONCURRENCY } from './backend.ts';
+import { Pollers } from './pollers.ts';
+import { eventTable, openPool } from './postgres-backend.ts';
 
 interface GraphileWorker {
   Logger: new (factory: () => () => void) => object;

@@ -1,9 +1,9 @@
 /** The program of one instance of the service. It runs the steps that `Instance` asks for. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { IN_FLIGHT, nowMs, serve } from '../harness/instance.js';
-import { afterSeconds, randomGapMs, repeat, times } from '../harness/load.js';
-import { type Address, AGGREGATE_EVENTS, accountAt, BATCH_EVENTS, type Backend, deposit } from './backend.js';
+import { IN_FLIGHT, nowMs, serve } from '../harness/instance.ts';
+import { afterSeconds, randomGapMs, repeat, times } from '../harness/load.ts';
+import { type Address, AGGREGATE_EVENTS, accountAt, BATCH_EVENTS, type Backend, deposit } from './backend.ts';
 
 export interface InstanceOptions {
   readonly address: Address;
@@ -19,11 +19,11 @@ type RequestName = keyof typeof requests;
 const TIMER_SLACK_MS = 2;
 
 const DRIVERS = {
-  flotilla: () => import('./flotilla-backend.js'),
-  against: () => import('./flotilla-backend.js'),
-  postgres: () => import('./postgres-backend.js'),
-  graphile: () => import('./graphile-backend.js'),
-  bullmq: () => import('./bullmq-backend.js'),
+  flotilla: () => import('./flotilla-backend.ts'),
+  against: () => import('./flotilla-backend.ts'),
+  postgres: () => import('./postgres-backend.ts'),
+  graphile: () => import('./graphile-backend.ts'),
+  bullmq: () => import('./bullmq-backend.ts'),
 };
 
 const { address, aggregates, isTyped }: InstanceOptions = JSON.parse(process.argv[2] ?? '');

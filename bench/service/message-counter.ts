@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { Cluster } from '../harness/cluster.js';
-import { sum } from '../harness/figures.js';
-import type { Counter, Tally } from './counter.js';
-import { Preload, type Process } from './preload.js';
+import type { Cluster } from '../harness/cluster.ts';
+import { sum } from '../harness/figures.ts';
+import type { Counter, Tally } from './counter.ts';
+import { Preload, type Process } from './preload.ts';
 
 type Report = Readonly<Record<'messages' | 'calls', number>>;
 type Totals = Report & Readonly<Record<'entries' | 'syncs', number>>;

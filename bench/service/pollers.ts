@@ -1,7 +1,7 @@
 import { EventEmitter, once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Pool } from 'pg';
-import type { Deposit } from './backend.js';
+import type { Deposit } from './backend.ts';
 
 const POLL_MS = 50;
 

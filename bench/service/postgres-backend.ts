@@ -1,11 +1,11 @@
 /** Stores events in a table. Both projections and consumer groups poll it. */
 import { randomUUID } from 'node:crypto';
 import pg, { type Pool } from 'pg';
-import { Shop } from '../aged/shop.js';
-import { times } from '../harness/load.js';
-import { type Accounts, type Address, BATCH_EVENTS, type Deposit, deposit, type Subscriptions } from './backend.js';
-import { Pollers } from './pollers.js';
-import { DEPOSIT_SCHEMA, typedDeposit } from './typed-deposit.js';
+import { Shop } from '../aged/shop.ts';
+import { times } from '../harness/load.ts';
+import { type Accounts, type Address, BATCH_EVENTS, type Deposit, deposit, type Subscriptions } from './backend.ts';
+import { Pollers } from './pollers.ts';
+import { DEPOSIT_SCHEMA, typedDeposit } from './typed-deposit.ts';
 
 interface Row {
   readonly data: Deposit;

@@ -1,6 +1,6 @@
-import { median } from '../harness/figures.js';
-import { cell, type Figures } from '../postgres/sides.js';
-import { STORE_NAMES, STORES, type StoreName } from './stores.js';
+import { median } from '../harness/figures.ts';
+import { cell, type Figures } from '../postgres/sides.ts';
+import { STORE_NAMES, STORES, type StoreName } from './stores.ts';
 
 /** The figures of the stores that took turns. */
 export type Round = Partial<Record<StoreName, Figures>>;

@@ -4,8 +4,8 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { cpuTimeWithChildrenUs } from '../harness/cpu-time.js';
-import { times } from '../harness/load.js';
+import { cpuTimeWithChildrenUs } from '../harness/cpu-time.ts';
+import { times } from '../harness/load.ts';
 
 const REPLICAS = 2;
 const READY_TIMEOUT_MS = 60_000;

@@ -2,17 +2,17 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Cluster, type ClusterOptions, requireFree, startCluster } from '../harness/cluster.js';
-import type { ScratchKey } from '../harness/cluster-key.js';
-import { print } from '../harness/figures.js';
-import { UsageError } from '../harness/options.js';
-import { installPeers } from '../peers/packages.js';
-import { PostgresCluster } from '../postgres/postgres-cluster.js';
-import { postgresBin } from '../postgres/sides.js';
-import { agedClusterOf } from './aged.js';
-import type { Address } from './backend.js';
-import { RedisCluster } from './redis-cluster.js';
-import { isFlotilla, STORES, type StoreName } from './stores.js';
+import { type Cluster, type ClusterOptions, requireFree, startCluster } from '../harness/cluster.ts';
+import type { ScratchKey } from '../harness/cluster-key.ts';
+import { print } from '../harness/figures.ts';
+import { UsageError } from '../harness/options.ts';
+import { installPeers } from '../peers/packages.ts';
+import { PostgresCluster } from '../postgres/postgres-cluster.ts';
+import { postgresBin } from '../postgres/sides.ts';
+import { agedClusterOf } from './aged.ts';
+import type { Address } from './backend.ts';
+import { RedisCluster } from './redis-cluster.ts';
+import { isFlotilla, STORES, type StoreName } from './stores.ts';
 
 export interface Servers extends AsyncDisposable, Pick<Address, 'hosts' | 'credentials'> {
   cpuTimeUs(): number;

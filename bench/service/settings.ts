@@ -1,8 +1,8 @@
 /** The options of the service benchmark. */
-import { checkout, choices, count, counts, path, type Settings, seconds } from '../harness/options.js';
-import { SUBSCRIPTIONS } from './backend.js';
-import { COUNT_KINDS } from './counter.js';
-import { LOADS, STORE_NAMES } from './stores.js';
+import { checkout, choices, count, counts, path, type Settings, seconds } from '../harness/options.ts';
+import { SUBSCRIPTIONS } from './backend.ts';
+import { COUNT_KINDS } from './counter.ts';
+import { LOADS, STORE_NAMES } from './stores.ts';
 
 export const OPTIONS = {
   parts: choices("the speed of the stores, and Flotilla's work per request", ['speed', 'counts']),

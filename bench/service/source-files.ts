@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import type { Site } from './counter.js';
+import type { Site } from './counter.ts';
 
 /** The code of one source file in a bundle. */
 interface Section {

@@ -1,6 +1,6 @@
 /** The data of the `recommended` load. Both stores' clients validate each event that they append or load. */
 import { z } from 'zod';
-import { deposit } from './backend.js';
+import { deposit } from './backend.ts';
 
 /** The number of distinct tags. */
 const USERS = 10_000;

@@ -1,8 +1,8 @@
-import type { Cluster } from '../harness/cluster.js';
-import { sum } from '../harness/figures.js';
-import type { Counter, Report, Source, Tally } from './counter.js';
-import { Preload, type Process } from './preload.js';
-import { SourceFiles } from './source-files.js';
+import type { Cluster } from '../harness/cluster.ts';
+import { sum } from '../harness/figures.ts';
+import type { Counter, Report, Source, Tally } from './counter.ts';
+import { Preload, type Process } from './preload.ts';
+import { SourceFiles } from './source-files.ts';
 
 const TITLES = { bytes: 'Bytes allocated', calls: 'Function calls' };
 

@@ -1,8 +1,8 @@
-import type { Permission } from '../../src/base/index.js';
-import type { ClientOptions } from '../../src/client/index.js';
-import { formatConnectionString, streamForKey } from '../../src/operations/index.js';
-import { type Connection, type Settings, streamOf } from '../io/options.js';
-import { warn } from '../io/output.js';
+import type { Permission } from '../../src/base/index.ts';
+import type { ClientOptions } from '../../src/client/index.ts';
+import { formatConnectionString, streamForKey } from '../../src/operations/index.ts';
+import { type Connection, type Settings, streamOf } from '../io/options.ts';
+import { warn } from '../io/output.ts';
 
 /** Returns a connection string for a new key. It reaches and verifies the cluster in the same way as this command. */
 export async function keyUrlOf(
@@ -21,7 +21,7 @@ export async function keyUrlOf(
 /** A client downloads a pinned certificate from the server, so only one that the server presents can be pinned. */
 async function pinsOf({ ca }: Pick<ClientOptions, 'ca'>, hosts: readonly string[]): Promise<string[] | undefined> {
   if (ca === undefined) return undefined;
-  const { fetchRoot, fingerprintsOf, isClusterAuthority } = await import('../../src/grpc-transport/index.js');
+  const { fetchRoot, fingerprintsOf, isClusterAuthority } = await import('../../src/grpc-transport/index.ts');
   const trusted = [...new Set(fingerprintsOf(ca))];
   if (isClusterAuthority(ca)) return trusted;
   const roots = await Promise.all(

@@ -8,9 +8,9 @@ import {
   Settings,
   withClient,
   withReader,
-} from '../io/options.js';
-import { printResult } from '../io/output.js';
-import { keyUrlOf } from './key-url.js';
+} from '../io/options.ts';
+import { printResult } from '../io/output.ts';
+import { keyUrlOf } from './key-url.ts';
 import {
   accountTable,
   addPermissionOptions,
@@ -21,8 +21,8 @@ import {
   rateLimitsOf,
   settingsFor,
   showCommand,
-} from './permission-options.js';
-import { addRevocation, REVOCATION_HELP } from './revocation.js';
+} from './permission-options.ts';
+import { addRevocation, REVOCATION_HELP } from './revocation.ts';
 
 /** `flotilla key …`: manages the API keys of a secured cluster. */
 export function keyCommand(): Command {

@@ -1,5 +1,5 @@
-import { environmentCommand } from '../io/options.js';
-import { printResult } from '../io/output.js';
+import { environmentCommand } from '../io/options.ts';
+import { printResult } from '../io/output.ts';
 
 const HELP = `Give every node the same file. It grants full access, so give applications an API
 key instead (flotilla key create).
@@ -15,10 +15,10 @@ export function keygenCommand() {
     .option('--backup', 'generate a key for --backup-key instead')
     .action(async ({ backup }: { readonly backup?: true }) => {
       if (backup) {
-        const { generateBackupKey } = await import('../../src/object-store/index.js');
+        const { generateBackupKey } = await import('../../src/object-store/index.ts');
         return await printResult(`${generateBackupKey()}\n`);
       }
-      const { ClusterKey } = await import('../../src/security/index.js');
+      const { ClusterKey } = await import('../../src/security/index.ts');
       await printResult(`${ClusterKey.generate().text}\n`);
     });
 }

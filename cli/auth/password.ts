@@ -1,9 +1,9 @@
 import { createInterface } from 'node:readline/promises';
 import { Writable } from 'node:stream';
-import { LIMITS, oneLine } from '../../src/base/index.js';
-import { asUtf8, decodeText } from '../../src/codecs/text/index.js';
-import { linesOf, standardInput } from '../events/lines.js';
-import type { Settings } from '../io/options.js';
+import { LIMITS, oneLine } from '../../src/base/index.ts';
+import { asUtf8, decodeText } from '../../src/codecs/text/index.ts';
+import { linesOf, standardInput } from '../events/lines.ts';
+import type { Settings } from '../io/options.ts';
 
 export const PASSWORD_HELP = `The password is read from a prompt or from the first line of stdin. In scripts,
 prefer FLOTILLA_CLIENT_PASSWORD to --password, which is visible in the process list.`;

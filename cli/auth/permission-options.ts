@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import { ACTIONS_AND_ROLES, type Action, actionsIn, parseRateLimits } from '../../src/base/index.js';
-import type { AccountInfo, Grant, Permission } from '../../src/client/index.js';
-import { checkAccountName, checkGroupName } from '../../src/event/index.js';
-import { collect } from '../command-word.js';
-import { clientCommand, Settings, streamOf, withReader } from '../io/options.js';
-import { printResult, tableOf, warn } from '../io/output.js';
+import { ACTIONS_AND_ROLES, type Action, actionsIn, parseRateLimits } from '../../src/base/index.ts';
+import type { AccountInfo, Grant, Permission } from '../../src/client/index.ts';
+import { checkAccountName, checkGroupName } from '../../src/event/index.ts';
+import { collect } from '../command-word.ts';
+import { clientCommand, Settings, streamOf, withReader } from '../io/options.ts';
+import { printResult, tableOf, warn } from '../io/output.ts';
 
 export const PERMISSION_HELP = `Actions: append, read, consume (consumer groups and channels), manage (streams,
 consumer groups, channels and webhooks), erase, monitor (status and metrics),

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
-import type { Access, Revocation, RevocationOptions } from '../../src/client/index.js';
-import { withClient } from '../io/options.js';
-import { note, printResult, tableOf, warn } from '../io/output.js';
-import { settingsFor } from './permission-options.js';
+import type { Access, Revocation, RevocationOptions } from '../../src/client/index.ts';
+import { withClient } from '../io/options.ts';
+import { note, printResult, tableOf, warn } from '../io/output.ts';
+import { settingsFor } from './permission-options.ts';
 
 export const REVOCATION_HELP = `The webhooks that the account created or redirected are paused, and "flotilla
 webhook resume" continues one. Its recurring schedules stop until another account

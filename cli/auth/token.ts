@@ -1,9 +1,9 @@
 import { Command } from 'commander';
-import { checkAccountName } from '../../src/event/index.js';
-import { clientCommand, durationOf, Settings, withReader } from '../io/options.js';
-import { printResult } from '../io/output.js';
-import { PASSWORD_HELP, passwordOf } from './password.js';
-import { addPermissionOptions, PERMISSION_HELP, permissionOf } from './permission-options.js';
+import { checkAccountName } from '../../src/event/index.ts';
+import { clientCommand, durationOf, Settings, withReader } from '../io/options.ts';
+import { printResult } from '../io/output.ts';
+import { PASSWORD_HELP, passwordOf } from './password.ts';
+import { addPermissionOptions, PERMISSION_HELP, permissionOf } from './permission-options.ts';
 
 /** `flotilla token …`: creates expiring access tokens. */
 export function tokenCommand(): Command {

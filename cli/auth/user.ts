@@ -1,8 +1,8 @@
 import { Command } from 'commander';
-import { checkAccountName } from '../../src/event/index.js';
-import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
-import { printResult } from '../io/output.js';
-import { PASSWORD_HELP, passwordOf, passwordsOf } from './password.js';
+import { checkAccountName } from '../../src/event/index.ts';
+import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.ts';
+import { printResult } from '../io/output.ts';
+import { PASSWORD_HELP, passwordOf, passwordsOf } from './password.ts';
 import {
   accountTable,
   addPermissionOptions,
@@ -13,8 +13,8 @@ import {
   rateLimitsOf,
   settingsFor,
   showCommand,
-} from './permission-options.js';
-import { addRevocation, REVOCATION_HELP } from './revocation.js';
+} from './permission-options.ts';
+import { addRevocation, REVOCATION_HELP } from './revocation.ts';
 
 /** `flotilla user …`: manages the users of a secured cluster. */
 export function userCommand(): Command {

@@ -1,5 +1,5 @@
-import { LIMITS } from '../../src/base/index.js';
-import type { Settings } from '../io/options.js';
+import { LIMITS } from '../../src/base/index.ts';
+import type { Settings } from '../io/options.ts';
 
 export function actorOf(settings: Settings, text: string): number {
   const actor = Number(text);

@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
 import { Command } from 'commander';
-import { FlotillaError, LIMITS, messageOf, parseQuantity, quantityHint, SIZE_UNITS } from '../../src/base/index.js';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { type LoadResult, runLoad, WORKLOADS, type Workload } from '../../src/load-test/index.js';
-import { clientCommand, durationOf, Settings, withClient } from '../io/options.js';
-import { EXIT, note, printResult, sizeText, tableOf, warn, withProgress } from '../io/output.js';
-import { stopRequest } from '../server/stop-requests.js';
+import { FlotillaError, LIMITS, messageOf, parseQuantity, quantityHint, SIZE_UNITS } from '../../src/base/index.ts';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { type LoadResult, runLoad, WORKLOADS, type Workload } from '../../src/load-test/index.ts';
+import { clientCommand, durationOf, Settings, withClient } from '../io/options.ts';
+import { EXIT, note, printResult, sizeText, tableOf, warn, withProgress } from '../io/output.ts';
+import { stopRequest } from '../server/stop-requests.ts';
 
 const MIB = 1024 * 1024;
 const SIZE_MAX = 16 * MIB;

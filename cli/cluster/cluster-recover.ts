@@ -1,6 +1,6 @@
 import { Command } from 'commander';
-import type { SurvivingStream, Survivor } from '../../src/offline/index.js';
-import { erasuresIn, warnOfUnusedErasures } from '../data/erasure-file.js';
+import type { SurvivingStream, Survivor } from '../../src/offline/index.ts';
+import { erasuresIn, warnOfUnusedErasures } from '../data/erasure-file.ts';
 import {
   addFromOption,
   CONFIRMATION,
@@ -9,10 +9,10 @@ import {
   fromOf,
   lossText,
   replacedText,
-} from '../data/loss-report.js';
-import { actorIdOf, dataDirOf, Settings } from '../io/options.js';
-import { indexingText, printResult, warn, withLoggedProgress } from '../io/output.js';
-import { limitHeapOfTool } from '../server/heap.js';
+} from '../data/loss-report.ts';
+import { actorIdOf, dataDirOf, Settings } from '../io/options.ts';
+import { indexingText, printResult, warn, withLoggedProgress } from '../io/output.ts';
+import { limitHeapOfTool } from '../server/heap.ts';
 
 /** `flotilla cluster recover`: recovers from a permanent loss of quorum. Runs offline on a data directory. */
 export function recoverCommand(): Command {
@@ -41,7 +41,7 @@ Examples:
     const actor = actorIdOf(settings) ?? settings.missing('actor-id', ': specify the node to recover');
     const options = { dataDir: dataDirOf(settings), actor, from: fromOf(settings), erasures: erasuresIn(settings) };
     const isConfirmed = settings.flag('yes-lose-events');
-    const { inspectSurvivor, recoverSurvivor } = await import('../../src/offline/index.js');
+    const { inspectSurvivor, recoverSurvivor } = await import('../../src/offline/index.ts');
     const read = isConfirmed ? recoverSurvivor : inspectSurvivor;
     limitHeapOfTool();
     const survivor = await withLoggedProgress('reading the log', (setProgress) =>

@@ -1,8 +1,8 @@
 import { Command } from 'commander';
-import { messageOf, oneLine } from '../../src/base/index.js';
-import type { FlotillaClient, NodeStatus } from '../../src/client/index.js';
-import { collect } from '../command-word.js';
-import { authorityOf, clientCommand, Settings, withClient, withReader } from '../io/options.js';
+import { messageOf, oneLine } from '../../src/base/index.ts';
+import type { FlotillaClient, NodeStatus } from '../../src/client/index.ts';
+import { collect } from '../command-word.ts';
+import { authorityOf, clientCommand, Settings, withClient, withReader } from '../io/options.ts';
 import {
   alignedLines,
   note,
@@ -12,10 +12,10 @@ import {
   sizeText,
   warn,
   withProgress,
-} from '../io/output.js';
-import { actorOf } from './actor-argument.js';
-import { recoverCommand } from './cluster-recover.js';
-import { safeToStopCommand } from './safe-to-stop.js';
+} from '../io/output.ts';
+import { actorOf } from './actor-argument.ts';
+import { recoverCommand } from './cluster-recover.ts';
+import { safeToStopCommand } from './safe-to-stop.ts';
 
 /** `flotilla cluster …`: shows the cluster status and changes its membership. */
 export function clusterCommand(): Command {
@@ -171,7 +171,7 @@ function caCommand(): Command {
   return command.option('--fingerprint', 'print the value for "ca" in a connection string').action(async () => {
     const settings = new Settings(command);
     const { certificate } = await authorityOf(settings);
-    const { fingerprintsOf } = await import('../../src/grpc-transport/index.js');
+    const { fingerprintsOf } = await import('../../src/grpc-transport/index.ts');
     await printResult(settings.flag('fingerprint') ? `${fingerprintsOf(certificate).join()}\n` : certificate);
   });
 }

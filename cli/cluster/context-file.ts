@@ -1,11 +1,11 @@
 import { statSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
-import { containsSecret, messageOf } from '../../src/base/index.js';
-import { type Context, type Contexts, loadContexts } from '../../src/node/config/index.js';
-import { permissionsOf } from '../../src/platform/index.js';
-import { warn } from '../io/output.js';
-import { readTextFile } from '../io/text-file.js';
+import { containsSecret, messageOf } from '../../src/base/index.ts';
+import { type Context, type Contexts, loadContexts } from '../../src/node/config/index.ts';
+import { permissionsOf } from '../../src/platform/index.ts';
+import { warn } from '../io/output.ts';
+import { readTextFile } from '../io/text-file.ts';
 
 /** The options whose values are file paths. */
 const FILES: ReadonlySet<string> = new Set(['ca', 'cluster-key']);

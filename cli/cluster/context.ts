@@ -1,11 +1,11 @@
 import { writeFileSync } from 'node:fs';
 import { Command } from 'commander';
-import { hasCredentials, MASK, maskSecrets, pageOf } from '../../src/base/index.js';
-import { type Contexts, loadContexts } from '../../src/node/config/index.js';
-import { isConnectionString, parseConnectionString } from '../../src/operations/index.js';
-import { addPageOptions, Settings } from '../io/options.js';
-import { printResult, tableOf } from '../io/output.js';
-import { contextFilePath, contextListText, readContexts } from './context-file.js';
+import { hasCredentials, MASK, maskSecrets, pageOf } from '../../src/base/index.ts';
+import { type Contexts, loadContexts } from '../../src/node/config/index.ts';
+import { isConnectionString, parseConnectionString } from '../../src/operations/index.ts';
+import { addPageOptions, Settings } from '../io/options.ts';
+import { printResult, tableOf } from '../io/output.ts';
+import { contextFilePath, contextListText, readContexts } from './context-file.ts';
 
 const HELP = `
 A context stores a cluster's address and credentials. Define contexts in

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
-import { type Finding, FlotillaError, oneLine } from '../../src/base/index.js';
-import type { BackupStatus, FlotillaClient } from '../../src/client/index.js';
-import { clientCommand, durationOf, Settings, withReader } from '../io/options.js';
-import { EXIT, printResult, withProgress } from '../io/output.js';
+import { type Finding, FlotillaError, oneLine } from '../../src/base/index.ts';
+import type { BackupStatus, FlotillaClient } from '../../src/client/index.ts';
+import { clientCommand, durationOf, Settings, withReader } from '../io/options.ts';
+import { EXIT, printResult, withProgress } from '../io/output.ts';
 
 const TIMEOUT_MS = 12_000;
 const BACKUP_TIMEOUT_MS = 4000;

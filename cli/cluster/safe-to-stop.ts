@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Command } from 'commander';
-import { FlotillaError, oneLine } from '../../src/base/index.js';
-import { clientCommand, durationOf, Settings, withReader } from '../io/options.js';
-import { EXIT, printResult, warn, withProgress } from '../io/output.js';
-import { actorOf } from './actor-argument.js';
-import { StopCheck, type StopVerdict } from './stop-check.js';
+import { FlotillaError, oneLine } from '../../src/base/index.ts';
+import { clientCommand, durationOf, Settings, withReader } from '../io/options.ts';
+import { EXIT, printResult, warn, withProgress } from '../io/output.ts';
+import { actorOf } from './actor-argument.ts';
+import { StopCheck, type StopVerdict } from './stop-check.ts';
 
 /** Long enough for the two samples that show whether a busy replica keeps pace with its leader. */
 const DEFAULT_WAIT_MS = 2000;

@@ -1,6 +1,6 @@
 import { randomUUID } from 'node:crypto';
-import { FlotillaError } from '../../src/base/index.js';
-import type { Finding, FlotillaClient, NodeStatus, StreamInfo, StreamSummary } from '../../src/client/index.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import type { Finding, FlotillaClient, NodeStatus, StreamInfo, StreamSummary } from '../../src/client/index.ts';
 
 /** The maximum number of committed entries that a replica may lag behind a busy leader and count as caught up. */
 const BUSY_LAG_ENTRIES = 64;

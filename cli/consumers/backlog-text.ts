@@ -1,4 +1,4 @@
-import type { GroupInfo } from '../../src/client/index.js';
+import type { GroupInfo } from '../../src/client/index.ts';
 
 type Backlog = Pick<GroupInfo, 'backlog' | 'backlogAgeMs' | 'backlogComplete' | 'backlogCountedThrough'>;
 

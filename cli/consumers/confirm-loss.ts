@@ -1,7 +1,7 @@
-import { FlotillaError } from '../../src/base/index.js';
-import type { ReleaseOptions } from '../../src/client/index.js';
-import { confirm } from '../io/confirm.js';
-import type { Settings } from '../io/options.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import type { ReleaseOptions } from '../../src/client/index.ts';
+import { confirm } from '../io/confirm.ts';
+import type { Settings } from '../io/options.ts';
 
 export const LOSS_FLAG = [
   '-y, --yes',

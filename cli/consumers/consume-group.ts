@@ -1,11 +1,11 @@
-import { FlotillaError, messageOf } from '../../src/base/index.js';
-import type { FlotillaClient, GroupOptions, GroupStart, ReadOptions } from '../../src/client/index.js';
-import { type EventStyle, printerFor } from '../events/event-printer.js';
-import { givenTerms } from '../io/filter-options.js';
-import type { Settings } from '../io/options.js';
-import { EXIT, type Output, warn } from '../io/output.js';
-import { onInterrupt } from '../server/stop-requests.js';
-import { warnIfExisting } from './group-start.js';
+import { FlotillaError, messageOf } from '../../src/base/index.ts';
+import type { FlotillaClient, GroupOptions, GroupStart, ReadOptions } from '../../src/client/index.ts';
+import { type EventStyle, printerFor } from '../events/event-printer.ts';
+import { givenTerms } from '../io/filter-options.ts';
+import type { Settings } from '../io/options.ts';
+import { EXIT, type Output, warn } from '../io/output.ts';
+import { onInterrupt } from '../server/stop-requests.ts';
+import { warnIfExisting } from './group-start.ts';
 
 /** Range options that are rejected with a consumer group, because it tracks its own position. */
 const RANGE_OPTIONS = ['start-at', 'end-before', 'end-at', 'until', 'backwards', 'last', 'latest'];

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import { checkNamespace } from '../../src/event/index.js';
-import { addEventOptions, dataOf, fieldsOf } from '../events/event-options.js';
-import { printerFor } from '../events/event-printer.js';
-import { clientCommand, durationOf, Settings, withClient } from '../io/options.js';
-import { note, Output, printResult } from '../io/output.js';
-import { checkName, type Family, NOUNS } from './group-parked.js';
+import { checkNamespace } from '../../src/event/index.ts';
+import { addEventOptions, dataOf, fieldsOf } from '../events/event-options.ts';
+import { printerFor } from '../events/event-printer.ts';
+import { clientCommand, durationOf, Settings, withClient } from '../io/options.ts';
+import { note, Output, printResult } from '../io/output.ts';
+import { checkName, type Family, NOUNS } from './group-parked.ts';
 
 /** `flotilla group jobs enqueue`: appends jobs, and optionally waits for their results. */
 export function enqueueCommand(family: Family): Command {

@@ -1,13 +1,13 @@
 import { Command } from 'commander';
-import { FlotillaError, oneLine } from '../../src/base/index.js';
-import type { GroupJob, JobFailure } from '../../src/client/index.js';
-import { parseEventId } from '../../src/event/index.js';
-import { collect } from '../command-word.js';
-import { printerFor } from '../events/event-printer.js';
-import { clientCommand, durationOf, Settings, withClient, withReader } from '../io/options.js';
-import { Output, printResult, tableOf } from '../io/output.js';
-import { enqueueCommand } from './enqueue-job.js';
-import { checkName, type Family, NOUNS } from './group-parked.js';
+import { FlotillaError, oneLine } from '../../src/base/index.ts';
+import type { GroupJob, JobFailure } from '../../src/client/index.ts';
+import { parseEventId } from '../../src/event/index.ts';
+import { collect } from '../command-word.ts';
+import { printerFor } from '../events/event-printer.ts';
+import { clientCommand, durationOf, Settings, withClient, withReader } from '../io/options.ts';
+import { Output, printResult, tableOf } from '../io/output.ts';
+import { enqueueCommand } from './enqueue-job.ts';
+import { checkName, type Family, NOUNS } from './group-parked.ts';
 
 /** `flotilla group jobs …`: manages the jobs of a consumer group. */
 export function jobsCommand(family: Family = 'group'): Command {

@@ -1,7 +1,7 @@
 import { Command } from 'commander';
-import { clientCommand, Settings, withClient } from '../io/options.js';
-import { printResult } from '../io/output.js';
-import { checkName } from './group-parked.js';
+import { clientCommand, Settings, withClient } from '../io/options.ts';
+import { printResult } from '../io/output.ts';
+import { checkName } from './group-parked.ts';
 
 const CHANGES = {
   replay: { description: 'deliver the missed events, and repeat no others', done: 'Replaying', method: 'replayMissed' },

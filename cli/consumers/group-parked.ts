@@ -1,10 +1,10 @@
 import { Command, Option } from 'commander';
-import { oneLine } from '../../src/base/index.js';
-import type { ParkedEvent, ParkedOptions } from '../../src/client/index.js';
-import { checkGroupName } from '../../src/event/index.js';
-import { collect } from '../command-word.js';
-import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
-import { Output, printResult } from '../io/output.js';
+import { oneLine } from '../../src/base/index.ts';
+import type { ParkedEvent, ParkedOptions } from '../../src/client/index.ts';
+import { checkGroupName } from '../../src/event/index.ts';
+import { collect } from '../command-word.ts';
+import { clientCommand, Settings, withClient, withReader } from '../io/options.ts';
+import { Output, printResult } from '../io/output.ts';
 
 /** A webhook is also a consumer group, so `flotilla group` and `flotilla webhook` share some subcommands. */
 export const NOUNS = { group: 'consumer group', webhook: 'webhook' } as const;
@@ -123,7 +123,7 @@ async function selectionOf(settings: Settings, name: string, minLimit = 0): Prom
   checkName(settings, name);
   const glob = settings.list('glob');
   // Imported lazily, like the client, because loading it is slow.
-  const { compileFilter } = await import('../../src/codecs/index.js');
+  const { compileFilter } = await import('../../src/codecs/index.ts');
   settings.checked(settings.isFlagGiven('namespace') ? 'namespace' : 'glob', () => compileFilter({ globs: glob }));
   return { ...(glob && { glob }), limit: settings.integer('limit', minLimit, Number.MAX_SAFE_INTEGER) };
 }

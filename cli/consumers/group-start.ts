@@ -1,8 +1,8 @@
-import { FlotillaError, findWord } from '../../src/base/index.js';
-import type { ConsumerGroup, GroupStart } from '../../src/client/index.js';
-import { parsePointInTime } from '../../src/codecs/index.js';
-import { parseEventId } from '../../src/event/index.js';
-import { warn } from '../io/output.js';
+import { FlotillaError, findWord } from '../../src/base/index.ts';
+import type { ConsumerGroup, GroupStart } from '../../src/client/index.ts';
+import { parsePointInTime } from '../../src/codecs/index.ts';
+import { parseEventId } from '../../src/event/index.ts';
+import { warn } from '../io/output.ts';
 
 /** An event id contains a dot, or has more digits than a timestamp. */
 const LIKE_AN_ID = /^(?=.*\.|\d{21})[\d.]+$/;

@@ -1,19 +1,19 @@
 import { Command } from 'commander';
-import { GROUP_ORDERS, GROUP_SETTING_NAMES, oneLine, shellCommand } from '../../src/base/index.js';
-import type { FlotillaClient, GroupInfo, GroupOptions } from '../../src/client/index.js';
-import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
-import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
-import { printResult, tableOf } from '../io/output.js';
-import { backlogAgeText, backlogText, parkedLossRows } from './backlog-text.js';
-import { confirmingLoss, LOSS_FLAG } from './confirm-loss.js';
-import { jobsCommand } from './group-jobs.js';
-import { missedCommand } from './group-missed.js';
-import { checkName, type Family, NOUNS, parkedCommand } from './group-parked.js';
-import { parseGroupStart, warnIfExisting } from './group-start.js';
-import { addLimitFlags, LIMIT_FLAGS, rateText, readLimitFlags } from './limit-flags.js';
-import { addOrderKeyFlags, ORDER_KEY_FLAGS, orderText, readOrderKeyFlags } from './order-flags.js';
-import { addQueueFlags, fairnessRows, QUEUE_FLAGS, queueTables, readQueueFlags } from './queue-flags.js';
-import { addSettingFlags, readSettingFlags, settingFlags } from './setting-flags.js';
+import { GROUP_ORDERS, GROUP_SETTING_NAMES, oneLine, shellCommand } from '../../src/base/index.ts';
+import type { FlotillaClient, GroupInfo, GroupOptions } from '../../src/client/index.ts';
+import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.ts';
+import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.ts';
+import { printResult, tableOf } from '../io/output.ts';
+import { backlogAgeText, backlogText, parkedLossRows } from './backlog-text.ts';
+import { confirmingLoss, LOSS_FLAG } from './confirm-loss.ts';
+import { jobsCommand } from './group-jobs.ts';
+import { missedCommand } from './group-missed.ts';
+import { checkName, type Family, NOUNS, parkedCommand } from './group-parked.ts';
+import { parseGroupStart, warnIfExisting } from './group-start.ts';
+import { addLimitFlags, LIMIT_FLAGS, rateText, readLimitFlags } from './limit-flags.ts';
+import { addOrderKeyFlags, ORDER_KEY_FLAGS, orderText, readOrderKeyFlags } from './order-flags.ts';
+import { addQueueFlags, fairnessRows, QUEUE_FLAGS, queueTables, readQueueFlags } from './queue-flags.ts';
+import { addSettingFlags, readSettingFlags, settingFlags } from './setting-flags.ts';
 
 /** `flotilla group …`: manages consumer groups. */
 export function groupCommand(): Command {

@@ -1,8 +1,8 @@
 /** The flags for a consumer group's `rateLimit` and `holdOnPark`. */
 import type { Command } from 'commander';
-import { COUNT_UNITS, checkedGroupRate, DURATION_UNITS, parseQuantity } from '../../src/base/index.js';
-import type { GroupChanges, GroupRateLimit } from '../../src/client/index.js';
-import type { Settings } from '../io/options.js';
+import { COUNT_UNITS, checkedGroupRate, DURATION_UNITS, parseQuantity } from '../../src/base/index.ts';
+import type { GroupChanges, GroupRateLimit } from '../../src/client/index.ts';
+import type { Settings } from '../io/options.ts';
 
 export const LIMIT_FLAGS = ['rate-limit', 'hold-on-park'];
 

@@ -1,9 +1,9 @@
 /** The flags for ordering keys, which `flotilla group` and `flotilla webhook` share. */
 import type { Command } from 'commander';
-import type { GroupInfo, OrderKey } from '../../src/client/index.js';
-import { checkedOrderRules } from '../../src/event/index.js';
-import { collect } from '../command-word.js';
-import type { Settings } from '../io/options.js';
+import type { GroupInfo, OrderKey } from '../../src/client/index.ts';
+import { checkedOrderRules } from '../../src/event/index.ts';
+import { collect } from '../command-word.ts';
+import type { Settings } from '../io/options.ts';
 
 export const ORDER_KEY_FLAGS = ['order-by', 'order-by-tag'] as const;
 

@@ -1,13 +1,13 @@
 /** The flags and the output for priorities and fairness, which `flotilla group` and `flotilla webhook` share. */
 import type { Command } from 'commander';
-import { LIMITS, oneLine } from '../../src/base/index.js';
-import type { FilterOptions, GroupChanges, GroupInfo } from '../../src/client/index.js';
-import { collect } from '../command-word.js';
-import { termsOf } from '../io/filter-options.js';
-import type { Settings } from '../io/options.js';
-import { tableOf } from '../io/output.js';
-import { parseRate, rateText } from './limit-flags.js';
-import { keyText } from './order-flags.js';
+import { LIMITS, oneLine } from '../../src/base/index.ts';
+import type { FilterOptions, GroupChanges, GroupInfo } from '../../src/client/index.ts';
+import { collect } from '../command-word.ts';
+import { termsOf } from '../io/filter-options.ts';
+import type { Settings } from '../io/options.ts';
+import { tableOf } from '../io/output.ts';
+import { parseRate, rateText } from './limit-flags.ts';
+import { keyText } from './order-flags.ts';
 
 const TENANT_LIMIT_FLAGS = ['fairness-max-in-flight', 'fairness-rate-limit'] as const;
 export const QUEUE_FLAGS = ['priority', 'fairness-by', 'fairness-by-tag', ...TENANT_LIMIT_FLAGS] as const;

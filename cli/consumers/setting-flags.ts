@@ -7,8 +7,8 @@ import {
   type GroupSettingDefinition,
   type GroupSettingName,
   mapSettings,
-} from '../../src/base/index.js';
-import { durationOf, type Settings } from '../io/options.js';
+} from '../../src/base/index.ts';
+import { durationOf, type Settings } from '../io/options.ts';
 
 export function addSettingFlags(
   command: Command,

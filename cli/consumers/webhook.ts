@@ -1,8 +1,8 @@
 import { Command, Option } from 'commander';
-import { GROUP_ORDERS, LIMITS, oneLine, parseSecretFile, SHARED_SETTING_NAMES } from '../../src/base/index.js';
-import type { FlotillaClient, WebhookAttempt, WebhookChanges, WebhookInfo } from '../../src/client/index.js';
-import { collect } from '../command-word.js';
-import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.js';
+import { GROUP_ORDERS, LIMITS, oneLine, parseSecretFile, SHARED_SETTING_NAMES } from '../../src/base/index.ts';
+import type { FlotillaClient, WebhookAttempt, WebhookChanges, WebhookInfo } from '../../src/client/index.ts';
+import { collect } from '../command-word.ts';
+import { addFilterOptions, FILTER_OPTIONS, filterOf, termsOf } from '../io/filter-options.ts';
 import {
   clientCommand,
   durationOf,
@@ -11,18 +11,18 @@ import {
   Settings,
   withClient,
   withReader,
-} from '../io/options.js';
-import { printResult, tableOf } from '../io/output.js';
-import { readTextFile } from '../io/text-file.js';
-import { backlogAgeText, backlogText, parkedLossRows } from './backlog-text.js';
-import { confirmingLoss, LOSS_FLAG } from './confirm-loss.js';
-import { resetCommand } from './group.js';
-import { jobsCommand } from './group-jobs.js';
-import { checkName, parkedCommand } from './group-parked.js';
-import { parseGroupStart } from './group-start.js';
-import { addOrderKeyFlags, ORDER_KEY_FLAGS, orderText, readOrderKeyFlags } from './order-flags.js';
-import { addQueueFlags, fairnessRows, QUEUE_FLAGS, queueTables, readQueueFlags } from './queue-flags.js';
-import { addSettingFlags, readSettingFlags, settingFlags } from './setting-flags.js';
+} from '../io/options.ts';
+import { printResult, tableOf } from '../io/output.ts';
+import { readTextFile } from '../io/text-file.ts';
+import { backlogAgeText, backlogText, parkedLossRows } from './backlog-text.ts';
+import { confirmingLoss, LOSS_FLAG } from './confirm-loss.ts';
+import { resetCommand } from './group.ts';
+import { jobsCommand } from './group-jobs.ts';
+import { checkName, parkedCommand } from './group-parked.ts';
+import { parseGroupStart } from './group-start.ts';
+import { addOrderKeyFlags, ORDER_KEY_FLAGS, orderText, readOrderKeyFlags } from './order-flags.ts';
+import { addQueueFlags, fairnessRows, QUEUE_FLAGS, queueTables, readQueueFlags } from './queue-flags.ts';
+import { addSettingFlags, readSettingFlags, settingFlags } from './setting-flags.ts';
 
 /** `flotilla webhook …`: manages webhooks, which send a stream's events to a URL. */
 export function webhookCommand(): Command {

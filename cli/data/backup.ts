@@ -6,10 +6,10 @@ import type {
   BackupRun,
   BackupSummary,
   ClusterBackupSummary,
-} from '../../src/offline/index.js';
-import { backupsHint } from '../command-word.js';
-import { clientCommand, Settings, streamOf, withReader } from '../io/options.js';
-import { EXIT, note, printResult, sizeText, warn, withProgress } from '../io/output.js';
+} from '../../src/offline/index.ts';
+import { backupsHint } from '../command-word.ts';
+import { clientCommand, Settings, streamOf, withReader } from '../io/options.ts';
+import { EXIT, note, printResult, sizeText, warn, withProgress } from '../io/output.ts';
 
 const HELP = `Copies committed events from any node while clients keep writing. An interrupted run
 leaves a valid backup, which the next run continues. To check a backup, run
@@ -41,7 +41,7 @@ export function backupCommand(): Command {
       process.exitCode = await backUpStreams(directory, settings);
       return;
     }
-    const { backUp } = await import('../../src/offline/index.js');
+    const { backUp } = await import('../../src/offline/index.ts');
     const stream = streamOf(settings);
     const run = await withReader(settings, (client) =>
       withProgress('backing up', (setProgress) => {
@@ -60,7 +60,7 @@ const UNCONFIRMED_TIMEOUT_MS = 8000;
 
 /** Resolves to the exit code. */
 async function backUpStreams(directory: string, settings: Settings): Promise<number> {
-  const { backUpAll, describeClusterBackup, listForBackup } = await import('../../src/offline/index.js');
+  const { backUpAll, describeClusterBackup, listForBackup } = await import('../../src/offline/index.ts');
   const { streams, catalogue, omission } = await withReader(settings, listForBackup);
   if (omission !== undefined) warn(`this run does not back up users and API keys: ${omission}`);
   const isStale = catalogue?.confirmed === false;

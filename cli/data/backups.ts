@@ -1,10 +1,10 @@
 import { Command } from 'commander';
-import type { BackupHistory, HistoryStream } from '../../src/offline/index.js';
-import { environmentCommand, Settings } from '../io/options.js';
-import { alignedLines, EXIT, note, printResult, sizeText, warn, withProgress } from '../io/output.js';
-import { eventsText, nonEmpty } from './backup.js';
-import { withAge } from './restore-report.js';
-import { checkingText, INTACT_HINT, warnOfGaps } from './restore-verify.js';
+import type { BackupHistory, HistoryStream } from '../../src/offline/index.ts';
+import { environmentCommand, Settings } from '../io/options.ts';
+import { alignedLines, EXIT, note, printResult, sizeText, warn, withProgress } from '../io/output.ts';
+import { eventsText, nonEmpty } from './backup.ts';
+import { withAge } from './restore-report.ts';
+import { checkingText, INTACT_HINT, warnOfGaps } from './restore-verify.ts';
 
 export const KEY_OPTION = ['--backup-key <file>', 'the key of an encrypted continuous backup'] as const;
 export const HISTORY_OPTION = ['--history <id>', 'the history to use, if several clusters have used the URL'] as const;
@@ -41,7 +41,7 @@ function subcommand(name: string, description: string, help: string): Command {
 }
 
 async function listHistories(url: string, settings: Settings): Promise<void> {
-  const { listBackupHistories } = await import('../../src/offline/index.js');
+  const { listBackupHistories } = await import('../../src/offline/index.ts');
   const backupKey = settings.text('backup-key');
   const limit = settings.integer('limit', 0, Number.MAX_SAFE_INTEGER) || Number.POSITIVE_INFINITY;
   const histories = (await withProgress('listing', () => listBackupHistories({ url, backupKey }))).slice(-limit);
@@ -52,7 +52,7 @@ async function listHistories(url: string, settings: Settings): Promise<void> {
 
 /** Resolves to the exit code. */
 export async function verifyBucket(url: string, settings: Settings): Promise<number> {
-  const { verifyBackupHistory } = await import('../../src/offline/index.js');
+  const { verifyBackupHistory } = await import('../../src/offline/index.ts');
   const location = { url, backupKey: settings.text('backup-key'), history: settings.text('history') };
   const history = await withProgress('checking', (setProgress) =>
     verifyBackupHistory(location, (progress) => setProgress(checkingText(progress))),

@@ -1,10 +1,10 @@
 import type { Command } from 'commander';
-import { CounterSet, groupId } from '../../src/base/index.js';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { DEFAULT_GLOB, parseEventId } from '../../src/event/index.js';
-import type { DumpEnd } from '../../src/offline/index.js';
-import { SYSTEM_GLOBS } from '../events/system-globs.js';
-import { addConsistencyOption, consistencyOf } from '../io/consistency.js';
+import { CounterSet, groupId } from '../../src/base/index.ts';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { DEFAULT_GLOB, parseEventId } from '../../src/event/index.ts';
+import type { DumpEnd } from '../../src/offline/index.ts';
+import { SYSTEM_GLOBS } from '../events/system-globs.ts';
+import { addConsistencyOption, consistencyOf } from '../io/consistency.ts';
 import {
   addDirectoryOptions,
   clientCommand,
@@ -13,8 +13,8 @@ import {
   streamOf,
   urlOf,
   withReader,
-} from '../io/options.js';
-import { Output, warn } from '../io/output.js';
+} from '../io/options.ts';
+import { Output, warn } from '../io/output.ts';
 
 const HELP = `Prints a header with the stream's name and incarnation, then one JSON line per event.
 Replicas with the same events produce identical output.
@@ -63,7 +63,7 @@ async function dumpDirectory(settings: Settings, through: DumpEnd | undefined): 
     return settings.fail(`the directory contains actors ${actors}; select one with -A`);
   }
   const stream = streamOf(settings);
-  const { dumpNode } = await import('../../src/offline/index.js');
+  const { dumpNode } = await import('../../src/offline/index.ts');
   const output = new Output();
   const { beyondCommit, leftOut } = await dumpNode(
     { ...node, stream: group === undefined ? stream : groupId(group), through },
@@ -88,7 +88,7 @@ async function dumpOverNetwork(settings: Settings, through: DumpEnd | undefined)
 
 async function dumpNode(client: FlotillaClient, settings: Settings, through: DumpEnd | undefined): Promise<void> {
   const stream = streamOf(settings);
-  const { requireReached, requireSameActor } = await import('../../src/offline/inspect/index.js');
+  const { requireReached, requireSameActor } = await import('../../src/offline/inspect/index.ts');
   const output = new Output();
   const stop = new AbortController();
   let first = 0;

@@ -1,9 +1,9 @@
 import { statSync } from 'node:fs';
-import { invalidArgument, LIMITS } from '../../src/base/index.js';
-import type { ExportedErasure } from '../../src/offline/index.js';
-import type { Settings } from '../io/options.js';
-import { warn } from '../io/output.js';
-import { readTextFile } from '../io/text-file.js';
+import { invalidArgument, LIMITS } from '../../src/base/index.ts';
+import type { ExportedErasure } from '../../src/offline/index.ts';
+import type { Settings } from '../io/options.ts';
+import { warn } from '../io/output.ts';
+import { readTextFile } from '../io/text-file.ts';
 
 /** Reads the file that `--erasures` names. */
 export function erasuresIn(settings: Settings): ExportedErasure[] | undefined {

@@ -1,7 +1,7 @@
 import { Command } from 'commander';
-import type { InspectedGroup, InspectedNode, InspectedSegment } from '../../src/offline/index.js';
-import { addDirectoryOptions, Settings, selectedNodes } from '../io/options.js';
-import { alignedLines, printResult, sizeText, withProgress } from '../io/output.js';
+import type { InspectedGroup, InspectedNode, InspectedSegment } from '../../src/offline/index.ts';
+import { addDirectoryOptions, Settings, selectedNodes } from '../io/options.ts';
+import { alignedLines, printResult, sizeText, withProgress } from '../io/output.ts';
 
 /** `flotilla inspect`: shows a stopped node's on-disk state. */
 export function inspectCommand(): Command {
@@ -22,7 +22,7 @@ Examples:
     );
   return command.action(async () => {
     const settings = new Settings(command);
-    const { inspectNode } = await import('../../src/offline/index.js');
+    const { inspectNode } = await import('../../src/offline/index.ts');
     const nodes: InspectedNode[] = [];
     for (const node of await selectedNodes(settings))
       nodes.push(await withProgress('reading the log', () => inspectNode(node)));

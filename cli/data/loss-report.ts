@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import type { StoppedNodeAddress, StreamLoss } from '../../src/offline/index.js';
-import { collect } from '../command-word.js';
-import type { Settings } from '../io/options.js';
+import type { StoppedNodeAddress, StreamLoss } from '../../src/offline/index.ts';
+import { collect } from '../command-word.ts';
+import type { Settings } from '../io/options.ts';
 
 /** Without this flag, a repair or recovery is only previewed. */
 export const CONFIRMATION = '--yes-lose-events';

@@ -1,8 +1,8 @@
 import { Command } from 'commander';
-import type { Repair } from '../../src/offline/index.js';
-import { addDirectoryOptions, Settings, selectedNodes } from '../io/options.js';
-import { indexingText, printResult, withLoggedProgress } from '../io/output.js';
-import { limitHeapOfTool } from '../server/heap.js';
+import type { Repair } from '../../src/offline/index.ts';
+import { addDirectoryOptions, Settings, selectedNodes } from '../io/options.ts';
+import { indexingText, printResult, withLoggedProgress } from '../io/output.ts';
+import { limitHeapOfTool } from '../server/heap.ts';
 import {
   addFromOption,
   CONFIRMATION,
@@ -11,7 +11,7 @@ import {
   fromOf,
   lossText,
   replacedText,
-} from './loss-report.js';
+} from './loss-report.ts';
 
 const HELP = `
 Rebuilds corrupt or quarantined streams, the journal and the list of streams from their
@@ -36,7 +36,7 @@ export function repairCommand(): Command {
     if (node === undefined || others.length > 0)
       return settings.fail('the directory contains several nodes; select one with -A');
     const options = { ...node, from: fromOf(settings), dryRun: !settings.flag('yes-lose-events') };
-    const { repairNode } = await import('../../src/offline/index.js');
+    const { repairNode } = await import('../../src/offline/index.ts');
     limitHeapOfTool();
     const repair = await withLoggedProgress('reading the logs', (setProgress) =>
       repairNode({ ...options, onIndexed: (share) => setProgress(indexingText(share)) }),

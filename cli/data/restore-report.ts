@@ -4,10 +4,10 @@ import type {
   RestoredContents,
   RestoreReport,
   RestoreSelection,
-} from '../../src/offline/index.js';
-import { warn } from '../io/output.js';
-import { erasedText, eventsText } from './backup.js';
-import { warnOfUnusedErasures } from './erasure-file.js';
+} from '../../src/offline/index.ts';
+import { warn } from '../io/output.ts';
+import { erasedText, eventsText } from './backup.ts';
+import { warnOfUnusedErasures } from './erasure-file.ts';
 
 export function warnOfOmissions(cluster: ClusterBackupSummary | undefined): void {
   if (cluster === undefined) return;

@@ -1,8 +1,8 @@
-import type { BackupSummary, ClusterBackupSummary } from '../../src/offline/index.js';
-import type { Settings } from '../io/options.js';
-import { EXIT, note, printResult, sizeText, warn, withProgress } from '../io/output.js';
-import { accountsText, eventsText } from './backup.js';
-import { warnIfStale, warnOfOmissions, withAge } from './restore-report.js';
+import type { BackupSummary, ClusterBackupSummary } from '../../src/offline/index.ts';
+import type { Settings } from '../io/options.ts';
+import { EXIT, note, printResult, sizeText, warn, withProgress } from '../io/output.ts';
+import { accountsText, eventsText } from './backup.ts';
+import { warnIfStale, warnOfOmissions, withAge } from './restore-report.ts';
 
 export const INTACT_HINT = 'To see what can still be restored, run "flotilla restore" with --intact-only --dry-run.';
 
@@ -16,7 +16,7 @@ export function warnOfGaps({ stream, gaps = [] }: BackupSummary): void {
 
 /** Verifies the output of `flotilla backup`. Resolves to the exit code. */
 export async function verifyDirectory(directory: string, settings: Settings): Promise<number> {
-  const { backupsIn, describeClusterBackup, verifyBackup } = await import('../../src/offline/index.js');
+  const { backupsIn, describeClusterBackup, verifyBackup } = await import('../../src/offline/index.ts');
   const cluster = await describeClusterBackup(directory);
   const { missingStreams = [], staleStreams = [] } = cluster ?? {};
   warnOfOmissions(cluster);

@@ -1,17 +1,17 @@
 import { type Command, Option } from 'commander';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { parsePointInTime } from '../../src/codecs/index.js';
-import { checkStreamName, DEFAULT_STREAM, parseEventId } from '../../src/event/index.js';
-import { isObjectUrl } from '../../src/object-store/index.js';
-import type { RestorePoint, RestoreSelection } from '../../src/offline/index.js';
-import { actorIdOf, clientCommand, dataDirOf, Settings, withClient } from '../io/options.js';
-import { EXIT, printResult, sizeText, withLoggedProgress } from '../io/output.js';
-import { limitHeapOfTool } from '../server/heap.js';
-import { accountsText, nonEmpty } from './backup.js';
-import { HISTORY_OPTION, KEY_OPTION, verifyBucket } from './backups.js';
-import { erasuresIn } from './erasure-file.js';
-import { contentsText, printWarnings, retentionText, stepsText, streamLines } from './restore-report.js';
-import { verdictOf, verifyDirectory } from './restore-verify.js';
+import { FlotillaError, LIMITS } from '../../src/base/index.ts';
+import { parsePointInTime } from '../../src/codecs/index.ts';
+import { checkStreamName, DEFAULT_STREAM, parseEventId } from '../../src/event/index.ts';
+import { isObjectUrl } from '../../src/object-store/index.ts';
+import type { RestorePoint, RestoreSelection } from '../../src/offline/index.ts';
+import { actorIdOf, clientCommand, dataDirOf, Settings, withClient } from '../io/options.ts';
+import { EXIT, printResult, sizeText, withLoggedProgress } from '../io/output.ts';
+import { limitHeapOfTool } from '../server/heap.ts';
+import { accountsText, nonEmpty } from './backup.ts';
+import { HISTORY_OPTION, KEY_OPTION, verifyBucket } from './backups.ts';
+import { erasuresIn } from './erasure-file.ts';
+import { contentsText, printWarnings, retentionText, stepsText, streamLines } from './restore-report.ts';
+import { verdictOf, verifyDirectory } from './restore-verify.ts';
 
 const HELP = `With --data-dir and --actor-id, creates the only member of a NEW cluster. Start it
 with the same options, then add nodes with --peer-addr. A single stream becomes the
@@ -146,7 +146,7 @@ async function preview(selection: RestoreSelection, stream: string | undefined, 
     'cluster-key',
   ])
     settings.text(name);
-  const { previewRestore } = await import('../../src/offline/index.js');
+  const { previewRestore } = await import('../../src/offline/index.ts');
   const previewing = reading('reading', (onProgress) => previewRestore({ ...selection, stream, onProgress }));
   const { streams, ...report } = await previewing.catch(async (error: unknown) => {
     if (error instanceof FlotillaError && error.code === 'DATA_LOSS' && !isObjectUrl(location))
@@ -174,7 +174,7 @@ async function preview(selection: RestoreSelection, stream: string | undefined, 
 
 async function restoreStream(selection: RestoreSelection, stream: string, settings: Settings): Promise<void> {
   const replicas = settings.integer('replicas', 1, LIMITS.streamReplicas);
-  const { restoreInto } = await import('../../src/offline/index.js');
+  const { restoreInto } = await import('../../src/offline/index.ts');
   const restored = await withClient(settings, (client) =>
     reading('restoring', (onProgress) => restoreInto({ ...selection, client, stream, replicas, onProgress })),
   );
@@ -187,7 +187,7 @@ async function restore(selection: RestoreSelection, settings: Settings): Promise
   const actor = actorIdOf(settings) ?? settings.missing('actor-id', ': specify the node to create');
   const dataDir = dataDirOf(settings);
   const replace = settings.flag('replace');
-  const { restoreFrom } = await import('../../src/offline/index.js');
+  const { restoreFrom } = await import('../../src/offline/index.ts');
   const restored = await reading('restoring', (onProgress) =>
     restoreFrom({ ...selection, dataDir, actor, replace, onProgress }),
   );

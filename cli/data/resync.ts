@@ -1,7 +1,7 @@
 import { Command } from 'commander';
-import { groupId } from '../../src/base/index.js';
-import { addDirectoryOptions, Settings, selectedNodes, streamOf } from '../io/options.js';
-import { printResult } from '../io/output.js';
+import { groupId } from '../../src/base/index.ts';
+import { addDirectoryOptions, Settings, selectedNodes, streamOf } from '../io/options.ts';
+import { printResult } from '../io/output.ts';
 
 const HELP = `
 Quarantines one replica, so that the node fetches the stream from its leader at the next
@@ -28,7 +28,7 @@ export function resyncCommand(): Command {
     const [node, ...others] = await selectedNodes(settings);
     if (node === undefined || others.length > 0)
       return settings.fail('the directory contains several nodes; select one with -A');
-    const { resyncReplica } = await import('../../src/offline/index.js');
+    const { resyncReplica } = await import('../../src/offline/index.ts');
     const path = await resyncReplica({ ...node, stream });
     await printResult(`Moved the replica to ${path}. Start the node to fetch it again.\n`);
   });

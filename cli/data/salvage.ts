@@ -1,8 +1,8 @@
 import { Command } from 'commander';
-import type { SalvageOptions } from '../../src/offline/index.js';
-import { addDirectoryOptions, pathOf, Settings, selectedNodes, streamOf } from '../io/options.js';
-import { EXIT, note, Output, printResult } from '../io/output.js';
-import { addFromOption, fromOf, lossText } from './loss-report.js';
+import type { SalvageOptions } from '../../src/offline/index.ts';
+import { addDirectoryOptions, pathOf, Settings, selectedNodes, streamOf } from '../io/options.ts';
+import { EXIT, note, Output, printResult } from '../io/output.ts';
+import { addFromOption, fromOf, lossText } from './loss-report.ts';
 
 const HELP = `
 Reads past corruption in the current and quarantined replicas of stopped nodes, without
@@ -30,7 +30,7 @@ export function salvageCommand(): Command {
     const backupDirectory = pathOf(settings, 'backup');
     const [node = settings.missing('actor-id'), ...others] = await selectedNodes(settings);
     const from = [...fromOf(settings), ...(others.length > 0 ? [node.dataDir] : [])];
-    const { isLossless, salvageStream } = await import('../../src/offline/index.js');
+    const { isLossless, salvageStream } = await import('../../src/offline/index.ts');
     const output = new Output();
     const onEvents: SalvageOptions['onEvents'] = async (events) => {
       await output.write(events.map((event) => `${JSON.stringify(event)}\n`).join(''));

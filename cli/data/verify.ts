@@ -1,7 +1,7 @@
 import { Command } from 'commander';
-import type { Corruption, RepairAction, Verification, VerifiedGroup } from '../../src/offline/index.js';
-import { addDirectoryOptions, Settings, selectedNodes } from '../io/options.js';
-import { EXIT, printResult, withProgress } from '../io/output.js';
+import type { Corruption, RepairAction, Verification, VerifiedGroup } from '../../src/offline/index.ts';
+import { addDirectoryOptions, Settings, selectedNodes } from '../io/options.ts';
+import { EXIT, printResult, withProgress } from '../io/output.ts';
 
 /** `flotilla verify`: checks a stopped node's data for corruption. */
 export function verifyCommand(): Command {
@@ -20,7 +20,7 @@ Examples:
     );
   return command.action(async () => {
     const settings = new Settings(command);
-    const { verifyNode } = await import('../../src/offline/index.js');
+    const { verifyNode } = await import('../../src/offline/index.ts');
     const found: Verification[] = [];
     for (const node of await selectedNodes(settings)) {
       const doing = `verifying actor ${node.actor}`;

@@ -1,7 +1,7 @@
 import { randomInt, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf, toFlotillaError } from '../../src/base/index.js';
-import { type ClientOptions, type Delivery, type EventInput, FlotillaClient } from '../../src/client/index.js';
+import { messageOf, toFlotillaError } from '../../src/base/index.ts';
+import { type ClientOptions, type Delivery, type EventInput, FlotillaClient } from '../../src/client/index.ts';
 
 const GROUP = 'demo-billing';
 const ORDERS = '/demo/orders/*';

@@ -1,7 +1,7 @@
 import { resolve } from 'node:path';
 import { Command } from 'commander';
-import { EXIT } from '../io/output.js';
-import { type DevOptions, HTTP_OFFSET } from './layout.js';
+import { EXIT } from '../io/output.ts';
+import { type DevOptions, HTTP_OFFSET } from './layout.ts';
 
 const NODES_MAX = 9;
 const PORT_MAX = 65_535;
@@ -36,7 +36,7 @@ export function devCommand(): Command {
     .addHelpText('after', HELP)
     .action(async (flags: DevFlags, command: Command) => {
       const options = optionsOf(flags, command);
-      const { Session } = await import('./session.js');
+      const { Session } = await import('./session.ts');
       process.exitCode = await new Session(options).run();
     });
 }

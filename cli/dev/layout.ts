@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { Flags } from '../../src/node/config/index.js';
+import type { Flags } from '../../src/node/config/index.ts';
 
 export const HOST = '127.0.0.1';
 export const HTTP_OFFSET = 1000;

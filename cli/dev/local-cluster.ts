@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { NodeLayout } from './layout.js';
-import { NodeProcess } from './node-process.js';
-import { type Credentials, Probe } from './probe.js';
+import type { NodeLayout } from './layout.ts';
+import { NodeProcess } from './node-process.ts';
+import { type Credentials, Probe } from './probe.ts';
 
 const READY_TIMEOUT_MS = 60_000;
 const POLL_MS = 100;

@@ -1,11 +1,11 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, existsSync, fstatSync, mkdirSync, openSync, readFileSync, renameSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { escapeControls, LIMITS } from '../../src/base/index.js';
-import { environmentName } from '../../src/node/config/index.js';
-import { isWindows, requestShutdown } from '../../src/platform/index.js';
-import { type NodeLayout, serveArguments } from './layout.js';
-import { BLOCKED_PORTS } from './supervised-node.js';
+import { escapeControls, LIMITS } from '../../src/base/index.ts';
+import { environmentName } from '../../src/node/config/index.ts';
+import { isWindows, requestShutdown } from '../../src/platform/index.ts';
+import { type NodeLayout, serveArguments } from './layout.ts';
+import { BLOCKED_PORTS } from './supervised-node.ts';
 
 const LOG_BYTES_MAX = 16 * 1024 * 1024;
 const SHOWN_LINES = 12;

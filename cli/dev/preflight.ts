@@ -1,13 +1,13 @@
 import { once } from 'node:events';
 import { existsSync } from 'node:fs';
 import { createServer } from 'node:net';
-import { actorId, LIMITS, messageOf } from '../../src/base/index.js';
-import { resolveConfig, type ServerConfig } from '../../src/node/config/index.js';
-import { systemCodeOf } from '../../src/platform/index.js';
-import { actorsIn, nodePathOf, securedMarkerPath } from '../../src/storage/directory/index.js';
-import { warn } from '../io/output.js';
-import { readTextFile } from '../io/text-file.js';
-import { type DevOptions, HOST, layoutOf, layoutsOf } from './layout.js';
+import { actorId, LIMITS, messageOf } from '../../src/base/index.ts';
+import { resolveConfig, type ServerConfig } from '../../src/node/config/index.ts';
+import { systemCodeOf } from '../../src/platform/index.ts';
+import { actorsIn, nodePathOf, securedMarkerPath } from '../../src/storage/directory/index.ts';
+import { warn } from '../io/output.ts';
+import { readTextFile } from '../io/text-file.ts';
+import { type DevOptions, HOST, layoutOf, layoutsOf } from './layout.ts';
 
 /** Throws if the cluster cannot start. Returns the configuration of node 1. */
 export async function preflight(options: DevOptions): Promise<ServerConfig> {

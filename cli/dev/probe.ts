@@ -2,11 +2,11 @@ import { once } from 'node:events';
 import http from 'node:http';
 import https from 'node:https';
 import { text } from 'node:stream/consumers';
-import { messageOf } from '../../src/base/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { channelSecurity, type Identity, NODE_NAME, RpcClient } from '../../src/grpc-transport/index.js';
-import type { ServerConfig } from '../../src/node/config/index.js';
-import { HOST, type NodeLayout } from './layout.js';
+import { messageOf } from '../../src/base/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { channelSecurity, type Identity, NODE_NAME, RpcClient } from '../../src/grpc-transport/index.ts';
+import type { ServerConfig } from '../../src/node/config/index.ts';
+import { HOST, type NodeLayout } from './layout.ts';
 
 const TIMEOUT_MS = 2000;
 
@@ -18,7 +18,7 @@ export interface Credentials {
 /** Returns undefined unless the environment gives the nodes a cluster key. */
 export async function credentialsOf({ clusterKeys: [key] }: ServerConfig): Promise<Credentials | undefined> {
   if (key === undefined) return undefined;
-  const { CertificateAuthority } = await import('../../src/security/index.js');
+  const { CertificateAuthority } = await import('../../src/security/index.ts');
   const authority = new CertificateAuthority(key.authorityKey);
   return { ca: authority.certificate, identity: authority.issueIdentity('flotilla', []) };
 }

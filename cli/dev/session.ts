@@ -1,16 +1,16 @@
 import { once } from 'node:events';
 import { join } from 'node:path';
-import { escapeControls, maskSecrets, messageOf } from '../../src/base/index.js';
-import type { ServerConfig } from '../../src/node/config/index.js';
-import { stopSignals } from '../../src/platform/index.js';
-import { alignedLines, EXIT } from '../io/output.js';
-import { onNpmGone } from '../server/stop-requests.js';
-import { type DevOptions, HOST, layoutsOf, type NodeLayout, serveArguments } from './layout.js';
-import { LocalCluster, type LocalNode } from './local-cluster.js';
-import { preflight } from './preflight.js';
-import { credentialsOf } from './probe.js';
-import { StatusView } from './status-view.js';
-import { isInteractive, Screen } from './terminal.js';
+import { escapeControls, maskSecrets, messageOf } from '../../src/base/index.ts';
+import type { ServerConfig } from '../../src/node/config/index.ts';
+import { stopSignals } from '../../src/platform/index.ts';
+import { alignedLines, EXIT } from '../io/output.ts';
+import { onNpmGone } from '../server/stop-requests.ts';
+import { type DevOptions, HOST, layoutsOf, type NodeLayout, serveArguments } from './layout.ts';
+import { LocalCluster, type LocalNode } from './local-cluster.ts';
+import { preflight } from './preflight.ts';
+import { credentialsOf } from './probe.ts';
+import { StatusView } from './status-view.ts';
+import { isInteractive, Screen } from './terminal.ts';
 
 /** npm forwards a Ctrl-C that the terminal has already delivered. Within this time, both count as one. */
 const SAME_SIGNAL_MS = 500;
@@ -44,7 +44,7 @@ export class Session {
     const { signal } = this.stopping;
     const config = await preflight(options);
     const credentials = await credentialsOf(config);
-    const demo = options.demo ? await import('./demo.js') : undefined;
+    const demo = options.demo ? await import('./demo.ts') : undefined;
     signal.throwIfAborted();
     const layouts = layoutsOf(options);
     const hosts = layouts.map(({ port }) => `${HOST}:${port}`);

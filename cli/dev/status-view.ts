@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '../../src/base/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { alignedLines } from '../io/output.js';
-import type { LocalCluster, LocalNode } from './local-cluster.js';
-import type { NodeProcess } from './node-process.js';
-import { type Line, readKeys, type Screen } from './terminal.js';
+import { messageOf } from '../../src/base/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { alignedLines } from '../io/output.ts';
+import type { LocalCluster, LocalNode } from './local-cluster.ts';
+import type { NodeProcess } from './node-process.ts';
+import { type Line, readKeys, type Screen } from './terminal.ts';
 
 const POLL_MS = 400;
 const HEADER = ['  NODE', 'STATE', 'ROLE', 'TERM', 'COMMIT', 'NETWORK', 'GRPC', 'HTTP', 'PID'];

@@ -1,5 +1,5 @@
 import { Socket } from 'node:net';
-import { raise } from '../../src/platform/index.js';
+import { raise } from '../../src/platform/index.ts';
 
 /** The peer ports that a node cannot reach when it starts, as a JSON array. Changes arrive as IPC messages. */
 export const BLOCKED_PORTS = 'FLOTILLA_DEV_BLOCKED_PORTS';

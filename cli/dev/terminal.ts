@@ -1,9 +1,9 @@
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { emitKeypressEvents, type Key } from 'node:readline';
-import { escapeControls } from '../../src/base/index.js';
-import { isWindows } from '../../src/platform/index.js';
-import { showsColours } from '../io/output.js';
+import { escapeControls } from '../../src/base/index.ts';
+import { isWindows } from '../../src/platform/index.ts';
+import { showsColours } from '../io/output.ts';
 
 const COLORS = { red: 31, green: 32, yellow: 33 } as const;
 

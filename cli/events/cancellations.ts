@@ -1,4 +1,4 @@
-import type { Event, FlotillaClient } from '../../src/client/index.js';
+import type { Event, FlotillaClient } from '../../src/client/index.ts';
 
 const CONCURRENT_CALLS = 16;
 

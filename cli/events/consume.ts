@@ -1,16 +1,16 @@
 import type { Command } from 'commander';
-import { FlotillaError } from '../../src/base/index.js';
-import type { Event, FlotillaClient, ReadOptions } from '../../src/client/index.js';
-import { parsePointInTime } from '../../src/codecs/index.js';
-import { checkChannelName, checkGroupName, parseEventId } from '../../src/event/index.js';
-import { rejectRangeOptions, runGroupConsumer, STARTS } from '../consumers/consume-group.js';
-import { addConsistencyOption, consistencyOf } from '../io/consistency.js';
-import { addFilterOptions, filterOf, rejectFilterOptions } from '../io/filter-options.js';
-import { clientCommand, Settings, withReader } from '../io/options.js';
-import { EXIT, Output, warn } from '../io/output.js';
-import { onInterrupt } from '../server/stop-requests.js';
-import { occurrenceOf } from './event-options.js';
-import { type EventStyle, type Print, printerFor } from './event-printer.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import type { Event, FlotillaClient, ReadOptions } from '../../src/client/index.ts';
+import { parsePointInTime } from '../../src/codecs/index.ts';
+import { checkChannelName, checkGroupName, parseEventId } from '../../src/event/index.ts';
+import { rejectRangeOptions, runGroupConsumer, STARTS } from '../consumers/consume-group.ts';
+import { addConsistencyOption, consistencyOf } from '../io/consistency.ts';
+import { addFilterOptions, filterOf, rejectFilterOptions } from '../io/filter-options.ts';
+import { clientCommand, Settings, withReader } from '../io/options.ts';
+import { EXIT, Output, warn } from '../io/output.ts';
+import { onInterrupt } from '../server/stop-requests.ts';
+import { occurrenceOf } from './event-options.ts';
+import { type EventStyle, type Print, printerFor } from './event-printer.ts';
 
 const HELP = `Examples:
   $ flotilla consume

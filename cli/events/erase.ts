@@ -1,15 +1,15 @@
 import { Command } from 'commander';
-import { FlotillaError } from '../../src/base/index.js';
-import type { BackupPurge, Erasure, FlotillaClient, ReplicaPurge } from '../../src/client/index.js';
-import type { BackupErasureOptions, ExportedErasure } from '../../src/offline/index.js';
-import { collect } from '../command-word.js';
-import { earlierExport, erasuresIn } from '../data/erasure-file.js';
-import { confirm } from '../io/confirm.js';
-import { addLiteralOption } from '../io/literal-values.js';
-import { clientCommand, pathOf, Settings, streamOf, withClient, withReader } from '../io/options.js';
-import { EXIT, note, Output, printResult, sizeText, tableOf, warn, withProgress } from '../io/output.js';
-import { writeToFile } from '../io/output-file.js';
-import { type Selector, selectorOf } from './erasure-selector.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import type { BackupPurge, Erasure, FlotillaClient, ReplicaPurge } from '../../src/client/index.ts';
+import type { BackupErasureOptions, ExportedErasure } from '../../src/offline/index.ts';
+import { collect } from '../command-word.ts';
+import { earlierExport, erasuresIn } from '../data/erasure-file.ts';
+import { confirm } from '../io/confirm.ts';
+import { addLiteralOption } from '../io/literal-values.ts';
+import { clientCommand, pathOf, Settings, streamOf, withClient, withReader } from '../io/options.ts';
+import { EXIT, note, Output, printResult, sizeText, tableOf, warn, withProgress } from '../io/output.ts';
+import { writeToFile } from '../io/output-file.ts';
+import { type Selector, selectorOf } from './erasure-selector.ts';
 
 const HELP = `Permanently erases the selected events, with their parked, dead and due copies. They are
 hidden at once, and each replica then removes them from its files. An event must match
@@ -97,7 +97,7 @@ async function eraseLive(settings: Settings, client: FlotillaClient, selector: S
 }
 
 async function eraseBackup(settings: Settings, directory: string, selector: Selector): Promise<void> {
-  const { eraseInBackup } = await import('../../src/offline/index.js');
+  const { eraseInBackup } = await import('../../src/offline/index.ts');
   const { glob: globs, subtree: subtrees, ids, ...rest } = selector;
   const options: BackupErasureOptions = {
     directory,
@@ -112,7 +112,7 @@ async function eraseBackup(settings: Settings, directory: string, selector: Sele
   if (!(await mayErase(settings, () => eraseInBackup({ dryRun: true, ...options })))) return;
   const counts = await withProgress('erasing', () => eraseInBackup(options));
   await printResult(settings.flag('json') ? counts : `Erased ${countText(counts)} from ${directory}\n`);
-  const { isObjectUrl } = await import('../../src/object-store/index.js');
+  const { isObjectUrl } = await import('../../src/object-store/index.ts');
   if (isObjectUrl(directory) && !options.purgeNow && !isEmpty(counts))
     note(
       'Restores leave them out. The cluster deletes them after its purge delay; if it no longer runs, add --purge-now',
@@ -281,7 +281,7 @@ function applyCommand(): Command {
     const settings = new Settings(command);
     const list = erasuresIn(settings) ?? settings.missing('erasures', ': specify the exported list');
     requireConsent(settings);
-    const { findListed } = await import('./listed-events.js');
+    const { findListed } = await import('./listed-events.ts');
     await withClient(settings, async (client) => {
       const groups = await withProgress('searching', () => findListed(client, list));
       const erase = async (dryRun: boolean): Promise<Counts> => {

@@ -1,13 +1,13 @@
-import { checkPatterns, checkRestriction, parseEventId } from '../../src/event/index.js';
-import { selectedTagsOf } from '../io/filter-options.js';
-import { requireLiteral } from '../io/literal-values.js';
-import type { Settings } from '../io/options.js';
+import { checkPatterns, checkRestriction, parseEventId } from '../../src/event/index.ts';
+import { selectedTagsOf } from '../io/filter-options.ts';
+import { requireLiteral } from '../io/literal-values.ts';
+import type { Settings } from '../io/options.ts';
 
 /** Has a key for each flag that was given. */
 export type Selector = Partial<Record<'glob' | 'subtree' | 'tags' | 'types' | 'ids' | 'exclude', readonly string[]>>;
 
 export async function selectorOf(settings: Settings): Promise<Selector> {
-  const { compileFilter } = await import('../../src/codecs/index.js');
+  const { compileFilter } = await import('../../src/codecs/index.ts');
   const [glob, subtree, types, ids] = ['namespace', 'subtree', 'type', 'id'].map((name) => {
     const values = settings.list(name);
     if (values !== undefined) settings.checked(name, () => checkRestriction(values, name));

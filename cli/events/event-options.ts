@@ -1,8 +1,8 @@
 import { isUtf8 } from 'node:buffer';
 import { existsSync } from 'node:fs';
 import type { Command } from 'commander';
-import { DURATION_UNITS, FlotillaError, LIMITS, parseQuantity } from '../../src/base/index.js';
-import type { EventInput } from '../../src/client/index.js';
+import { DURATION_UNITS, FlotillaError, LIMITS, parseQuantity } from '../../src/base/index.ts';
+import type { EventInput } from '../../src/client/index.ts';
 import {
   decodeText,
   hasByteOrderMark,
@@ -10,15 +10,15 @@ import {
   parseAbsoluteTime,
   parsePointInTime,
   scheduleFrom,
-} from '../../src/codecs/index.js';
-import { EARLIEST_OCCURRENCE_MS, type Schedule } from '../../src/event/index.js';
-import { collect } from '../command-word.js';
-import { tagsOf } from '../io/filter-options.js';
-import { addLiteralOption, requireLiteral } from '../io/literal-values.js';
-import { durationOrZeroOf, type Settings } from '../io/options.js';
-import { warn } from '../io/output.js';
-import { pipedInput } from '../io/piped-input.js';
-import { openInput } from './lines.js';
+} from '../../src/codecs/index.ts';
+import { EARLIEST_OCCURRENCE_MS, type Schedule } from '../../src/event/index.ts';
+import { collect } from '../command-word.ts';
+import { tagsOf } from '../io/filter-options.ts';
+import { addLiteralOption, requireLiteral } from '../io/literal-values.ts';
+import { durationOrZeroOf, type Settings } from '../io/options.ts';
+import { warn } from '../io/output.ts';
+import { pipedInput } from '../io/piped-input.ts';
+import { openInput } from './lines.ts';
 
 /** The fields that flags set on every event. */
 export interface EventFields extends Pick<EventInput, 'type' | 'tags' | 'contentType' | 'deliverAt' | 'delayMs'> {

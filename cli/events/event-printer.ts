@@ -1,6 +1,6 @@
-import { escapeControls } from '../../src/base/index.js';
-import type { Event } from '../../src/client/index.js';
-import type { Output } from '../io/output.js';
+import { escapeControls } from '../../src/base/index.ts';
+import type { Event } from '../../src/client/index.ts';
+import type { Output } from '../io/output.ts';
 
 /** How events are printed. */
 export interface EventStyle {

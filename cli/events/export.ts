@@ -1,13 +1,13 @@
 import { type Command, Option } from 'commander';
-import { FlotillaError } from '../../src/base/index.js';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { DEFAULT_GLOB } from '../../src/event/index.js';
-import { clientCommand, pathOf, Settings, withReader } from '../io/options.js';
-import { EXIT, Output, warn, withProgress } from '../io/output.js';
-import { writeToFile } from '../io/output-file.js';
-import { cancelledAmong } from './cancellations.js';
-import { addReadOptions, type ConsumeJob, jobOf, runConsume } from './consume.js';
-import { SYSTEM_GLOBS, systemEventsText } from './system-globs.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { DEFAULT_GLOB } from '../../src/event/index.ts';
+import { clientCommand, pathOf, Settings, withReader } from '../io/options.ts';
+import { EXIT, Output, warn, withProgress } from '../io/output.ts';
+import { writeToFile } from '../io/output-file.ts';
+import { cancelledAmong } from './cancellations.ts';
+import { addReadOptions, type ConsumeJob, jobOf, runConsume } from './consume.ts';
+import { SYSTEM_GLOBS, systemEventsText } from './system-globs.ts';
 
 const HELP = `Exports the events that exist when the command starts, in the format of
 "flotilla consume --json". Load them with "flotilla import".

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
-import { parseEventId } from '../../src/event/index.js';
-import { clientCommand, Settings, withReader } from '../io/options.js';
-import { Output } from '../io/output.js';
-import { printerFor } from './event-printer.js';
+import { parseEventId } from '../../src/event/index.ts';
+import { clientCommand, Settings, withReader } from '../io/options.ts';
+import { Output } from '../io/output.ts';
+import { printerFor } from './event-printer.ts';
 
 const HELP = `Exits with code 1 if an event is not found.
 

@@ -1,6 +1,6 @@
-import { FlotillaError, rejectedEventOf } from '../../src/base/index.js';
-import type { EventInput } from '../../src/client/index.js';
-import type { ParsedLine } from './lines.js';
+import { FlotillaError, rejectedEventOf } from '../../src/base/index.ts';
+import type { EventInput } from '../../src/client/index.ts';
+import type { ParsedLine } from './lines.ts';
 
 /** The maximum number of events and of input bytes in one call, which becomes one atomic batch. */
 const CALL_EVENTS = 4096;

@@ -1,4 +1,4 @@
-import { FlotillaError } from '../../src/base/index.js';
+import { FlotillaError } from '../../src/base/index.ts';
 
 /** Holds the incomplete line at the end of the input so far. */
 export class LineBuffer {

@@ -2,9 +2,9 @@ import { createReadStream, fstatSync, open } from 'node:fs';
 import { Socket } from 'node:net';
 import { addAbortSignal, PassThrough, pipeline, type Readable } from 'node:stream';
 import { promisify } from 'node:util';
-import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../src/base/index.js';
-import { asUtf8 } from '../../src/codecs/text/index.js';
-import { LineBuffer } from './line-buffer.js';
+import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../src/base/index.ts';
+import { asUtf8 } from '../../src/codecs/text/index.ts';
+import { LineBuffer } from './line-buffer.ts';
 
 const LINE_FEED = 0x0a;
 const CARRIAGE_RETURN = 0x0d;

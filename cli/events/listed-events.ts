@@ -1,15 +1,15 @@
-import { CounterSet, LIMITS } from '../../src/base/index.js';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { DEFAULT_GLOB, parseEventId } from '../../src/event/index.js';
+import { CounterSet, LIMITS } from '../../src/base/index.ts';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { DEFAULT_GLOB, parseEventId } from '../../src/event/index.ts';
 import {
   countUnusedErasures,
   type ExportedErasure,
   lastUnsearched,
   listedCounters,
-} from '../../src/state-machines/stream/index.js';
-import { warnOfUnusedErasures } from '../data/erasure-file.js';
-import { warn } from '../io/output.js';
-import { SYSTEM_GLOBS } from './system-globs.js';
+} from '../../src/state-machines/stream/index.ts';
+import { warnOfUnusedErasures } from '../data/erasure-file.ts';
+import { warn } from '../io/output.ts';
+import { SYSTEM_GLOBS } from './system-globs.ts';
 
 /**
  * Finds the ids of the events that a list erases but the stream still serves, in groups that fit one selector. A list

@@ -1,8 +1,8 @@
 import { type Command, Option } from 'commander';
-import { compileGlob } from '../../src/event/index.js';
-import { addConsistencyOption, consistencyOf } from '../io/consistency.js';
-import { clientCommand, Settings, withReader } from '../io/options.js';
-import { Output } from '../io/output.js';
+import { compileGlob } from '../../src/event/index.ts';
+import { addConsistencyOption, consistencyOf } from '../io/consistency.ts';
+import { clientCommand, Settings, withReader } from '../io/options.ts';
+import { Output } from '../io/output.ts';
 
 const HELP = `Counts cover the retained events known to the responding node.
 

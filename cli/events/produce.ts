@@ -1,7 +1,7 @@
 import type { Command } from 'commander';
-import { HISTORIES, LIMITS } from '../../src/base/index.js';
-import type { AppendOptions, EventInput, FlotillaClient, Receipt } from '../../src/client/index.js';
-import { newEventFromJson, queryItemsFromJson } from '../../src/codecs/index.js';
+import { HISTORIES, LIMITS } from '../../src/base/index.ts';
+import type { AppendOptions, EventInput, FlotillaClient, Receipt } from '../../src/client/index.ts';
+import { newEventFromJson, queryItemsFromJson } from '../../src/codecs/index.ts';
 import {
   checkNamespace,
   compileNamespaces,
@@ -10,17 +10,17 @@ import {
   givenOccurrenceOf,
   type NewEvent,
   parseEventId,
-} from '../../src/event/index.js';
-import { collect } from '../command-word.js';
-import { itemOptionsOf, selectedTagsOf } from '../io/filter-options.js';
-import { requireLiteral } from '../io/literal-values.js';
-import { clientCommand, openClient, Settings } from '../io/options.js';
-import { EXIT, note, Output, warn } from '../io/output.js';
-import { untilInterrupted } from '../server/stop-requests.js';
-import { addEventOptions, dataOf, type EventFields, fieldsOf, LineCheck } from './event-options.js';
-import { callsOf, LineAppender } from './line-appender.js';
-import { JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput, textUntil } from './lines.js';
-import { statesVersion } from './version-check.js';
+} from '../../src/event/index.ts';
+import { collect } from '../command-word.ts';
+import { itemOptionsOf, selectedTagsOf } from '../io/filter-options.ts';
+import { requireLiteral } from '../io/literal-values.ts';
+import { clientCommand, openClient, Settings } from '../io/options.ts';
+import { EXIT, note, Output, warn } from '../io/output.ts';
+import { untilInterrupted } from '../server/stop-requests.ts';
+import { addEventOptions, dataOf, type EventFields, fieldsOf, LineCheck } from './event-options.ts';
+import { callsOf, LineAppender } from './line-appender.ts';
+import { JSON_LINE_BYTES, jsonText, linesOf, readLines, standardInput, textUntil } from './lines.ts';
+import { statesVersion } from './version-check.ts';
 
 const HELP = `Prints each event's id once a majority has it on disk. Events given with -d form one
 atomic batch. --stdin and --ndjson stop at the first rejected line and report it on

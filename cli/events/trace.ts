@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
-import { DURATION_UNITS, oneLine, roundedQuantity } from '../../src/base/index.js';
-import type { Trace, TracedEvent } from '../../src/client/index.js';
-import { parseEventId } from '../../src/event/index.js';
-import { clientCommand, Settings, withReader } from '../io/options.js';
-import { Output, warn } from '../io/output.js';
+import { DURATION_UNITS, oneLine, roundedQuantity } from '../../src/base/index.ts';
+import type { Trace, TracedEvent } from '../../src/client/index.ts';
+import { parseEventId } from '../../src/event/index.ts';
+import { clientCommand, Settings, withReader } from '../io/options.ts';
+import { Output, warn } from '../io/output.ts';
 
 const HELP = `Follows parent ids (see produce -P). Each line shows the id, the time since the first
 event, the namespace and the type. Exits with code 1 if the event is not found.

@@ -1,7 +1,7 @@
 /** Finds the events that must state their version, because their recorded definition has several. */
-import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../src/base/index.js';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { hasKnownVersion } from '../../src/codecs/index.js';
+import { FlotillaError, invalidArgument, LIMITS, messageOf } from '../../src/base/index.ts';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { hasKnownVersion } from '../../src/codecs/index.ts';
 import {
   type DefinedLabels,
   type LabeledEvent,
@@ -10,8 +10,8 @@ import {
   type NewEvent,
   VERSION_KEY,
   versionLackedBy,
-} from '../../src/event/index.js';
-import { warn } from '../io/output.js';
+} from '../../src/event/index.ts';
+import { warn } from '../io/output.ts';
 
 /** One request holds many lines, so after a line that fails this, each needs the version in its metadata. */
 export function statesVersion(event: NewEvent): boolean {

@@ -2,9 +2,9 @@
  * The rule for input that has a second plausible reading. From the first row on which the readings differ, rows are
  * held back while later ones supply evidence. The import then continues, warns, or stops before that row.
  */
-import { invalidArgument, LIMITS } from '../../src/base/index.js';
-import { excerpt } from '../../src/event/index.js';
-import type { Omissions } from './omissions.js';
+import { invalidArgument, LIMITS } from '../../src/base/index.ts';
+import { excerpt } from '../../src/event/index.ts';
+import type { Omissions } from './omissions.ts';
 
 /** How much speaks for the second reading. With `none`, the input is ordinary CSV or JSON. */
 export type Evidence = 'none' | 'weak' | 'strong';

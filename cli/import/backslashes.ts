@@ -2,7 +2,7 @@
  * PostgreSQL's text format looks like TSV or JSON lines, but doubles backslashes and escapes tabs and line breaks.
  * Reading one as the other would silently change the data.
  */
-import { isJson } from './values.js';
+import { isJson } from './values.ts';
 
 export type Backslashes = 'escapes' | 'literal' | 'unknown';
 

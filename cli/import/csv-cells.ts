@@ -1,6 +1,6 @@
 import { CsvError, type Options, parse } from 'csv-parse/sync';
-import { LIMITS } from '../../src/base/index.js';
-import { withoutReturn } from './text-lines.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { withoutReturn } from './text-lines.ts';
 
 /** Null is an empty cell without quotes, which is how PostgreSQL writes NULL. */
 export type Cell = string | null;

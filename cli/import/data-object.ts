@@ -1,4 +1,4 @@
-import type { Cell } from './csv-cells.js';
+import type { Cell } from './csv-cells.ts';
 
 /** A number is the position of a value. */
 type Members = Map<string, Members | number>;

@@ -1,12 +1,12 @@
 /** Recognizes the format of an input, and reads its events. */
-import { invalidArgument } from '../../src/base/index.js';
-import { Ambiguities } from './ambiguities.js';
-import type { Entry, InputOptions, ReadOptions, RowReader } from './input.js';
-import { JsonReader, QUOTED_OBJECT } from './json-reader.js';
-import type { Omissions } from './omissions.js';
-import { backslashesOfTable, HEADER_LINES, headerError, headerOf } from './table-layout.js';
-import { TableReader } from './table-reader.js';
-import { type Lines, textLinesOf } from './text-lines.js';
+import { invalidArgument } from '../../src/base/index.ts';
+import { Ambiguities } from './ambiguities.ts';
+import type { Entry, InputOptions, ReadOptions, RowReader } from './input.ts';
+import { JsonReader, QUOTED_OBJECT } from './json-reader.ts';
+import type { Omissions } from './omissions.ts';
+import { backslashesOfTable, HEADER_LINES, headerError, headerOf } from './table-layout.ts';
+import { TableReader } from './table-reader.ts';
+import { type Lines, textLinesOf } from './text-lines.ts';
 
 /** Rows are held back for at most this much waiting, so that a pipe that stays open makes progress. */
 const LOOK_AHEAD_WAIT_MS = 5000;

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import { formatEventId } from '../../src/event/index.js';
-import type { Entry } from './input.js';
+import { formatEventId } from '../../src/event/index.ts';
+import type { Entry } from './input.ts';
 
 /** The stored position of a named import of a file. */
 export interface FileCursor {

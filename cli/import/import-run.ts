@@ -1,6 +1,6 @@
-import type { ImportReceiver } from '../../src/client/index.js';
-import type { Entry } from './input.js';
-import type { Omissions } from './omissions.js';
+import type { ImportReceiver } from '../../src/client/index.ts';
+import type { Entry } from './input.ts';
+import type { Omissions } from './omissions.ts';
 
 /** What the named and the unnamed import have in common. */
 export interface ImportJob {

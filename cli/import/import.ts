@@ -1,25 +1,25 @@
 import { crc32 } from 'node:zlib';
 import type { Command } from 'commander';
-import { invalidArgument } from '../../src/base/index.js';
-import type { FlotillaClient, ImportReceiver } from '../../src/client/index.js';
-import { compileFilter } from '../../src/codecs/index.js';
-import { checkGroupName, checkNamespace, queryItemsFrom } from '../../src/event/index.js';
-import { localVersionCheck, statesVersion } from '../events/version-check.js';
-import { addFilterOptions, filterOf } from '../io/filter-options.js';
-import { clientCommand, openClient, Settings } from '../io/options.js';
-import { EXIT, note, printResult, warn, withProgress } from '../io/output.js';
-import { untilInterrupted } from '../server/stop-requests.js';
-import { entriesIn } from './entries.js';
-import type { ImportJob, ImportRun } from './import-run.js';
-import type { Entry, InputOptions } from './input.js';
-import { InputFile } from './input-file.js';
-import { addInputOptions, inputOptionsOf } from './input-flags.js';
-import { mapFlag } from './map-rules.js';
-import { NamedImport } from './named-import.js';
-import { Omissions } from './omissions.js';
-import { type Selection, selected } from './selection.js';
-import { UnnamedImport } from './unnamed-import.js';
-import { verify } from './verify.js';
+import { invalidArgument } from '../../src/base/index.ts';
+import type { FlotillaClient, ImportReceiver } from '../../src/client/index.ts';
+import { compileFilter } from '../../src/codecs/index.ts';
+import { checkGroupName, checkNamespace, queryItemsFrom } from '../../src/event/index.ts';
+import { localVersionCheck, statesVersion } from '../events/version-check.ts';
+import { addFilterOptions, filterOf } from '../io/filter-options.ts';
+import { clientCommand, openClient, Settings } from '../io/options.ts';
+import { EXIT, note, printResult, warn, withProgress } from '../io/output.ts';
+import { untilInterrupted } from '../server/stop-requests.ts';
+import { entriesIn } from './entries.ts';
+import type { ImportJob, ImportRun } from './import-run.ts';
+import type { Entry, InputOptions } from './input.ts';
+import { InputFile } from './input-file.ts';
+import { addInputOptions, inputOptionsOf } from './input-flags.ts';
+import { mapFlag } from './map-rules.ts';
+import { NamedImport } from './named-import.ts';
+import { Omissions } from './omissions.ts';
+import { type Selection, selected } from './selection.ts';
+import { UnnamedImport } from './unnamed-import.ts';
+import { verify } from './verify.ts';
 
 const HELP = `Reads CSV, TSV, JSON lines, and the output of PostgreSQL's \\copy and of "flotilla export",
 "dump" and "salvage". --map sets namespace, type, data, data.KEY, dataBase64, contentType,

@@ -1,5 +1,5 @@
-import { type Counter, counter, firstWhere, LIMITS } from '../../src/base/index.js';
-import type { EventId } from '../../src/event/index.js';
+import { type Counter, counter, firstWhere, LIMITS } from '../../src/base/index.ts';
+import type { EventId } from '../../src/event/index.ts';
 
 /** A run of events whose ids are consecutive and have one actor, both before and after the import. */
 interface IdRun {

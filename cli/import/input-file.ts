@@ -2,8 +2,8 @@ import { createReadStream, ReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError } from '../../src/base/index.js';
-import { bytesUntil, openInput } from '../events/lines.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { bytesUntil, openInput } from '../events/lines.ts';
 
 /** A file that has not grown for this long is considered complete. */
 const SETTLED_MS = 1000;

@@ -1,11 +1,11 @@
 import type { Command } from 'commander';
-import { TimeZone } from '../../src/codecs/index.js';
-import { collect } from '../command-word.js';
-import type { Settings } from '../io/options.js';
-import { FORMATS, type InputOptions } from './input.js';
-import { mapRulesOf } from './map-rules.js';
-import { DATE_ORDERS, TIME_UNITS } from './times.js';
-import { DECIMAL_MARKS } from './values.js';
+import { TimeZone } from '../../src/codecs/index.ts';
+import { collect } from '../command-word.ts';
+import type { Settings } from '../io/options.ts';
+import { FORMATS, type InputOptions } from './input.ts';
+import { mapRulesOf } from './map-rules.ts';
+import { DATE_ORDERS, TIME_UNITS } from './times.ts';
+import { DECIMAL_MARKS } from './values.ts';
 
 export function addInputOptions(command: Command): Command {
   return command

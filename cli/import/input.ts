@@ -1,8 +1,8 @@
-import type { ExportedEvent } from '../../src/codecs/index.js';
-import type { Ambiguities } from './ambiguities.js';
-import type { MapRule } from './map-rules.js';
-import type { TimeOptions } from './times.js';
-import type { DecimalMark } from './values.js';
+import type { ExportedEvent } from '../../src/codecs/index.ts';
+import type { Ambiguities } from './ambiguities.ts';
+import type { MapRule } from './map-rules.ts';
+import type { TimeOptions } from './times.ts';
+import type { DecimalMark } from './values.ts';
 
 export const FORMATS = ['jsonl', 'csv', 'tsv', 'postgres', 'unquoted', 'quote', 'ascii'] as const;
 

@@ -1,5 +1,5 @@
 /** Parses the values of --map, and finds the columns that they name. */
-import { invalidArgument, shellCommand } from '../../src/base/index.js';
+import { invalidArgument, shellCommand } from '../../src/base/index.ts';
 
 export const FIELDS = [
   'namespace',

@@ -1,9 +1,9 @@
-import { counter, FlotillaError } from '../../src/base/index.js';
-import type { EventInput, FlotillaClient, ImportReport, ImportRow } from '../../src/client/index.js';
-import { type FileCursor, FilePosition, isFileCursor } from './file-cursor.js';
-import type { ImportJob, ImportRun } from './import-run.js';
-import type { Entry } from './input.js';
-import { Parents } from './parents.js';
+import { counter, FlotillaError } from '../../src/base/index.ts';
+import type { EventInput, FlotillaClient, ImportReport, ImportRow } from '../../src/client/index.ts';
+import { type FileCursor, FilePosition, isFileCursor } from './file-cursor.ts';
+import type { ImportJob, ImportRun } from './import-run.ts';
+import type { Entry } from './input.ts';
+import { Parents } from './parents.ts';
 
 /** Reads a file from its start, checks the part that earlier runs have imported, and appends the rest. */
 export class NamedImport implements ImportRun {

@@ -1,5 +1,5 @@
-import { systemEventsText } from '../events/system-globs.js';
-import { mapFlag, namesText, placeholderFor } from './map-rules.js';
+import { systemEventsText } from '../events/system-globs.ts';
+import { mapFlag, namesText, placeholderFor } from './map-rules.ts';
 
 /** JSON lines can have any number of different keys. */
 const LISTED_COLUMNS = 200;

@@ -1,6 +1,6 @@
-import { LIMITS } from '../../src/base/index.js';
-import { memberTexts } from '../../src/codecs/index.js';
-import { findColumn, isData, type MapRule, placeholdersOf } from './map-rules.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { memberTexts } from '../../src/codecs/index.ts';
+import { findColumn, isData, type MapRule, placeholdersOf } from './map-rules.ts';
 
 /**
  * Explains why a JSON line is too large for an event, if that is certain without parsing it, which would take many

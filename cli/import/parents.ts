@@ -1,9 +1,9 @@
-import { counter } from '../../src/base/index.js';
-import type { EventInput } from '../../src/client/index.js';
-import { type EventId, formatEventId, type NewEvent } from '../../src/event/index.js';
-import { ImportedIds } from './imported-ids.js';
-import type { Entry } from './input.js';
-import type { Omissions } from './omissions.js';
+import { counter } from '../../src/base/index.ts';
+import type { EventInput } from '../../src/client/index.ts';
+import { type EventId, formatEventId, type NewEvent } from '../../src/event/index.ts';
+import { ImportedIds } from './imported-ids.ts';
+import type { Entry } from './input.ts';
+import type { Omissions } from './omissions.ts';
 
 /** Replaces the parent ids of an export with the ids that those events have received. */
 export class Parents {

@@ -1,5 +1,5 @@
-import { FlotillaError, invalidArgument, messageOf } from '../../src/base/index.js';
-import { isJsonType } from '../../src/codecs/index.js';
+import { FlotillaError, invalidArgument, messageOf } from '../../src/base/index.ts';
+import { isJsonType } from '../../src/codecs/index.ts';
 import {
   type EventId,
   givenOccurrenceOf,
@@ -8,10 +8,10 @@ import {
   namespaceProblem,
   parseEventId,
   tagProblem,
-} from '../../src/event/index.js';
-import type { Cell } from './csv-cells.js';
-import { objectWriter } from './data-object.js';
-import type { Entry, ReadOptions } from './input.js';
+} from '../../src/event/index.ts';
+import type { Cell } from './csv-cells.ts';
+import { objectWriter } from './data-object.ts';
+import type { Entry, ReadOptions } from './input.ts';
 import {
   FIELDS,
   type Field,
@@ -22,8 +22,8 @@ import {
   namesText,
   placeholdersOf,
   resolvedRules,
-} from './map-rules.js';
-import type { Omissions } from './omissions.js';
+} from './map-rules.ts';
+import type { Omissions } from './omissions.ts';
 import {
   cellGetter,
   type Getter,
@@ -32,9 +32,9 @@ import {
   namespaceGetter,
   type RowShape,
   textGetter,
-} from './templates.js';
-import { timeReader } from './times.js';
-import { BadValue, bytesOfBase64, checkedJson, entriesOf, isJson, listOf } from './values.js';
+} from './templates.ts';
+import { timeReader } from './times.ts';
+import { BadValue, bytesOfBase64, checkedJson, entriesOf, isJson, listOf } from './values.ts';
 
 type Draft = { -readonly [Key in keyof NewEvent as Exclude<Key, 'tags' | 'metadata'>]: NewEvent[Key] } & {
   tags: string[] | undefined;

@@ -1,8 +1,8 @@
-import { actorId, counter, finish, LIMITS } from '../../src/base/index.js';
-import type { Filter } from '../../src/codecs/index.js';
-import { checkNewEvent, givenOccurrenceOf, isSystemNamespace } from '../../src/event/index.js';
-import type { Entry } from './input.js';
-import type { Omissions } from './omissions.js';
+import { actorId, counter, finish, LIMITS } from '../../src/base/index.ts';
+import type { Filter } from '../../src/codecs/index.ts';
+import { checkNewEvent, givenOccurrenceOf, isSystemNamespace } from '../../src/event/index.ts';
+import type { Entry } from './input.ts';
+import type { Omissions } from './omissions.ts';
 
 export interface Selection {
   readonly filter: Filter;

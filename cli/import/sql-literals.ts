@@ -1,9 +1,9 @@
 /** Recognizes the output of `sqlite3 -quote` without a header, which is often valid CSV of other values. */
-import { type Ambiguity, shown } from './ambiguities.js';
-import { CsvRows } from './csv-cells.js';
-import type { ReadOptions } from './input.js';
-import { DELIMITERS } from './table-layout.js';
-import { withoutReturn } from './text-lines.js';
+import { type Ambiguity, shown } from './ambiguities.ts';
+import { CsvRows } from './csv-cells.ts';
+import type { ReadOptions } from './input.ts';
+import { DELIMITERS } from './table-layout.ts';
+import { withoutReturn } from './text-lines.ts';
 
 interface Reading {
   readonly delimiter: string;

@@ -1,10 +1,10 @@
 /** Finds a table's header and delimiter by looking for the columns that the mapping names. */
-import { type FlotillaError, invalidArgument } from '../../src/base/index.js';
-import { type Backslashes, backslashesIn, postgresCells } from './backslashes.js';
-import { type Cell, CsvRows, cellsOf, type Dialect } from './csv-cells.js';
-import type { InputOptions } from './input.js';
-import { missingColumnsText, missingNames } from './map-rules.js';
-import { ASCII_SEPARATORS, withoutReturn } from './text-lines.js';
+import { type FlotillaError, invalidArgument } from '../../src/base/index.ts';
+import { type Backslashes, backslashesIn, postgresCells } from './backslashes.ts';
+import { type Cell, CsvRows, cellsOf, type Dialect } from './csv-cells.ts';
+import type { InputOptions } from './input.ts';
+import { missingColumnsText, missingNames } from './map-rules.ts';
+import { ASCII_SEPARATORS, withoutReturn } from './text-lines.ts';
 
 /** The header must be among this many lines. */
 export const HEADER_LINES = 50;

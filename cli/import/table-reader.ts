@@ -1,14 +1,14 @@
-import { invalidArgument } from '../../src/base/index.js';
-import { excerpt } from '../../src/event/index.js';
-import { type Backslashes, POSTGRES_NULL } from './backslashes.js';
-import { type Cell, CsvRows, cellsOf, type Row } from './csv-cells.js';
-import type { Entry, ReadOptions, RowReader } from './input.js';
-import type { Omissions } from './omissions.js';
-import { RowMapping } from './row-mapping.js';
-import { SqlLiterals } from './sql-literals.js';
-import { type Header, namesOf, placeOf, SEPARATOR_LINE } from './table-layout.js';
-import { TableReadings } from './table-readings.js';
-import { withoutReturn } from './text-lines.js';
+import { invalidArgument } from '../../src/base/index.ts';
+import { excerpt } from '../../src/event/index.ts';
+import { type Backslashes, POSTGRES_NULL } from './backslashes.ts';
+import { type Cell, CsvRows, cellsOf, type Row } from './csv-cells.ts';
+import type { Entry, ReadOptions, RowReader } from './input.ts';
+import type { Omissions } from './omissions.ts';
+import { RowMapping } from './row-mapping.ts';
+import { SqlLiterals } from './sql-literals.ts';
+import { type Header, namesOf, placeOf, SEPARATOR_LINE } from './table-layout.ts';
+import { TableReadings } from './table-readings.ts';
+import { withoutReturn } from './text-lines.ts';
 
 /** The row count or end marker that psql prints after the rows. */
 const FOOTER = /^(?:\(\d+ rows?\)|COPY \d+|\\\.)$/;

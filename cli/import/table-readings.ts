@@ -1,5 +1,5 @@
 /** Compares each row of a table with what other formats and delimiters would make of it. */
-import { type Ambiguity, shown } from './ambiguities.js';
+import { type Ambiguity, shown } from './ambiguities.ts';
 import {
   type Backslashes,
   backslashesIn,
@@ -7,12 +7,12 @@ import {
   postgresCells,
   suggestsEscapes,
   unescaped,
-} from './backslashes.js';
-import { type Cell, cellsOf, type Row } from './csv-cells.js';
-import type { ReadOptions } from './input.js';
-import { findColumn, placeholdersOf, resolvedRules } from './map-rules.js';
-import { type Header, placeOf } from './table-layout.js';
-import { withoutReturn } from './text-lines.js';
+} from './backslashes.ts';
+import { type Cell, cellsOf, type Row } from './csv-cells.ts';
+import type { ReadOptions } from './input.ts';
+import { findColumn, placeholdersOf, resolvedRules } from './map-rules.ts';
+import { type Header, placeOf } from './table-layout.ts';
+import { withoutReturn } from './text-lines.ts';
 
 const SYNTAXES = ['csv', 'postgres', 'unquoted'] as const;
 type Syntax = (typeof SYNTAXES)[number];

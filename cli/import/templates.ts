@@ -1,12 +1,12 @@
 /** Compiles the template of a --map rule into a function of a row. */
 
-import { invalidArgument } from '../../src/base/index.js';
-import { valueText } from '../../src/codecs/index.js';
-import { escapeParameter, excerpt } from '../../src/event/index.js';
-import type { Cell } from './csv-cells.js';
-import type { ReadOptions } from './input.js';
-import { findColumn, type MapRule, type Placeholder, resolved } from './map-rules.js';
-import { booleanOf, checkedJson, identifierOf, numberOf, numberReader, textOfJson } from './values.js';
+import { invalidArgument } from '../../src/base/index.ts';
+import { valueText } from '../../src/codecs/index.ts';
+import { escapeParameter, excerpt } from '../../src/event/index.ts';
+import type { Cell } from './csv-cells.ts';
+import type { ReadOptions } from './input.ts';
+import { findColumn, type MapRule, type Placeholder, resolved } from './map-rules.ts';
+import { booleanOf, checkedJson, identifierOf, numberOf, numberReader, textOfJson } from './values.ts';
 
 export interface RowShape {
   readonly columns: readonly string[];

@@ -1,9 +1,9 @@
 import { isUtf8 } from 'node:buffer';
-import { invalidArgument } from '../../src/base/index.js';
-import { asUtf8, hasByteOrderMark } from '../../src/codecs/text/index.js';
-import { LineBuffer } from '../events/line-buffer.js';
-import { JSON_LINE_BYTES } from '../events/lines.js';
-import type { InputOptions } from './input.js';
+import { invalidArgument } from '../../src/base/index.ts';
+import { asUtf8, hasByteOrderMark } from '../../src/codecs/text/index.ts';
+import { LineBuffer } from '../events/line-buffer.ts';
+import { JSON_LINE_BYTES } from '../events/lines.ts';
+import type { InputOptions } from './input.ts';
 
 /** Consecutive lines. The CR of a CRLF is kept, because it is data inside a quoted cell. */
 export interface Lines {

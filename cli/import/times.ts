@@ -1,7 +1,7 @@
 /** Reads the times that databases and spreadsheets write. Unlike a flag, a file has no default time zone. */
-import { offsetMsOf, type TimeZone } from '../../src/codecs/index.js';
-import type { Ambiguities } from './ambiguities.js';
-import { BadValue } from './values.js';
+import { offsetMsOf, type TimeZone } from '../../src/codecs/index.ts';
+import type { Ambiguities } from './ambiguities.ts';
+import { BadValue } from './values.ts';
 
 export const DATE_ORDERS = ['dmy', 'mdy'] as const;
 export const TIME_UNITS = ['unix', 'ticks'] as const;

@@ -1,12 +1,12 @@
-import { actorId, counter, FlotillaError } from '../../src/base/index.js';
-import type { EventInput, FlotillaClient } from '../../src/client/index.js';
-import { type EventId, type NewEvent, sizeOf } from '../../src/event/index.js';
-import { isCallFull, LineAppender } from '../events/line-appender.js';
-import type { ParsedLine } from '../events/lines.js';
-import { warn } from '../io/output.js';
-import type { ImportJob, ImportRun } from './import-run.js';
-import type { Entry } from './input.js';
-import { Parents } from './parents.js';
+import { actorId, counter, FlotillaError } from '../../src/base/index.ts';
+import type { EventInput, FlotillaClient } from '../../src/client/index.ts';
+import { type EventId, type NewEvent, sizeOf } from '../../src/event/index.ts';
+import { isCallFull, LineAppender } from '../events/line-appender.ts';
+import type { ParsedLine } from '../events/lines.ts';
+import { warn } from '../io/output.ts';
+import type { ImportJob, ImportRun } from './import-run.ts';
+import type { Entry } from './input.ts';
+import { Parents } from './parents.ts';
 
 /** A dry run works without a cluster. */
 const DRY_RUN_TIMEOUT_MS = 5000;

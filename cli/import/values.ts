@@ -1,8 +1,8 @@
 /** Converts the text of a cell. Numbers stay text throughout, so they keep all their digits. */
 
-import { elementTexts, memberTexts } from '../../src/codecs/index.js';
-import { excerpt } from '../../src/event/index.js';
-import type { Ambiguities } from './ambiguities.js';
+import { elementTexts, memberTexts } from '../../src/codecs/index.ts';
+import { excerpt } from '../../src/event/index.ts';
+import type { Ambiguities } from './ambiguities.ts';
 
 /** A value that cannot be converted. The mapping adds its line and column. */
 export class BadValue extends Error {

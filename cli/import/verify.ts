@@ -1,8 +1,8 @@
-import type { FlotillaClient, ImportRow } from '../../src/client/index.js';
-import { EXIT, printResult, withProgress } from '../io/output.js';
-import type { ImportJob } from './import-run.js';
-import { labelOf } from './named-import.js';
-import { inputOf } from './parents.js';
+import type { FlotillaClient, ImportRow } from '../../src/client/index.ts';
+import { EXIT, printResult, withProgress } from '../io/output.ts';
+import type { ImportJob } from './import-run.ts';
+import { labelOf } from './named-import.ts';
+import { inputOf } from './parents.ts';
 
 /** Compares the input with the events of a named import. Resolves to the exit code. */
 export async function verify(client: FlotillaClient, job: ImportJob, name: string, json: boolean): Promise<number> {

@@ -1,5 +1,5 @@
 import { createInterface } from 'node:readline';
-import { oneLine } from '../../src/base/index.js';
+import { oneLine } from '../../src/base/index.ts';
 
 /** Asks a yes-or-no question on the terminal. The default is no. */
 export async function confirm(question: string): Promise<boolean> {

@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import type { Settings } from './options.js';
+import type { Settings } from './options.ts';
 
 export function addConsistencyOption(command: Command): Command {
   return command.option('--consistency <mode>', 'confirmed (default) needs a majority; local accepts stale data');

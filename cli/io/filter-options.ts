@@ -1,9 +1,9 @@
 import type { Command } from 'commander';
-import type { ChannelInfo, FilterOptions, QueryItem as ItemOptions } from '../../src/client/index.js';
-import { checkPatterns, checkTags, type QueryItem } from '../../src/event/index.js';
-import { collect } from '../command-word.js';
-import { addLiteralOption, requireLiteral } from './literal-values.js';
-import type { Settings } from './options.js';
+import type { ChannelInfo, FilterOptions, QueryItem as ItemOptions } from '../../src/client/index.ts';
+import { checkPatterns, checkTags, type QueryItem } from '../../src/event/index.ts';
+import { collect } from '../command-word.ts';
+import { addLiteralOption, requireLiteral } from './literal-values.ts';
+import type { Settings } from './options.ts';
 
 /** Adds the options that filter events. */
 export function addFilterOptions(command: Command): Command {
@@ -33,7 +33,7 @@ export interface FilterFlags extends Pick<FilterOptions, 'types' | 'tags' | 'any
 /** Parses the filter options. Exits with a usage error if they are invalid. */
 export async function filterOf(settings: Settings, { isStored = false } = {}): Promise<FilterFlags> {
   // Imported lazily, like the client, because loading it is slow.
-  const { checkFilterToStore, compileFilter, queryItemsFromJson } = await import('../../src/codecs/index.js');
+  const { checkFilterToStore, compileFilter, queryItemsFromJson } = await import('../../src/codecs/index.ts');
   const [globs, exclude] = [settings.list('namespace'), settings.list('exclude')];
   const [types, where] = [settings.list('type'), settings.list('where')];
   const ignoreCase = settings.isGiven('ignore-case') ? settings.flag('ignore-case') : undefined;

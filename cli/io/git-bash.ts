@@ -1,5 +1,5 @@
 import type { Command } from 'commander';
-import { EXIT } from './output.js';
+import { EXIT } from './output.ts';
 
 const TAKES_NAMESPACE = /[<[](?:glob|namespace)\b/;
 const WINDOWS_PATH = /^[A-Za-z]:[/\\]/;

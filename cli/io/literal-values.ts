@@ -1,6 +1,6 @@
 /** Values that look like a list, a pattern or a file, although the command would take them as plain text. */
 import type { Command } from 'commander';
-import type { Settings } from './options.js';
+import type { Settings } from './options.ts';
 
 const REPEAT = 'repeat the flag for several';
 

@@ -15,22 +15,22 @@ import {
   parseHost,
   parseQuantity,
   quantityHint,
-} from '../../src/base/index.js';
-import type { ClientOptions, FlotillaClient } from '../../src/client/index.js';
-import { checkStreamName, DEFAULT_STREAM } from '../../src/event/index.js';
-import type { Context, ContextOption } from '../../src/node/config/index.js';
-import type { StoppedNodeAddress } from '../../src/offline/index.js';
+} from '../../src/base/index.ts';
+import type { ClientOptions, FlotillaClient } from '../../src/client/index.ts';
+import { checkStreamName, DEFAULT_STREAM } from '../../src/event/index.ts';
+import type { Context, ContextOption } from '../../src/node/config/index.ts';
+import type { StoppedNodeAddress } from '../../src/offline/index.ts';
 import {
   type ConnectionString,
   type Endpoint,
   formatConnectionString,
   parseConnectionString,
-} from '../../src/operations/index.js';
-import { contextOf } from '../cluster/context-file.js';
-import { endWithNpm } from '../server/stop-requests.js';
-import { environmentHelp, isOnCommandLine, readsVariable, variableName } from './environment.js';
-import { EXIT, warn } from './output.js';
-import { readTextFile } from './text-file.js';
+} from '../../src/operations/index.ts';
+import { contextOf } from '../cluster/context-file.ts';
+import { endWithNpm } from '../server/stop-requests.ts';
+import { environmentHelp, isOnCommandLine, readsVariable, variableName } from './environment.ts';
+import { EXIT, warn } from './output.ts';
+import { readTextFile } from './text-file.ts';
 
 export const CONNECTION_HEADING = 'Connection:';
 
@@ -338,7 +338,7 @@ export async function openClient(
   options: ClientOptions = {},
   connection?: Connection,
 ): Promise<FlotillaClient> {
-  const { FlotillaClient } = await import('../../src/client/index.js');
+  const { FlotillaClient } = await import('../../src/client/index.ts');
   const stream = streamOf(settings);
   const { endpoint, access } = connection ?? (await connectionOf(settings));
   const address = isUrl(settings.text('host'))
@@ -388,7 +388,7 @@ async function securityOf(settings: Settings, isPinned: boolean): Promise<Connec
  * signs with the first and trusts all of them.
  */
 export async function authorityOf(settings: Settings) {
-  const { CertificateAuthority, ClusterKey } = await import('../../src/security/index.js');
+  const { CertificateAuthority, ClusterKey } = await import('../../src/security/index.ts');
   const keys = settings.parsed('cluster-key', (value) =>
     (existsSync(value) ? [value] : value.split(',')).map((each) => ClusterKey.fromOption(each, readTextFile)),
   );
@@ -454,7 +454,7 @@ export async function selectedNodes(settings: Settings): Promise<StoppedNodeAddr
   const dataDir = dataDirOf(settings);
   const actor = actorIdOf(settings);
   if (actor !== undefined) return [{ dataDir, actor }];
-  const { nodesIn } = await import('../../src/offline/index.js');
+  const { nodesIn } = await import('../../src/offline/index.ts');
   const actors = await nodesIn(dataDir);
   if (actors.length === 0) settings.fail(`${dataDir} contains no node data; check --data-dir`);
   return actors.map((found) => ({ dataDir, actor: found }));

@@ -6,8 +6,8 @@ import type { Writable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { isatty } from 'node:tty';
 import { promisify } from 'node:util';
-import { renamePath, unlessCode } from '../../src/platform/index.js';
-import { EXIT, Output } from './output.js';
+import { renamePath, unlessCode } from '../../src/platform/index.ts';
+import { EXIT, Output } from './output.ts';
 
 /**
  * Writes a file atomically: `run` writes to a temporary file, which is renamed once it is complete and fsynced. A

@@ -9,7 +9,7 @@ import {
   roundedQuantity,
   SIZE_UNITS,
   stringifyJson,
-} from '../../src/base/index.js';
+} from '../../src/base/index.ts';
 
 /** The CLI's exit codes. Those of failed operations are defined in the error table. */
 export const EXIT = { success: 0, failed: 1, usage: 2, interrupted: 130 } as const;

@@ -1,6 +1,6 @@
 import { closeSync, openSync, readSync } from 'node:fs';
-import { invalidArgument, LIMITS } from '../../src/base/index.js';
-import { decodeText } from '../../src/codecs/text/index.js';
+import { invalidArgument, LIMITS } from '../../src/base/index.ts';
+import { decodeText } from '../../src/codecs/text/index.ts';
 
 /** Reads a file in UTF-8 or, with a byte order mark, UTF-16. Reads at most `maxBytes`, even from a device. */
 export function readTextFile(path: string, maxBytes: number = LIMITS.eventDataBytesMax): string {

@@ -1,10 +1,10 @@
 import { Command } from 'commander';
-import { RECURRING_PAUSES } from '../../src/base/index.js';
-import type { RecurringInfo, RecurringOptions } from '../../src/client/index.js';
-import { checkRecurringName } from '../../src/event/index.js';
-import { addAttributeOptions, attributesOf } from '../events/event-options.js';
-import { clientCommand, durationOf, listingCommand, Settings, withClient, withReader } from '../io/options.js';
-import { printResult, tableOf } from '../io/output.js';
+import { RECURRING_PAUSES } from '../../src/base/index.ts';
+import type { RecurringInfo, RecurringOptions } from '../../src/client/index.ts';
+import { checkRecurringName } from '../../src/event/index.ts';
+import { addAttributeOptions, attributesOf } from '../events/event-options.ts';
+import { clientCommand, durationOf, listingCommand, Settings, withClient, withReader } from '../io/options.ts';
+import { printResult, tableOf } from '../io/output.ts';
 
 /** `flotilla recurring …`: manages the schedules that append an event again and again. */
 export function recurringCommand(): Command {

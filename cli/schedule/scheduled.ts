@@ -1,12 +1,12 @@
 import { Command } from 'commander';
-import { oneLine } from '../../src/base/index.js';
-import type { Event } from '../../src/client/index.js';
-import { compileNamespaces, formatEventId, parseEventId } from '../../src/event/index.js';
-import { collect } from '../command-word.js';
-import { givenTerms, selectedTagsOf } from '../io/filter-options.js';
-import { addLiteralOption } from '../io/literal-values.js';
-import { clientCommand, Settings, withClient, withReader } from '../io/options.js';
-import { Output, printResult } from '../io/output.js';
+import { oneLine } from '../../src/base/index.ts';
+import type { Event } from '../../src/client/index.ts';
+import { compileNamespaces, formatEventId, parseEventId } from '../../src/event/index.ts';
+import { collect } from '../command-word.ts';
+import { givenTerms, selectedTagsOf } from '../io/filter-options.ts';
+import { addLiteralOption } from '../io/literal-values.ts';
+import { clientCommand, Settings, withClient, withReader } from '../io/options.ts';
+import { Output, printResult } from '../io/output.ts';
 
 /** `flotilla scheduled …`: lists and cancels events that are waiting for their delivery time. */
 export function scheduledCommand(): Command {

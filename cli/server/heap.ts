@@ -4,8 +4,8 @@
  */
 import { PerformanceObserver } from 'node:perf_hooks';
 import { getHeapSpaceStatistics, getHeapStatistics, type HeapSpaceInfo } from 'node:v8';
-import { collectGarbage, setV8Flag } from '../../src/platform/index.js';
-import { releaseFreedMemory } from './native-memory.js';
+import { collectGarbage, setV8Flag } from '../../src/platform/index.ts';
+import { releaseFreedMemory } from './native-memory.ts';
 
 /**
  * The target size of each of V8's two semi-spaces, which default to up to 16 MiB. Off-heap buffers accumulate in

@@ -1,5 +1,5 @@
 /** Allocator tuning for a server process. A program that embeds a node keeps its own settings. */
-import { bindAllocator } from '../../src/platform/index.js';
+import { bindAllocator } from '../../src/platform/index.ts';
 
 const MiB = 1024 * 1024;
 

@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Command, Option } from 'commander';
-import { FlotillaError, LIMITS, messageOf } from '../../src/base/index.js';
+import { FlotillaError, LIMITS, messageOf } from '../../src/base/index.ts';
 import {
   environmentName,
   type Flags,
@@ -10,17 +10,17 @@ import {
   optionOf,
   resolveConfig,
   type ServerConfig,
-} from '../../src/node/config/index.js';
-import type { RunningNode } from '../../src/node/node-supervisor.js';
-import { permissionsOf, systemCodeOf } from '../../src/platform/index.js';
-import type { Logging, Metrics } from '../../src/telemetry/index.js';
-import { collect } from '../command-word.js';
-import { acceptSupervision } from '../dev/supervised-node.js';
-import { EXIT, printError } from '../io/output.js';
-import { readTextFile } from '../io/text-file.js';
-import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall, optimiseEarly } from './heap.js';
-import { releaseFreedMemory } from './native-memory.js';
-import { stopRequest } from './stop-requests.js';
+} from '../../src/node/config/index.ts';
+import type { RunningNode } from '../../src/node/node-supervisor.ts';
+import { permissionsOf, systemCodeOf } from '../../src/platform/index.ts';
+import type { Logging, Metrics } from '../../src/telemetry/index.ts';
+import { collect } from '../command-word.ts';
+import { acceptSupervision } from '../dev/supervised-node.ts';
+import { EXIT, printError } from '../io/output.ts';
+import { readTextFile } from '../io/text-file.ts';
+import { collectAfterBursts, keepHeapBounded, keepYoungGenerationSmall, optimiseEarly } from './heap.ts';
+import { releaseFreedMemory } from './native-memory.ts';
+import { stopRequest } from './stop-requests.ts';
 
 /** `flotilla serve`: runs a node, then exits the process. Its options are defined in src/node/config. */
 export function serveCommand(): Command {
@@ -95,7 +95,7 @@ async function serve(flags: Flags): Promise<number> {
     collectAfterBursts();
     void releaseFreedMemory();
     return runServer(resolution.config, async (...parts) => {
-      const { startNode } = await import('../../src/node/node-supervisor.js');
+      const { startNode } = await import('../../src/node/node-supervisor.ts');
       // Runs after the import, because optimizing the module loader would waste CPU time.
       optimiseEarly();
       return startNode(...parts);
@@ -121,7 +121,7 @@ const STOP_SLACK_MS = 1_000;
  * for remaining work.
  */
 export async function runServer(config: ServerConfig, start: StartNode): Promise<number> {
-  const { createLogging, createMetrics } = await import('../../src/telemetry/index.js');
+  const { createLogging, createMetrics } = await import('../../src/telemetry/index.ts');
   const metrics = createMetrics();
   let logging: Logging;
   try {

@@ -1,8 +1,8 @@
 import type { Command } from 'commander';
-import type { Outcome, RunOptions, SimulationStats } from '../../src/sim/index.js';
-import { environmentCommand, Settings } from '../io/options.js';
-import { EXIT, note, Output } from '../io/output.js';
-import { endWithNpm } from './stop-requests.js';
+import type { Outcome, RunOptions, SimulationStats } from '../../src/sim/index.ts';
+import { environmentCommand, Settings } from '../io/options.ts';
+import { EXIT, note, Output } from '../io/output.ts';
+import { endWithNpm } from './stop-requests.ts';
 
 const HELP = `If an invariant fails, prints the seed, the step and a command to reproduce the
 failure, and exits with code 1.
@@ -28,7 +28,7 @@ export function simCommand(): Command {
     .option('--json', 'print one JSON object per seed')
     .hook('preAction', endWithNpm);
   return command.action(async () => {
-    const { runSeed, STEPS_DEFAULT } = await import('../../src/sim/index.js');
+    const { runSeed, STEPS_DEFAULT } = await import('../../src/sim/index.ts');
     const settings = new Settings(command);
     const range = seedsOf(settings);
     const steps = settings.integer('steps', 1, STEPS_MAX) ?? STEPS_DEFAULT;
@@ -49,7 +49,7 @@ export async function simulate(
   { first, last, steps, json, output }: SimulateOptions,
   run: (options: RunOptions) => Promise<Outcome>,
 ): Promise<number> {
-  const { addStats, emptyStats, SimulationFailure } = await import('../../src/sim/index.js');
+  const { addStats, emptyStats, SimulationFailure } = await import('../../src/sim/index.ts');
   const total = emptyStats();
   const beginMs = performance.now();
   let loggedMs = beginMs;

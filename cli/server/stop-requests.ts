@@ -1,6 +1,6 @@
 import { constants } from 'node:os';
-import { lineage, raise, stopSignals } from '../../src/platform/index.js';
-import { EXIT } from '../io/output.js';
+import { lineage, raise, stopSignals } from '../../src/platform/index.ts';
+import { EXIT } from '../io/output.ts';
 
 /** How often a process started by npm checks whether npm is still running. */
 const PARENT_CHECK_MS = 500;

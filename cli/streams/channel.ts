@@ -1,9 +1,9 @@
 import { Command } from 'commander';
-import type { ChannelInfo } from '../../src/client/index.js';
-import { checkChannelName } from '../../src/event/index.js';
-import { addFilterOptions, filterOf, termsOf } from '../io/filter-options.js';
-import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
-import { printResult, tableOf } from '../io/output.js';
+import type { ChannelInfo } from '../../src/client/index.ts';
+import { checkChannelName } from '../../src/event/index.ts';
+import { addFilterOptions, filterOf, termsOf } from '../io/filter-options.ts';
+import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.ts';
+import { printResult, tableOf } from '../io/output.ts';
 
 /** `flotilla channel …`: manages channels, the named filters of a stream. */
 export function channelCommand(): Command {

@@ -1,6 +1,6 @@
-import type { RecordedDefinition, RecordedTag } from '../../src/client/index.js';
-import { parseEventId } from '../../src/event/index.js';
-import { tableOf } from '../io/output.js';
+import type { RecordedDefinition, RecordedTag } from '../../src/client/index.ts';
+import { parseEventId } from '../../src/event/index.ts';
+import { tableOf } from '../io/output.ts';
 
 export function definitionsTable(definitions: readonly RecordedDefinition[]): string {
   const rows = definitions.map(({ template, version, type, orderBy, tags }) => [

@@ -1,8 +1,8 @@
 import { Command } from 'commander';
-import { pageOf } from '../../src/base/index.js';
-import { checkProjectionName } from '../../src/event/index.js';
-import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.js';
-import { printResult, tableOf } from '../io/output.js';
+import { pageOf } from '../../src/base/index.ts';
+import { checkProjectionName } from '../../src/event/index.ts';
+import { clientCommand, listingCommand, Settings, withClient, withReader } from '../io/options.ts';
+import { printResult, tableOf } from '../io/output.ts';
 
 /** `flotilla imports …`: manages the cursors of named imports. */
 export function importsCommand(): Command {

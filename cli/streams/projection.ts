@@ -1,10 +1,10 @@
 import { Command } from 'commander';
-import { LIMITS, pageOf } from '../../src/base/index.js';
-import type { Projection, ProjectionInfo } from '../../src/client/index.js';
-import { checkProjectionName, formatEventId, parseEventId } from '../../src/event/index.js';
-import { addFilterOptions, filterOf, termsOf } from '../io/filter-options.js';
-import { clientCommand, listingCommand, Settings, streamOf, withClient, withReader } from '../io/options.js';
-import { note, printResult, tableOf } from '../io/output.js';
+import { LIMITS, pageOf } from '../../src/base/index.ts';
+import type { Projection, ProjectionInfo } from '../../src/client/index.ts';
+import { checkProjectionName, formatEventId, parseEventId } from '../../src/event/index.ts';
+import { addFilterOptions, filterOf, termsOf } from '../io/filter-options.ts';
+import { clientCommand, listingCommand, Settings, streamOf, withClient, withReader } from '../io/options.ts';
+import { note, printResult, tableOf } from '../io/output.ts';
 
 /** `flotilla projection …`: inspects and repairs projections. Applications create and run them. */
 export function projectionCommand(): Command {

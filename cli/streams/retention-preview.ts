@@ -1,7 +1,7 @@
-import { FlotillaError } from '../../src/base/index.js';
-import type { FlotillaClient, RetentionPreview, StreamChanges } from '../../src/client/index.js';
-import { confirm } from '../io/confirm.js';
-import { withProgress } from '../io/output.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import type { FlotillaClient, RetentionPreview, StreamChanges } from '../../src/client/index.ts';
+import { confirm } from '../io/confirm.ts';
+import { withProgress } from '../io/output.ts';
 
 export function previewRetention(client: FlotillaClient, changes: StreamChanges): Promise<RetentionPreview> {
   return withProgress('counting', () => client.setStream(changes, { dryRun: true }));

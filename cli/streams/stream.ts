@@ -12,7 +12,7 @@ import {
   SIZE_UNITS,
   stringifyJson,
   type Units,
-} from '../../src/base/index.js';
+} from '../../src/base/index.ts';
 import type {
   ClientOptions,
   EventSchema,
@@ -21,22 +21,22 @@ import type {
   StreamChanges,
   StreamInfo,
   StreamSummary,
-} from '../../src/client/index.js';
-import { jsonSyntaxProblem, repeatedKey } from '../../src/codecs/index.js';
+} from '../../src/client/index.ts';
+import { jsonSyntaxProblem, repeatedKey } from '../../src/codecs/index.ts';
 import {
   checkPatterns,
   checkProducerName,
   checkStreamName,
   compileGlob,
   DEFAULT_STREAM,
-} from '../../src/event/index.js';
-import { collect } from '../command-word.js';
-import { confirm } from '../io/confirm.js';
-import { clientCommand, listingCommand, Settings, streamOf, withClient, withReader } from '../io/options.js';
-import { note, printResult, tableOf, warn, withProgress } from '../io/output.js';
-import { readTextFile } from '../io/text-file.js';
-import { definitionsTable } from './definitions-table.js';
-import { confirmRetention, previewRetention, previewText } from './retention-preview.js';
+} from '../../src/event/index.ts';
+import { collect } from '../command-word.ts';
+import { confirm } from '../io/confirm.ts';
+import { clientCommand, listingCommand, Settings, streamOf, withClient, withReader } from '../io/options.ts';
+import { note, printResult, tableOf, warn, withProgress } from '../io/output.ts';
+import { readTextFile } from '../io/text-file.ts';
+import { definitionsTable } from './definitions-table.ts';
+import { confirmRetention, previewRetention, previewText } from './retention-preview.ts';
 
 /** `flotilla stream …`: manages streams, their retention and their schemas. */
 export function streamCommand(): Command {
@@ -82,8 +82,8 @@ function createCommand(): Command {
 async function checkSchemas(settings: Settings, schemas: Record<string, EventSchema | null>): Promise<void> {
   for (const [glob, schema] of Object.entries(schemas)) {
     settings.checked('schema', () => checkPatterns(glob, 'schemas'));
-    const { JsonSchema } = await import('../../src/schema/index.js');
-    const { refuseMisspelledKeywords } = await import('../../src/stream/index.js');
+    const { JsonSchema } = await import('../../src/schema/index.ts');
+    const { refuseMisspelledKeywords } = await import('../../src/stream/index.ts');
     if (schema !== null) settings.checked('schema', () => new JsonSchema(JSON.stringify(schema)));
     settings.checked('schema', () => refuseMisspelledKeywords(schema));
   }

@@ -1,9 +1,9 @@
 /** One cart per customer. Checking out empties it and places an order. */
 import { randomUUID } from 'node:crypto';
 import type { ChangeOptions, CommandOptions } from 'flotilla/client';
-import { IsRegistered } from './customers.js';
-import { event, events, type Line, Refusal, type Store } from './events.js';
-import { Product } from './products.js';
+import { IsRegistered } from './customers.ts';
+import { event, events, type Line, Refusal, type Store } from './events.ts';
+import { Product } from './products.ts';
 
 /** An order has a tag for each line, and its reservation loads two aggregates for each. */
 const LINES_MAX = 50;

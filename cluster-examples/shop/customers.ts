@@ -1,5 +1,5 @@
 /** Customers, each with an e-mail address that no other has. */
-import { event, events, Refusal, type Store } from './events.js';
+import { event, events, Refusal, type Store } from './events.ts';
 
 export const IsRegistered = events.aggregate('/customers/{customer}', {
   initial: () => false,

@@ -4,8 +4,8 @@ import { createServer, type IncomingMessage, type ServerResponse } from 'node:ht
 import { json } from 'node:stream/consumers';
 import { FlotillaError } from 'flotilla/client';
 import { z } from 'zod';
-import { Refusal } from './events.js';
-import type { Shop } from './shop.js';
+import { Refusal } from './events.ts';
+import type { Shop } from './shop.ts';
 
 const Listing = z.object({ cents: z.number(), limitPerCustomer: z.number(), quantity: z.number() });
 const Registration = z.object({ name: z.string(), email: z.string() });

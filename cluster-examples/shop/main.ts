@@ -1,10 +1,10 @@
 /** Runs the shop on a store inside this process. See README.md. */
 import { once } from 'node:events';
 import { open } from 'flotilla';
-import { serverFor } from './http.js';
-import type { Payments } from './order-process.js';
-import { Database } from './overview.js';
-import { migrateShop, startShop } from './shop.js';
+import { serverFor } from './http.ts';
+import type { Payments } from './order-process.ts';
+import { Database } from './overview.ts';
+import { migrateShop, startShop } from './shop.ts';
 
 const { PORT = '8080', CONSOLE_PORT = '4000', DATA_DIR = '.flotilla/shop' } = process.env;
 

@@ -1,7 +1,7 @@
 /** Takes each order through its steps: reserve, charge, time out and compensate. */
-import { event, type Store } from './events.js';
-import { cancel, Order, pay, reserve, totalOf } from './orders.js';
-import { Bought, Product } from './products.js';
+import { event, type Store } from './events.ts';
+import { cancel, Order, pay, reserve, totalOf } from './orders.ts';
+import { Bought, Product } from './products.ts';
 
 /** A payment provider. A step can run again after a crash, so both calls must be idempotent. */
 export interface Payments {

@@ -1,6 +1,6 @@
 /** The rules of an order. Each decision is a pure function from states to events. */
-import { event, events, type Line, type NewEvent } from './events.js';
-import type { Product } from './products.js';
+import { event, events, type Line, type NewEvent } from './events.ts';
+import type { Product } from './products.ts';
 
 export const PAYMENT_DEADLINE_MS = 15 * 60_000;
 

@@ -1,7 +1,7 @@
 /** A read model: each customer's name and orders. */
 import type { CheckpointStore, EventOf } from 'flotilla/client';
-import type { events, Store } from './events.js';
-import { totalOf } from './orders.js';
+import type { events, Store } from './events.ts';
+import { totalOf } from './orders.ts';
 
 interface Tables {
   checkpoint: string;

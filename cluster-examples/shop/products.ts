@@ -1,6 +1,6 @@
 /** Products, their stock, and how much of each a customer has bought. */
 import type { StateOf } from 'flotilla/client';
-import { event, events, type Store } from './events.js';
+import { event, events, type Store } from './events.ts';
 
 export const Product = events.aggregate('/products/{sku}', {
   initial: () => ({ isListed: false, cents: 0, limitPerCustomer: 0, available: 0 }),

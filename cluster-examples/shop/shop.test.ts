@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { createTestCluster } from 'flotilla/testing';
-import { event, events } from './events.js';
-import type { Payments } from './order-process.js';
-import { cancel, PAYMENT_DEADLINE_MS } from './orders.js';
-import { Database } from './overview.js';
-import { Product } from './products.js';
-import { migrateShop, startShop } from './shop.js';
+import { event, events } from './events.ts';
+import type { Payments } from './order-process.ts';
+import { cancel, PAYMENT_DEADLINE_MS } from './orders.ts';
+import { Database } from './overview.ts';
+import { Product } from './products.ts';
+import { migrateShop, startShop } from './shop.ts';
 
 /** Opens a shop that has the customers ann and ben, and 3 teapots of which each may buy 2. */
 async function setUp(context: TestContext, status: 'paid' | 'pending' | 'declined' = 'paid') {

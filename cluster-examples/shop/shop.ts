@@ -1,11 +1,11 @@
 /** Starts one instance of the shop. Any number of them can share a cluster and a database. */
 import type { FlotillaClient } from 'flotilla/client';
-import { addItem, Cart, checkOut, removeItem } from './carts.js';
-import { forget, register } from './customers.js';
-import { events } from './events.js';
-import { confirmPayment, orderProcess, type Payments, runOrderProcess } from './order-process.js';
-import { type Database, overviewOf, runOverview } from './overview.js';
-import { list } from './products.js';
+import { addItem, Cart, checkOut, removeItem } from './carts.ts';
+import { forget, register } from './customers.ts';
+import { events } from './events.ts';
+import { confirmPayment, orderProcess, type Payments, runOrderProcess } from './order-process.ts';
+import { type Database, overviewOf, runOverview } from './overview.ts';
+import { list } from './products.ts';
 
 export type Shop = Awaited<ReturnType<typeof startShop>>;
 

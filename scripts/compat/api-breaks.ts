@@ -1,4 +1,4 @@
-import { type ApiReport, CLASS, INTERNAL, type Members, type Shape } from './api-report.js';
+import { type ApiReport, CLASS, INTERNAL, type Members, type Shape } from './api-report.ts';
 
 /**
  * Whether programs pass a value in or receive it. An exported type can be used either way, so only removals from it

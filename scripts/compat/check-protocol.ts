@@ -1,7 +1,7 @@
 /** Runs `buf breaking` against the last release and fails unless the findings are exactly its known differences. */
 import { spawnSync } from 'node:child_process';
 import { basename, join } from 'node:path';
-import { ROOT, recordPath, releases, unexplained } from './records.js';
+import { ROOT, recordPath, releases, unexplained } from './records.ts';
 
 /** The exit code of buf if it ran and has findings. */
 const HAS_FINDINGS = 100;

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { missEvent } from '../../test/cluster/compat/calls/consumers.js';
-import { Receiver } from '../../test/support/clients/receiver.js';
-import type { Cluster } from '../../test/support/processes/cluster.js';
-import { CommandProcess, commandOf } from '../../test/support/processes/command-process.js';
-import { until } from '../../test/support/until.js';
-import { unpack } from '../../test/upgrade/fixtures.js';
-import { importBuilt } from './cli-flags.js';
+import { missEvent } from '../../test/cluster/compat/calls/consumers.ts';
+import { Receiver } from '../../test/support/clients/receiver.ts';
+import type { Cluster } from '../../test/support/processes/cluster.ts';
+import { CommandProcess, commandOf } from '../../test/support/processes/command-process.ts';
+import { until } from '../../test/support/until.ts';
+import { unpack } from '../../test/upgrade/fixtures.ts';
+import { importBuilt } from './cli-flags.ts';
 
 /** The commands of a row run in order, and the rows run concurrently. */
 const ONLINE = [
@@ -169,7 +169,7 @@ export class JsonKeys {
    */
   async online(cluster: Cluster, { backsUpFirst = false } = {}): Promise<void> {
     const attributes = { type: 't', contentType: 'text/plain', metadata: { key: 'value' } };
-    const { FlotillaClient, defineEvents } = await importBuilt<typeof import('../../src/client/index.js')>(
+    const { FlotillaClient, defineEvents } = await importBuilt<typeof import('../../src/client/index.ts')>(
       this.root,
       'src/client/index.js',
     );

@@ -1,9 +1,9 @@
-import type { Schema } from '../../src/http/openapi/schema.js';
-import { Cluster, type ClusterOptions } from '../../test/support/processes/cluster.js';
-import type { ClusterNode } from '../../test/support/processes/cluster-node.js';
-import { commandOf } from '../../test/support/processes/command-process.js';
-import { cliFlags } from './cli-flags.js';
-import { JsonKeys } from './json-keys.js';
+import type { Schema } from '../../src/http/openapi/schema.ts';
+import { Cluster, type ClusterOptions } from '../../test/support/processes/cluster.ts';
+import type { ClusterNode } from '../../test/support/processes/cluster-node.ts';
+import { commandOf } from '../../test/support/processes/command-process.ts';
+import { cliFlags } from './cli-flags.ts';
+import { JsonKeys } from './json-keys.ts';
 
 /** Routes that the OpenAPI document does not list. */
 const OTHER_PATHS = ['/livez', '/healthz', '/readyz', '/metrics', '/v1/openapi.json', '/v1/docs', '/v1/protocol'];

@@ -5,10 +5,10 @@
 import { execFileSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { apiReport } from './api-report.js';
-import { cliFlags } from './cli-flags.js';
-import { nodeSurface } from './node-surface.js';
-import { CURRENT_API_PATH, formatApi, ROOT, recordPath } from './records.js';
+import { apiReport } from './api-report.ts';
+import { cliFlags } from './cli-flags.ts';
+import { nodeSurface } from './node-surface.ts';
+import { CURRENT_API_PATH, formatApi, ROOT, recordPath } from './records.ts';
 
 const [commit, checkout] = process.argv.slice(2);
 if (commit === undefined) writeFileSync(CURRENT_API_PATH, formatApi(apiReport(ROOT)));

@@ -2,8 +2,8 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Document, isScalar, parse, visit } from 'yaml';
-import type { ApiReport } from './api-report.js';
-import { unaccepted } from './known-differences.js';
+import type { ApiReport } from './api-report.ts';
+import { unaccepted } from './known-differences.ts';
 
 export const ROOT = fileURLToPath(new URL('../..', import.meta.url));
 export const CURRENT_API_PATH = join(ROOT, 'test/compat/api.yaml');

@@ -1,6 +1,6 @@
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fingerprint, folderAt, type Place, type SegmentState, segmentNamed } from './node-folder.js';
+import { fingerprint, folderAt, type Place, type SegmentState, segmentNamed } from './node-folder.ts';
 
 /** `absent` means that no such file exists. `unchanged` means that the corruption had no effect on the files. */
 export type Applied = 'damaged' | 'absent' | 'unchanged';

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { Cluster } from '../../test/support/processes/cluster.js';
-import type { DamageCase } from './cases.js';
-import { folderAt, segmentsOf } from './node-folder.js';
-import { MORE_THAN_A_SEGMENT, ProducedEvents } from './producing.js';
-import type { Table } from './table.js';
-import { type Saved, Trial } from './trial.js';
+import { Cluster } from '../../test/support/processes/cluster.ts';
+import type { DamageCase } from './cases.ts';
+import { folderAt, segmentsOf } from './node-folder.ts';
+import { MORE_THAN_A_SEGMENT, ProducedEvents } from './producing.ts';
+import type { Table } from './table.ts';
+import { type Saved, Trial } from './trial.ts';
 
 const ARGS = [
   '--election-timeout',

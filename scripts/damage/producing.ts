@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { counterOf } from '../../test/support/clients/ledger.js';
-import type { KnownEvent } from './read-checker.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { counterOf } from '../../test/support/clients/ledger.ts';
+import type { KnownEvent } from './read-checker.ts';
 
 /**
  * The event size, large enough to fill segments quickly. Half of the events are highly compressible, and half are

@@ -1,8 +1,8 @@
-import { FlotillaError } from '../../src/base/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { compileGlob } from '../../src/event/index.js';
-import { RpcClient } from '../../src/grpc-transport/index.js';
-import { readRequest } from '../../test/support/fakes/read-request.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { compileGlob } from '../../src/event/index.ts';
+import { RpcClient } from '../../src/grpc-transport/index.ts';
+import { readRequest } from '../../test/support/fakes/read-request.ts';
 
 /** An event that was acknowledged. */
 export interface KnownEvent {

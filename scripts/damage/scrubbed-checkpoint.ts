@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import { unlessDataLoss } from '../../src/storage/disk/index.js';
-import { nodeDisk } from '../../src/storage/index.js';
-import { readCheckpoint, readHeader } from '../../src/storage/segment/index.js';
-import { DEFAULT_GROUP } from '../../src/stream/index.js';
-import { until } from '../../test/support/until.js';
-import { segmentNamed } from './node-folder.js';
+import { unlessDataLoss } from '../../src/storage/disk/index.ts';
+import { nodeDisk } from '../../src/storage/index.ts';
+import { readCheckpoint, readHeader } from '../../src/storage/segment/index.ts';
+import { DEFAULT_GROUP } from '../../src/stream/index.ts';
+import { until } from '../../test/support/until.ts';
+import { segmentNamed } from './node-folder.ts';
 
 /** Waits until the checkpoint of the SEALED segment is valid. A start does not read it, so the scrub rebuilds it. */
 export async function checkpointIsScrubbed(folder: string): Promise<void> {

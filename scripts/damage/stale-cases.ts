@@ -1,7 +1,7 @@
 import { cpSync, existsSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Applied, changing, FOLDERS, KINDS, latest } from './cases.js';
-import { folderAt, type Place, segmentNamed } from './node-folder.js';
+import { type Applied, changing, FOLDERS, KINDS, latest } from './cases.ts';
+import { folderAt, type Place, segmentNamed } from './node-folder.ts';
 
 /** Copies of a node's directory from before its last start. */
 export interface StaleCopies {

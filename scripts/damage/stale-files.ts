@@ -2,17 +2,17 @@ import assert from 'node:assert/strict';
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { FlotillaError, messageOf } from '../../src/base/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { verifyNode } from '../../src/offline/index.js';
-import { Cluster } from '../../test/support/processes/cluster.js';
-import type { ClusterNode } from '../../test/support/processes/cluster-node.js';
-import { until } from '../../test/support/until.js';
-import { ReadChecker, WrongResultError } from './read-checker.js';
-import type { StaleCase } from './stale-cases.js';
-import { makeStaleSample, type StaleSample } from './stale-sample.js';
-import type { Outcome, Table } from './table.js';
-import { ARGS, outcomeIn } from './three-nodes.js';
+import { FlotillaError, messageOf } from '../../src/base/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { verifyNode } from '../../src/offline/index.ts';
+import { Cluster } from '../../test/support/processes/cluster.ts';
+import type { ClusterNode } from '../../test/support/processes/cluster-node.ts';
+import { until } from '../../test/support/until.ts';
+import { ReadChecker, WrongResultError } from './read-checker.ts';
+import type { StaleCase } from './stale-cases.ts';
+import { makeStaleSample, type StaleSample } from './stale-sample.ts';
+import type { Outcome, Table } from './table.ts';
+import { ARGS, outcomeIn } from './three-nodes.ts';
 
 /**
  * Each case starts from the same killed cluster, with one stale file on node 1. No node may omit an acknowledged event

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { cpSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { FlotillaClient } from '../../src/client/index.js';
-import type { Cluster } from '../../test/support/processes/cluster.js';
-import type { ClusterNode } from '../../test/support/processes/cluster-node.js';
-import { until } from '../../test/support/until.js';
-import { MORE_THAN_A_SEGMENT, ProducedEvents } from './producing.js';
-import type { KnownEvent } from './read-checker.js';
-import type { StaleCopies } from './stale-cases.js';
-import { caughtUp } from './three-nodes.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import type { Cluster } from '../../test/support/processes/cluster.ts';
+import type { ClusterNode } from '../../test/support/processes/cluster-node.ts';
+import { until } from '../../test/support/until.ts';
+import { MORE_THAN_A_SEGMENT, ProducedEvents } from './producing.ts';
+import type { KnownEvent } from './read-checker.ts';
+import type { StaleCopies } from './stale-cases.ts';
+import { caughtUp } from './three-nodes.ts';
 
 /** These streams are written concurrently, so their records go through the journal. */
 const JOURNALED_STREAMS = Array.from({ length: 8 }, (_, at) => `journaled-${at + 1}`);

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { cpSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { FlotillaClient } from '../../src/client/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { verifyNode } from '../../src/offline/index.js';
-import { Cluster } from '../../test/support/processes/cluster.js';
-import type { ClusterNode } from '../../test/support/processes/cluster-node.js';
-import { until } from '../../test/support/until.js';
-import type { DamageCase } from './cases.js';
-import { instanceOf, segmentNamed, segmentsOf } from './node-folder.js';
-import { MORE_THAN_A_SEGMENT, ProducedEvents } from './producing.js';
-import { ReadChecker, WrongResultError } from './read-checker.js';
-import { checkpointIsScrubbed } from './scrubbed-checkpoint.js';
-import type { Outcome, Table } from './table.js';
+import { FlotillaClient } from '../../src/client/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { verifyNode } from '../../src/offline/index.ts';
+import { Cluster } from '../../test/support/processes/cluster.ts';
+import type { ClusterNode } from '../../test/support/processes/cluster-node.ts';
+import { until } from '../../test/support/until.ts';
+import type { DamageCase } from './cases.ts';
+import { instanceOf, segmentNamed, segmentsOf } from './node-folder.ts';
+import { MORE_THAN_A_SEGMENT, ProducedEvents } from './producing.ts';
+import { ReadChecker, WrongResultError } from './read-checker.ts';
+import { checkpointIsScrubbed } from './scrubbed-checkpoint.ts';
+import type { Outcome, Table } from './table.ts';
 
 export const ARGS = [
   '--election-timeout',

@@ -2,18 +2,18 @@ import assert from 'node:assert/strict';
 import { cpSync, mkdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { FlotillaError } from '../../src/base/index.js';
-import { FlotillaClient } from '../../src/client/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { resolveConfig } from '../../src/node/config/index.js';
-import { type RunningNode, startNode } from '../../src/node/node-supervisor.js';
-import { dumpNode, inspectNode, type Verification, verifyNode } from '../../src/offline/index.js';
-import { createLogging, createMetrics } from '../../src/telemetry/index.js';
-import { until } from '../../test/support/until.js';
-import type { DamageCase } from './cases.js';
-import { type KnownEvent, ReadChecker, WrongResultError } from './read-checker.js';
-import { checkpointIsScrubbed } from './scrubbed-checkpoint.js';
-import type { Outcome } from './table.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { FlotillaClient } from '../../src/client/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { resolveConfig } from '../../src/node/config/index.ts';
+import { type RunningNode, startNode } from '../../src/node/node-supervisor.ts';
+import { dumpNode, inspectNode, type Verification, verifyNode } from '../../src/offline/index.ts';
+import { createLogging, createMetrics } from '../../src/telemetry/index.ts';
+import { until } from '../../test/support/until.ts';
+import type { DamageCase } from './cases.ts';
+import { type KnownEvent, ReadChecker, WrongResultError } from './read-checker.ts';
+import { checkpointIsScrubbed } from './scrubbed-checkpoint.ts';
+import type { Outcome } from './table.ts';
 
 /** A copy of a stopped node's directory, with the events acknowledged up to that point. */
 export interface Saved {

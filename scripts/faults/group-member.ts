@@ -2,7 +2,7 @@
  * A consumer process for the consumer group `work`, which responds to each event with one event. Its arguments are the
  * node addresses.
  */
-import { FlotillaClient } from '../../src/client/index.js';
+import { FlotillaClient } from '../../src/client/index.ts';
 
 const CONCURRENCY = 256;
 

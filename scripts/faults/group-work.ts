@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { type ChildProcess, fork } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import type { FlotillaClient } from '../../src/client/index.js';
-import type { Cluster } from '../../test/support/processes/cluster.js';
-import { until } from '../../test/support/until.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import type { Cluster } from '../../test/support/processes/cluster.ts';
+import { until } from '../../test/support/until.ts';
 
 const MEMBERS = 8;
 const NAMESPACES = 5000;
@@ -20,7 +20,6 @@ function join({ nodes }: Cluster): ChildProcess {
   return fork(
     MEMBER,
     nodes.map(({ address }) => address),
-    { execArgv: ['--import', import.meta.resolve('tsx')] },
   );
 }
 

@@ -1,12 +1,12 @@
 /** Grows a cluster from one node to seven and shrinks it again, while all its streams accept events. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError } from '../../src/base/index.js';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
-import { Cluster } from '../../test/support/processes/cluster.js';
-import { type ClusterNode, readThrough } from '../../test/support/processes/cluster-node.js';
-import { until } from '../../test/support/until.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { RecordedProducers } from '../../test/support/clients/recorded-producers.ts';
+import { Cluster } from '../../test/support/processes/cluster.ts';
+import { type ClusterNode, readThrough } from '../../test/support/processes/cluster-node.ts';
+import { until } from '../../test/support/until.ts';
 
 const SIZES = [3, 5, 7, 5, 3, 1];
 const REPLICAS = 3;

@@ -2,10 +2,10 @@
 
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SteadyLoads } from '../../test/support/clients/steady-loads.js';
-import { HeldIo } from '../../test/support/faults/held-io.js';
-import { Cluster } from '../../test/support/processes/cluster.js';
-import type { ClusterNode } from '../../test/support/processes/cluster-node.js';
+import { SteadyLoads } from '../../test/support/clients/steady-loads.ts';
+import { HeldIo } from '../../test/support/faults/held-io.ts';
+import { Cluster } from '../../test/support/processes/cluster.ts';
+import type { ClusterNode } from '../../test/support/processes/cluster-node.ts';
 
 const FAULT_MS = 35_000;
 const POLL_MS = 250;

@@ -1,7 +1,7 @@
 /** Measures how long clients are blocked by each kind of leader failure. */
 
-import { type Gaps, gapsDuring, LEADER_OUTAGES, type LeaderOutage } from '../../test/support/faults/leader-outages.js';
-import { Cluster } from '../../test/support/processes/cluster.js';
+import { type Gaps, gapsDuring, LEADER_OUTAGES, type LeaderOutage } from '../../test/support/faults/leader-outages.ts';
+import { Cluster } from '../../test/support/processes/cluster.ts';
 
 const PAUSES_MS = [2_500, 5_000, 15_000];
 const OTHERS_MS = [5_000];

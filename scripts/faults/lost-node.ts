@@ -1,11 +1,11 @@
 /** Permanently loses one of five nodes while all streams accept events, without any operator action. */
 import assert from 'node:assert/strict';
-import { proto } from '../../src/codecs/index.js';
-import type { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
-import { Cluster } from '../../test/support/processes/cluster.js';
-import { type ClusterNode, readThrough } from '../../test/support/processes/cluster-node.js';
-import { until } from '../../test/support/until.js';
-import { LONG_WAIT, writeTo } from './growth.js';
+import { proto } from '../../src/codecs/index.ts';
+import type { RecordedProducers } from '../../test/support/clients/recorded-producers.ts';
+import { Cluster } from '../../test/support/processes/cluster.ts';
+import { type ClusterNode, readThrough } from '../../test/support/processes/cluster-node.ts';
+import { until } from '../../test/support/until.ts';
+import { LONG_WAIT, writeTo } from './growth.ts';
 
 const REPLACE_AFTER_SECONDS = 10;
 const REPLICAS = 3;

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { Receiver } from '../../test/support/clients/receiver.js';
-import { SteadyLoads } from '../../test/support/clients/steady-loads.js';
-import { HeldIo } from '../../test/support/faults/held-io.js';
-import { Cluster } from '../../test/support/processes/cluster.js';
-import type { ClusterNode } from '../../test/support/processes/cluster-node.js';
-import { until } from '../../test/support/until.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { Receiver } from '../../test/support/clients/receiver.ts';
+import { SteadyLoads } from '../../test/support/clients/steady-loads.ts';
+import { HeldIo } from '../../test/support/faults/held-io.ts';
+import { Cluster } from '../../test/support/processes/cluster.ts';
+import type { ClusterNode } from '../../test/support/processes/cluster-node.ts';
+import { until } from '../../test/support/until.ts';
 
 const SILENT_WEBHOOKS = 5;
 const REJOIN_MS = 15_000;

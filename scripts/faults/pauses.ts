@@ -1,9 +1,9 @@
 /** Pauses and resumes nodes, as on a suspended machine. Their connections stay open. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
-import type { Cluster } from '../../test/support/processes/cluster.js';
-import { append, type ClusterNode, newEvent } from '../../test/support/processes/cluster-node.js';
-import { until } from '../../test/support/until.js';
+import { RecordedProducers } from '../../test/support/clients/recorded-producers.ts';
+import type { Cluster } from '../../test/support/processes/cluster.ts';
+import { append, type ClusterNode, newEvent } from '../../test/support/processes/cluster-node.ts';
+import { until } from '../../test/support/until.ts';
 
 const PAUSE_MS_LEAST = 2_000;
 const PAUSE_MS_MOST = 300_000;

@@ -6,12 +6,12 @@ import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
-import type { Cluster } from '../../test/support/processes/cluster.js';
-import { type ClusterNode, type DumpedEvent, readThrough } from '../../test/support/processes/cluster-node.js';
-import { until } from '../../test/support/until.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { RecordedProducers } from '../../test/support/clients/recorded-producers.ts';
+import type { Cluster } from '../../test/support/processes/cluster.ts';
+import { type ClusterNode, type DumpedEvent, readThrough } from '../../test/support/processes/cluster-node.ts';
+import { until } from '../../test/support/until.ts';
 
 /** Each round uses the next value. */
 const DELAYS_MS = [50, 100, 200, 400, 1000];

@@ -1,12 +1,12 @@
 /** Creates, writes, reads and deletes streams while random nodes are killed. */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ERRORS, FlotillaError } from '../../src/base/index.js';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { RecordedProducers } from '../../test/support/clients/recorded-producers.js';
-import type { Cluster } from '../../test/support/processes/cluster.js';
-import { readThrough } from '../../test/support/processes/cluster-node.js';
-import { until } from '../../test/support/until.js';
+import { ERRORS, FlotillaError } from '../../src/base/index.ts';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { RecordedProducers } from '../../test/support/clients/recorded-producers.ts';
+import type { Cluster } from '../../test/support/processes/cluster.ts';
+import { readThrough } from '../../test/support/processes/cluster-node.ts';
+import { until } from '../../test/support/until.ts';
 
 const CLIENTS = 8;
 /** The minimum number of streams to create. More are created until the kills are done. */

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Random } from '../../src/base/index.js';
-import type { Outsider } from '../../test/support/faults/outsider.js';
+import type { Random } from '../../src/base/index.ts';
+import type { Outsider } from '../../test/support/faults/outsider.ts';
 
 /** The context of one attack on one node. Aborting `signal` closes everything that the attack opened. */
 export interface Attack {

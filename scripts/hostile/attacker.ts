@@ -4,11 +4,11 @@
  * and content. The process reports the start of each attack to its parent, and exits when the parent does.
  */
 import { setMaxListeners } from 'node:events';
-import { seededRandom } from '../../src/base/index.js';
-import { pick } from '../../src/sim/draws.js';
-import { Outsider } from '../../test/support/faults/outsider.js';
-import { type Attack, hold } from './attack.js';
-import { anyCalls, gzipBombs, unfinishedRequests } from './calls.js';
+import { seededRandom } from '../../src/base/index.ts';
+import { pick } from '../../src/sim/draws.ts';
+import { Outsider } from '../../test/support/faults/outsider.ts';
+import { type Attack, hold } from './attack.ts';
+import { anyCalls, gzipBombs, unfinishedRequests } from './calls.ts';
 import {
   idleProducers,
   idleSockets,
@@ -18,9 +18,9 @@ import {
   stalledReaders,
   tails,
   unfinishedBodies,
-} from './crowds.js';
-import { frameFlood, halfHeaders, noise, rapidReset } from './floods.js';
-import { websockets } from './sockets.js';
+} from './crowds.ts';
+import { frameFlood, halfHeaders, noise, rapidReset } from './floods.ts';
+import { websockets } from './sockets.ts';
 
 const ATTACKS: Readonly<Record<string, (attack: Attack) => Promise<void>>> = {
   anyCalls,

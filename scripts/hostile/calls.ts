@@ -1,9 +1,9 @@
 /** Sends gRPC calls with arbitrary payloads over a well-behaved HTTP/2 connection. */
 import { type ClientHttp2Session, type ClientHttp2Stream, connect } from 'node:http2';
 import { gzipSync } from 'node:zlib';
-import { between } from '../../src/sim/draws.js';
-import { type Attack, hold } from './attack.js';
-import { anyRequest } from './messages.js';
+import { between } from '../../src/sim/draws.ts';
+import { type Attack, hold } from './attack.ts';
+import { anyRequest } from './messages.ts';
 
 const APPEND = '/flotilla.v1.EventService/Append';
 const CALLS = 400;

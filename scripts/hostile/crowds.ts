@@ -1,12 +1,12 @@
 /** Opens large numbers of readers, tails and connections that are harmless individually. */
 import { randomBytes } from 'node:crypto';
 import { gzipSync } from 'node:zlib';
-import { LIMITS } from '../../src/base/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { between, pick } from '../../src/sim/draws.js';
-import { type Attack, hold } from './attack.js';
-import { openSession, prefixed, startCall } from './calls.js';
-import { callHeaders, END_HEADERS, FRAME, frame, RawConnection, readCall, reset } from './frames.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { between, pick } from '../../src/sim/draws.ts';
+import { type Attack, hold } from './attack.ts';
+import { openSession, prefixed, startCall } from './calls.ts';
+import { callHeaders, END_HEADERS, FRAME, frame, RawConnection, readCall, reset } from './frames.ts';
 
 const STALLED_READERS = 200;
 const TAILS = 2000;

@@ -1,7 +1,7 @@
 /** Sends HTTP/2 frames that cost the node more than the sender: floods, and requests that never complete. */
 import { randomBytes } from 'node:crypto';
-import { between, pick } from '../../src/sim/draws.js';
-import { type Attack, hold } from './attack.js';
+import { between, pick } from '../../src/sim/draws.ts';
+import { type Attack, hold } from './attack.ts';
 import {
   callHeaders,
   END_HEADERS,
@@ -12,8 +12,8 @@ import {
   RawConnection,
   readCall,
   reset,
-} from './frames.js';
-import { anyRequest } from './messages.js';
+} from './frames.ts';
+import { anyRequest } from './messages.ts';
 
 const FLOOD_FRAMES = 200_000;
 const FRAMES_AT_ONCE = 1000;

@@ -1,9 +1,9 @@
 /** Builds raw HTTP/2 frames, to send input that client libraries do not allow. See RFC 9113, section 6. */
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
-import { proto } from '../../src/codecs/index.js';
-import { readRequest } from '../../test/support/fakes/read-request.js';
-import type { Attack } from './attack.js';
+import { proto } from '../../src/codecs/index.ts';
+import { readRequest } from '../../test/support/fakes/read-request.ts';
+import type { Attack } from './attack.ts';
 
 export const FRAME = {
   data: 0,

@@ -1,9 +1,9 @@
 /** Generates valid and malformed protobuf requests for every method. */
 import { readFileSync } from 'node:fs';
 import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
-import type { Random } from '../../src/base/index.js';
-import { type FieldSchema, type MessageSchema, requestSchemas } from '../../src/codecs/index.js';
-import { between, pick } from '../../src/sim/draws.js';
+import type { Random } from '../../src/base/index.ts';
+import { type FieldSchema, type MessageSchema, requestSchemas } from '../../src/codecs/index.ts';
+import { between, pick } from '../../src/sim/draws.ts';
 
 const DESCRIPTOR_SET = new URL('../../proto/flotilla.binpb', import.meta.url);
 const SCHEMAS = requestSchemas(readFileSync(DESCRIPTOR_SET));

@@ -1,8 +1,8 @@
 /** Builds raw WebSocket frames. See RFC 6455, section 5.2. */
 import { randomBytes } from 'node:crypto';
-import { between, pick } from '../../src/sim/draws.js';
-import { type Attack, hold } from './attack.js';
-import { RawConnection } from './frames.js';
+import { between, pick } from '../../src/sim/draws.ts';
+import { type Attack, hold } from './attack.ts';
+import { RawConnection } from './frames.ts';
 
 const SOCKETS = 200;
 const FLOOD = 5000;

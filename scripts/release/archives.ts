@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
 import { isMap, parseDocument } from 'yaml';
-import { type Addresses, CHART } from './checks.js';
+import { type Addresses, CHART } from './checks.ts';
 
 export interface Packing extends Addresses {
   readonly root: string;

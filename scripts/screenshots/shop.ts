@@ -1,7 +1,7 @@
 /** Sample data and traffic for the screenshots. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Event, FlotillaClient, ProjectionHandler } from '../../src/client/index.js';
-import { Receiver } from '../../test/support/clients/receiver.js';
+import type { Event, FlotillaClient, ProjectionHandler } from '../../src/client/index.ts';
+import { Receiver } from '../../test/support/clients/receiver.ts';
 
 type Connect = (stream: string) => FlotillaClient;
 

@@ -27,6 +27,14 @@ const SETTINGS = [
   'scripts/setup/build.mjs',
   'scripts/setup/declarations.mjs',
 ];
+const FOR_NODE = {
+  bundle: true,
+  packages: 'external',
+  platform: 'node',
+  target: 'node26',
+  // Named explicitly, because esbuild ignores tsconfig.json in a checkout below node_modules.
+  tsconfig: 'tsconfig.build.json',
+};
 
 /**
  * Returns the reason for a rebuild, or undefined if dist is up to date. Compares contents instead of timestamps,
@@ -50,11 +58,8 @@ export async function build(root) {
   mkdirSync(made, { recursive: true });
   // Take the fingerprint before compiling, so that a file changed during the build triggers another one.
   const builtFrom = fingerprint(root);
-  await transpile(root, made);
-  await Promise.all([bundleCommand(root, made), bundleClient(root, made), bundleConsole(root, made)]);
+  await Promise.all([bundleServer, bundleClient, bundleForJest, bundleConsole].map((bundle) => bundle(root, made)));
   copyApiExplorer(root, made);
-  shareClient(made, 'js');
-  await bundleNode(root, made);
   writeFileSync(join(made, '.built-from'), builtFrom);
   const old = join(root, '.setup', 'dist-before');
   rmSync(old, { recursive: true, force: true });
@@ -65,47 +70,39 @@ export async function build(root) {
 }
 
 /**
- * Writes one module for each source file.
- * @param {string} root
- * @param {string} made
+ * Bundles the command, `flotilla` and `flotilla/offline`, which share their code. Each subcommand loads only its own
+ * part. Node.js needs about a millisecond to load a module, which would add 200 ms to the start of an unbundled node.
  */
-async function transpile(root, made) {
-  await esbuild(root, {
-    entryPoints: ['src', 'cli']
-      .flatMap((folder) => filesBelow(root, folder))
-      .filter((path) => /(?<!\.d)\.ts$/.test(path)),
-    outdir: made,
-    outbase: '.',
-    // Named explicitly, because esbuild ignores tsconfig.json in a checkout below node_modules.
-    tsconfig: 'tsconfig.build.json',
-    target: 'es2025',
-  });
+async function bundleServer(root, made) {
+  const bundle = (entryPoints) =>
+    esbuild(root, {
+      ...FOR_NODE,
+      entryPoints,
+      outdir: join(made, 'bin'),
+      splitting: true,
+      format: 'esm',
+      plugins: [sharedClient('../client.cjs')],
+    });
+  await Promise.all([
+    bundle({
+      main: 'cli/main.ts',
+      node: 'src/node/index.ts',
+      offline: 'src/offline/index.ts',
+      // A worker thread is found by its name, next to the file that starts it.
+      'watchdog-thread': 'src/node/watchdog-thread.ts',
+      'pool-worker': 'src/node/threads/pool-worker.ts',
+    }),
+    // This thread needs little of the shared code, which would take 20 MB to load.
+    bundle({ 'merge-worker': 'src/storage/index-files/merge-worker.ts' }),
+  ]);
 }
 
-/**
- * Bundles the CLI into one file of shared code and one per command. Node.js needs about a millisecond to load each
- * module, which would add 200 ms to a node's startup.
- * @param {string} root
- * @param {string} made
- */
-async function bundleCommand(root, made) {
-  /** @param {string[]} paths */
-  const bundle = (paths) =>
-    esbuild(root, {
-      entryPoints: paths.map((path) => join(made, path)),
-      entryNames: '[name]',
-      outdir: join(made, 'bin'),
-      bundle: true,
-      splitting: true,
-      packages: 'external',
-      format: 'esm',
-      platform: 'node',
-      target: 'node26',
-    });
-  // Each worker thread is a separate entry point, located next to the file that starts it.
-  await bundle(['cli/main.js', 'src/node/watchdog-thread.js', 'src/node/threads/pool-worker.js']);
-  // This thread needs little of the shared code, which would take 20 MB to load.
-  await bundle(['src/storage/index-files/merge-worker.js']);
+/** Makes an embedded store use the classes of `flotilla/client`, at this path, instead of a second copy. */
+function sharedClient(path) {
+  return {
+    name: 'shared-client',
+    setup: (builder) => builder.onResolve({ filter: /\/client-entry\.ts$/ }, () => ({ path, external: true })),
+  };
 }
 
 /** The packages that the console bundles. Their licenses ship with it. */
@@ -175,30 +172,19 @@ async function bundleClient(root, made) {
 }
 
 /**
- * Makes an embedded store use the classes or types of `flotilla/client` instead of a second copy.
- * @param {string} dist
- * @param {'js' | 'd.ts'} extension
- */
-export function shareClient(dist, extension) {
-  const path = join(dist, `src/node/embedded/client-entry.${extension}`);
-  writeFileSync(path, readFileSync(path, 'utf8').replaceAll('../../client/index.js', '../../../client.cjs'));
-}
-
-/**
  * Bundles the node and the test kit as one CommonJS module without `import()`, because Jest loads nothing else by
  * default.
  * @param {string} root
  * @param {string} made
  */
-async function bundleNode(root, made) {
+async function bundleForJest(root, made) {
   writeFileSync(join(made, 'testing.cjs'), "exports.createTestCluster = require('./node.cjs').createTestCluster;\n");
-  const lines = ['./src/node/index.js', './src/testing/index.js'].map((path) => `export * from '${path}';\n`);
+  const lines = ['./src/node/index.ts', './src/testing/index.ts'].map((path) => `export * from '${path}';\n`);
   await esbuild(root, {
-    stdin: { contents: lines.join(''), resolveDir: made },
+    ...FOR_NODE,
+    stdin: { contents: lines.join(''), resolveDir: root },
     outfile: join(made, 'node.cjs'),
-    bundle: true,
-    packages: 'external',
-    external: [join(made, 'client.cjs')],
+    plugins: [sharedClient('./client.cjs')],
     // This package is only an ES module, so a path makes it part of the bundle.
     alias: { tinyqueue: './node_modules/tinyqueue/index.js' },
     supported: { 'dynamic-import': false },
@@ -208,8 +194,6 @@ async function bundleNode(root, made) {
       js: "'use strict';\nconst moduleUrl = require('node:url').pathToFileURL(__dirname + '/bin/main.js').href;",
     },
     format: 'cjs',
-    platform: 'node',
-    target: 'node26',
   });
 }
 

@@ -5,7 +5,7 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { run } from '../../installer/run.mjs';
-import { packageFile, shareClient } from './build.mjs';
+import { packageFile } from './build.mjs';
 
 /** Written last, so its presence means that the declarations are complete. A rebuild deletes it. */
 const CLIENT_TYPES = 'dist/client.d.cts';

@@ -1,10 +1,10 @@
 /** Generates the HTTP reference from the OpenAPI document: an overview, and one page per tag. */
-import { openApiOf } from '../../src/http/openapi/openapi.js';
-import { PROBLEM } from '../../src/http/openapi/response-schemas.js';
-import type { Schema } from '../../src/http/openapi/schema.js';
-import { documentedRoutes } from '../../test/support/clients/http-operations.js';
-import { escaped, table } from '../markdown.js';
-import type { Pages } from './manual-pages.js';
+import { openApiOf } from '../../src/http/openapi/openapi.ts';
+import { PROBLEM } from '../../src/http/openapi/response-schemas.ts';
+import type { Schema } from '../../src/http/openapi/schema.ts';
+import { documentedRoutes } from '../../test/support/clients/http-operations.ts';
+import { escaped, table } from '../markdown.ts';
+import type { Pages } from './manual-pages.ts';
 
 type Content = Readonly<Record<string, { readonly schema: Schema }>>;
 

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join, posix } from 'node:path';
 import MarkdownIt from 'markdown-it';
-import { frontPage } from './front-page.js';
+import { frontPage } from './front-page.ts';
 
 /** The contents of files, by their paths in the site. */
 export type Pages = Map<string, string | Buffer>;

@@ -1,6 +1,6 @@
 /** Derives the site's menus from the indexes of the manual and the internals, and from the generated references. */
 import MarkdownIt from 'markdown-it';
-import type { Pages } from './manual-pages.js';
+import type { Pages } from './manual-pages.ts';
 
 interface Item {
   readonly text: string;

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Application, Comment, type ProjectReflection, type Reflection, ReflectionKind } from 'typedoc';
-import type { Pages } from './manual-pages.js';
+import type { Pages } from './manual-pages.ts';
 
 /** Generates the TypeScript reference from the comments in the source, with the settings in site/typedoc.json. */
 export async function typescriptPages(root: string): Promise<Pages> {

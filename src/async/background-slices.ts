@@ -1,5 +1,5 @@
-import type { EventLoop } from './event-loop.js';
-import type { TimeSlices } from './time-slicer.js';
+import type { EventLoop } from './event-loop.ts';
+import type { TimeSlices } from './time-slicer.ts';
 
 /** A command passes through a node's event loop several times, and can meet a slice each time. */
 const SLICE_MS = 0.5;

@@ -1,6 +1,6 @@
-import { BoundedQueue, LIMITS } from '../base/index.js';
-import { systemLoop } from './event-loop.js';
-import { IterationBudget } from './iteration-budget.js';
+import { BoundedQueue, LIMITS } from '../base/index.ts';
+import { systemLoop } from './event-loop.ts';
+import { IterationBudget } from './iteration-budget.ts';
 
 /** The time budget for call starts, messages and call ends in one event loop iteration. */
 const ITERATION_BUDGET_MS = 5;

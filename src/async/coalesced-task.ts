@@ -1,4 +1,4 @@
-import { type EventLoop, systemLoop } from './event-loop.js';
+import { type EventLoop, systemLoop } from './event-loop.ts';
 
 /** Runs a task once after the pending I/O, however often it was scheduled. The task may schedule itself again. */
 export class CoalescedTask {

@@ -1,4 +1,4 @@
-import type { EventLoop } from './event-loop.js';
+import type { EventLoop } from './event-loop.ts';
 
 /** Limits the time that some kind of work may use in one event loop iteration, counted from its first check. */
 export class IterationBudget {

@@ -1,6 +1,6 @@
-import { BoundedQueue, FlotillaError, LIMITS, type Work } from '../base/index.js';
-import { type EventLoop, systemLoop } from './event-loop.js';
-import { IterationBudget } from './iteration-budget.js';
+import { BoundedQueue, FlotillaError, LIMITS, type Work } from '../base/index.ts';
+import { type EventLoop, systemLoop } from './event-loop.ts';
+import { IterationBudget } from './iteration-budget.ts';
 
 /** How work waits for something that can take minutes, such as the build of an index. */
 export interface Waiter {

@@ -1,4 +1,4 @@
-import { callerGone, FlotillaError, LIMITS } from '../base/index.js';
+import { callerGone, FlotillaError, LIMITS } from '../base/index.ts';
 
 interface Waiter {
   readonly amount: number;

@@ -1,4 +1,4 @@
-import { type EventLoop, systemLoop } from './event-loop.js';
+import { type EventLoop, systemLoop } from './event-loop.ts';
 
 /** Resolves to the result of `work`, or to undefined after `timeoutMs`. The timer keeps the process alive. */
 export async function withTimeout<T>(

@@ -1,12 +1,12 @@
 /** The backup engine: the model that both formats share, and the histories of a continuous backup. */
 
-export type { BackupSource, SourcePart } from './bucket/backup-source.js';
-export { type BackupWarning, ContinuousBackup } from './bucket/continuous-backup.js';
-export { ancestorsOf, chooseHistory, listHistories, recordSuccessor } from './bucket/histories.js';
-export type { BucketRun, BucketStream, History } from './bucket/history.js';
-export { eraseInHistory } from './bucket/history-erasure.js';
-export type { BackedUpRun, BackedUpStream } from './model/backed-up-stream.js';
-export { type BackupGap, checkpointNotesOf, gapOf } from './model/chunk-builder.js';
-export { mayHoldErased, purgeCheckpoint, purgingChunk } from './model/chunk-purge.js';
-export { initialCheckpoint } from './model/chunks.js';
-export { lastSearchedBy, lastShared, sharedRemoval } from './model/lineage.js';
+export type { BackupSource, SourcePart } from './bucket/backup-source.ts';
+export { type BackupWarning, ContinuousBackup } from './bucket/continuous-backup.ts';
+export { ancestorsOf, chooseHistory, listHistories, recordSuccessor } from './bucket/histories.ts';
+export type { BucketRun, BucketStream, History } from './bucket/history.ts';
+export { eraseInHistory } from './bucket/history-erasure.ts';
+export type { BackedUpRun, BackedUpStream } from './model/backed-up-stream.ts';
+export { type BackupGap, checkpointNotesOf, gapOf } from './model/chunk-builder.ts';
+export { mayHoldErased, purgeCheckpoint, purgingChunk } from './model/chunk-purge.ts';
+export { initialCheckpoint } from './model/chunks.ts';
+export { lastSearchedBy, lastShared, sharedRemoval } from './model/lineage.ts';

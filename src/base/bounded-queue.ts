@@ -1,4 +1,4 @@
-import { assert } from './assert.js';
+import { assert } from './assert.ts';
 
 /** A FIFO queue with a fixed capacity. `push` fails when it is full, so that the caller can apply backpressure. */
 export class BoundedQueue<T> {

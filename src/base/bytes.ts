@@ -1,4 +1,4 @@
-import { AssertionFailure, assert } from './assert.js';
+import { AssertionFailure, assert } from './assert.ts';
 
 /** Only a Node.js buffer has `copy`, and a `toString` that decodes. */
 interface MaybeBuffer extends Uint8Array {

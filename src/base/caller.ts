@@ -1,4 +1,4 @@
-import type { ActorId } from './identifiers.js';
+import type { ActorId } from './identifiers.ts';
 
 /** The actions that a permission can allow on streams and namespaces. */
 export const ACTIONS = ['append', 'read', 'consume', 'manage', 'admin', 'monitor', 'erase'] as const;

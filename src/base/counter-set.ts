@@ -1,4 +1,4 @@
-import { firstWhere } from './binary-search.js';
+import { firstWhere } from './binary-search.ts';
 
 /** An immutable set of event counters, stored as sorted ranges of 16 bytes each. */
 export class CounterSet {

@@ -1,4 +1,4 @@
-import { LIMITS } from './limits.js';
+import { LIMITS } from './limits.ts';
 
 /** How many of each resource a node may hold, so that all of them together fit into its limit of open files. */
 export interface DescriptorBudget {

@@ -1,4 +1,4 @@
-import { BoundedQueue } from './bounded-queue.js';
+import { BoundedQueue } from './bounded-queue.ts';
 
 /** A FIFO queue with a byte limit, which drops its oldest items on overflow. The newest item is always kept. */
 export class DroppingQueue<T> {

@@ -1,4 +1,4 @@
-import { FlotillaError, isErrorCode, isErrorReason } from './errors.js';
+import { FlotillaError, isErrorCode, isErrorReason } from './errors.ts';
 
 /**
  * An error as plain data, which every transport carries in full. Nodes relay it unchanged, so its property names are

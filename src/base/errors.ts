@@ -1,4 +1,4 @@
-import { maskSecrets } from './secrets.js';
+import { maskSecrets } from './secrets.ts';
 
 /** A failure that is not expected to succeed on retry. */
 const NOT_RETRYABLE = { exit: 1, retryable: false } as const;

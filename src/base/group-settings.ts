@@ -1,5 +1,5 @@
-import { invalidArgument } from './errors.js';
-import { LIMITS } from './limits.js';
+import { invalidArgument } from './errors.ts';
+import { LIMITS } from './limits.ts';
 
 /** The delivery orders of a consumer group. The protocol encodes each as its index plus one. */
 export const GROUP_ORDERS = ['namespace', 'all', 'none'] as const;

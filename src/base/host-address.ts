@@ -1,5 +1,5 @@
-import { invalidArgument } from './errors.js';
-import { hasCredentials } from './secrets.js';
+import { invalidArgument } from './errors.ts';
+import { hasCredentials } from './secrets.ts';
 
 /** The port used when a host does not specify one. */
 export const DEFAULT_PORT = 3000;

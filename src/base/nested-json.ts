@@ -1,5 +1,5 @@
-import { isError } from './errors.js';
-import { LIMITS } from './limits.js';
+import { isError } from './errors.ts';
+import { LIMITS } from './limits.ts';
 
 /** Whether a JSON value is an object, and neither an array nor null. */
 export function isRecord(value: unknown): value is Record<string, unknown> {

@@ -1,4 +1,4 @@
-import { FlotillaError } from './errors.js';
+import { FlotillaError } from './errors.ts';
 
 /** Whether a call needs all of a stream's events, or accepts that retention has removed some. */
 export const HISTORIES = ['complete', 'partial'] as const;

@@ -1,6 +1,6 @@
-import { escapeControls } from './control-characters.js';
-import { maskSecrets } from './secrets.js';
-import type { WarningCode } from './warning-codes.js';
+import { escapeControls } from './control-characters.ts';
+import { maskSecrets } from './secrets.ts';
+import type { WarningCode } from './warning-codes.ts';
 
 /** The arguments for `process.emitWarning`. Node.js prints `detail` below the message. */
 export function processWarning(

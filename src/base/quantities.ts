@@ -1,4 +1,4 @@
-import { invalidArgument } from './errors.js';
+import { invalidArgument } from './errors.ts';
 
 /** The notation of one kind of quantity. Factors are multiples of its smallest unit. */
 export interface Units {

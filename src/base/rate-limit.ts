@@ -1,7 +1,7 @@
-import { ACTIONS, type Action, type RateLimit } from './caller.js';
-import { LIMITS } from './limits.js';
-import { COUNT_UNITS, DURATION_UNITS, parseQuantity } from './quantities.js';
-import { findWord } from './words.js';
+import { ACTIONS, type Action, type RateLimit } from './caller.ts';
+import { LIMITS } from './limits.ts';
+import { COUNT_UNITS, DURATION_UNITS, parseQuantity } from './quantities.ts';
+import { findWord } from './words.ts';
 
 /** The length of each period, in milliseconds. */
 const PERIODS: Readonly<Record<RateLimit['per'], number>> = { s: 1000, m: 60_000, h: 3_600_000 };

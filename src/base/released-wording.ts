@@ -1,5 +1,5 @@
 /** Reads the facts that nodes send only in the text of an error. This wording is part of the protocol. */
-import type { FlotillaError } from './errors.js';
+import type { FlotillaError } from './errors.ts';
 
 /** The event for which a batch was rejected. */
 export interface RejectedEvent {

@@ -1,7 +1,7 @@
 /** How the APIs, the CLI and `doctor` describe the events that unfinished jobs keep. */
 
-import { errorFromRecord, errorToRecord } from './error-record.js';
-import { FlotillaError } from './errors.js';
+import { errorFromRecord, errorToRecord } from './error-record.ts';
+import { FlotillaError } from './errors.ts';
 
 export type UnfinishedState = 'unsettled' | 'parked' | 'replaying' | 'missed';
 

@@ -1,4 +1,4 @@
-import { invalidArgument } from './errors.js';
+import { invalidArgument } from './errors.ts';
 
 /** npm only warns about `engines`, and an older Node.js would fail after the first writes. */
 export function checkRuntime(versions: { readonly node: string }): void {

@@ -1,5 +1,5 @@
-import { messageOf } from './errors.js';
-import { containsSecret, MASK } from './secrets.js';
+import { messageOf } from './errors.ts';
+import { containsSecret, MASK } from './secrets.ts';
 
 /**
  * Reads and parses a file that holds a secret. An error starts with the path, unless that may be the secret itself. It

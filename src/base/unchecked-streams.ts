@@ -1,4 +1,4 @@
-import { FlotillaError } from './errors.js';
+import { FlotillaError } from './errors.ts';
 
 /** Throws if a revocation that pauses webhooks has not reached every stream. The account is removed either way. */
 export function requireCheckedStreams(account: string, uncheckedStreams: readonly string[]): void {

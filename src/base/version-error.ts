@@ -1,4 +1,4 @@
-import { FlotillaError } from './errors.js';
+import { FlotillaError } from './errors.ts';
 
 /** Stands for the active cluster version on a node that has yet to learn it. */
 export const UNKNOWN_VERSION = 0;

@@ -2,8 +2,8 @@ import dns, { type LookupAddress, type LookupOptions } from 'node:dns';
 import { isIP, type LookupFunction } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { LRUCache } from 'lru-cache';
-import { LIMITS } from '../base/index.js';
-import { type CallOptions, POOL_THREADS, ThreadShare } from './thread-share.js';
+import { LIMITS } from '../base/index.ts';
+import { type CallOptions, POOL_THREADS, ThreadShare } from './thread-share.ts';
 
 type Family = Pick<LookupOptions, 'family' | 'hints'>;
 type Resolve = (host: string, family: Family) => Promise<LookupAddress[]>;

@@ -1,5 +1,5 @@
-import { LIMITS } from '../base/index.js';
-import { POOL_THREADS, ThreadShare } from './thread-share.js';
+import { LIMITS } from '../base/index.ts';
+import { POOL_THREADS, ThreadShare } from './thread-share.ts';
 
 /** The process's file calls outside its data directories. With the name lookups, they leave a quarter of the pool. */
 export const outsideFiles: ThreadShare = new ThreadShare({

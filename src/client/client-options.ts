@@ -1,16 +1,16 @@
-import { systemLoop } from '../async/index.js';
-import { invalidArgument, LIMITS } from '../base/index.js';
-import { checkStreamName, DEFAULT_STREAM } from '../event/index.js';
-import { ClusterPin, TokenSource } from '../grpc-transport/index.js';
-import { type AccessOptions, securityOf } from './admin/access.js';
-import type { ClientContext } from './connection/client-context.js';
-import { ClientClock } from './connection/clock.js';
-import { Hosts } from './connection/hosts.js';
-import { IncarnationPin } from './connection/incarnation-pin.js';
-import { ReadSpreader } from './connection/read-spreader.js';
-import { refuseMisplacedUrl, urlOf } from './connection/url-option.js';
-import { checkText } from './options/arguments.js';
-import { optionsCheck } from './options/option-check.js';
+import { systemLoop } from '../async/index.ts';
+import { invalidArgument, LIMITS } from '../base/index.ts';
+import { checkStreamName, DEFAULT_STREAM } from '../event/index.ts';
+import { ClusterPin, TokenSource } from '../grpc-transport/index.ts';
+import { type AccessOptions, securityOf } from './admin/access.ts';
+import type { ClientContext } from './connection/client-context.ts';
+import { ClientClock } from './connection/clock.ts';
+import { Hosts } from './connection/hosts.ts';
+import { IncarnationPin } from './connection/incarnation-pin.ts';
+import { ReadSpreader } from './connection/read-spreader.ts';
+import { refuseMisplacedUrl, urlOf } from './connection/url-option.ts';
+import { checkText } from './options/arguments.ts';
+import { optionsCheck } from './options/option-check.ts';
 
 export interface ClientOptions extends AccessOptions {
   /**

@@ -1,10 +1,10 @@
 import { setMaxListeners } from 'node:events';
-import { checkRuntime } from '../base/index.js';
-import { proto } from '../codecs/index.js';
-import { Access } from './admin/access.js';
-import { addTags, type TagAddition } from './admin/added-tags.js';
-import { Administration } from './admin/administration.js';
-import { Channel, type ChannelInfo, channelsOf } from './admin/channel.js';
+import { checkRuntime } from '../base/index.ts';
+import { proto } from '../codecs/index.ts';
+import { Access } from './admin/access.ts';
+import { addTags, type TagAddition } from './admin/added-tags.ts';
+import { Administration } from './admin/administration.ts';
+import { Channel, type ChannelInfo, channelsOf } from './admin/channel.ts';
 import {
   type ErasedRanges,
   type EraseOptions,
@@ -13,74 +13,74 @@ import {
   erase,
   erasuresOf,
   exportErasures,
-} from './admin/erasure.js';
-import { listPage, type PageOptions } from './admin/list-page.js';
-import { definitionsOf, type RecordedDefinition } from './admin/recorded-definitions.js';
-import { type RecurringInfo, RecurringSchedule, recurringSchedulesOf } from './admin/recurring.js';
+} from './admin/erasure.ts';
+import { listPage, type PageOptions } from './admin/list-page.ts';
+import { definitionsOf, type RecordedDefinition } from './admin/recorded-definitions.ts';
+import { type RecurringInfo, RecurringSchedule, recurringSchedulesOf } from './admin/recurring.ts';
 import {
   cancelScheduled,
   type ScheduledOptions,
   type ScheduledState,
   scheduledEvents,
   scheduledState,
-} from './admin/schedule.js';
-import { Webhook, type WebhookInfo, webhooksOf } from './admin/webhook.js';
-import { Aggregate } from './aggregates/aggregate.js';
-import type { CommandOptions, CommandTarget, Decide } from './aggregates/command.js';
-import { type Aggregates, changeJointly, type JointReceipt, type StatesOf } from './aggregates/joint-change.js';
-import type { AggregateOptions, Evolve } from './aggregates/model.js';
-import type { AggregateScope } from './aggregates/scope.js';
-import { type AggregateContext, SharedAggregateState } from './aggregates/shared-state.js';
-import { discardSnapshots } from './aggregates/snapshots.js';
-import { type ClientOptions, contextForStream, contextOf } from './client-options.js';
-import { callWithRetry } from './connection/call-with-retry.js';
-import type { Advice, ClientContext } from './connection/client-context.js';
-import { ConnectionPool } from './connection/connection-pool.js';
-import { MemberDiscovery } from './connection/member-discovery.js';
-import { resumableRead } from './connection/resumable-read.js';
-import { clientClosed } from './connection/retry-state.js';
-import { RunningWorkers } from './connection/running-workers.js';
-import { type CallOptions, signalOf } from './connection/signals.js';
-import { ConsumerGroup } from './consumers/consumer-group.js';
-import { type GroupInfo, infoOf } from './consumers/group-info.js';
-import type { GroupOptions } from './consumers/group-options.js';
-import { deleteImport, fetchOutlook, importsOf } from './imports/import-calls.js';
+} from './admin/schedule.ts';
+import { Webhook, type WebhookInfo, webhooksOf } from './admin/webhook.ts';
+import { Aggregate } from './aggregates/aggregate.ts';
+import type { CommandOptions, CommandTarget, Decide } from './aggregates/command.ts';
+import { type Aggregates, changeJointly, type JointReceipt, type StatesOf } from './aggregates/joint-change.ts';
+import type { AggregateOptions, Evolve } from './aggregates/model.ts';
+import type { AggregateScope } from './aggregates/scope.ts';
+import { type AggregateContext, SharedAggregateState } from './aggregates/shared-state.ts';
+import { discardSnapshots } from './aggregates/snapshots.ts';
+import { type ClientOptions, contextForStream, contextOf } from './client-options.ts';
+import { callWithRetry } from './connection/call-with-retry.ts';
+import type { Advice, ClientContext } from './connection/client-context.ts';
+import { ConnectionPool } from './connection/connection-pool.ts';
+import { MemberDiscovery } from './connection/member-discovery.ts';
+import { resumableRead } from './connection/resumable-read.ts';
+import { clientClosed } from './connection/retry-state.ts';
+import { RunningWorkers } from './connection/running-workers.ts';
+import { type CallOptions, signalOf } from './connection/signals.ts';
+import { ConsumerGroup } from './consumers/consumer-group.ts';
+import { type GroupInfo, infoOf } from './consumers/group-info.ts';
+import type { GroupOptions } from './consumers/group-options.ts';
+import { deleteImport, fetchOutlook, importsOf } from './imports/import-calls.ts';
 import type {
   ImportInfo,
   ImportOptions,
   ImportReport,
   ImportSource,
   ImportVerification,
-} from './imports/import-types.js';
-import { importedRanges } from './imports/imported-events.js';
-import { Receivers } from './imports/receivers.js';
-import { runImport } from './imports/run-import.js';
-import { verifyImport } from './imports/verify-import.js';
-import { checkOptions, checkText } from './options/arguments.js';
-import type { Metadata } from './options/metadata.js';
-import type { AppendOptions } from './produce/append-options.js';
-import { defaultsFrom } from './produce/default-metadata.js';
-import { UNTYPED_FORM } from './produce/event-form.js';
-import { type EventInput, toNewEvent, toNewEvents } from './produce/event-input.js';
-import { findReceipt } from './produce/find-receipt.js';
-import { Producer } from './produce/producer.js';
-import { ProducerIdentity } from './produce/producer-identity.js';
-import { Publisher } from './produce/publisher.js';
-import type { Receipt } from './produce/receipt.js';
-import { stopProjections } from './projections/local-instances.js';
-import { Projection } from './projections/projection.js';
-import { type ProjectionInfo, projectionsOf } from './projections/projection-info.js';
-import type { ProjectionOptions } from './projections/projection-options.js';
-import { type Event, EventIterator } from './read/event.js';
-import { EventRead } from './read/event-read.js';
-import { getEvent } from './read/get-event.js';
-import { NamespaceRead, type NamespaceSummary, type NamespacesOptions } from './read/namespaces.js';
-import type { ReadOptions } from './read/read-options.js';
-import { type Trace, type TraceOptions, traceEvent } from './read/trace.js';
-import type { EventDefinitions } from './typed/event-definitions.js';
-import type { EventSchemas } from './typed/event-types.js';
-import { TagCoverage } from './typed/migration/tag-coverage.js';
-import { TypedClient } from './typed/typed-client.js';
+} from './imports/import-types.ts';
+import { importedRanges } from './imports/imported-events.ts';
+import { Receivers } from './imports/receivers.ts';
+import { runImport } from './imports/run-import.ts';
+import { verifyImport } from './imports/verify-import.ts';
+import { checkOptions, checkText } from './options/arguments.ts';
+import type { Metadata } from './options/metadata.ts';
+import type { AppendOptions } from './produce/append-options.ts';
+import { defaultsFrom } from './produce/default-metadata.ts';
+import { UNTYPED_FORM } from './produce/event-form.ts';
+import { type EventInput, toNewEvent, toNewEvents } from './produce/event-input.ts';
+import { findReceipt } from './produce/find-receipt.ts';
+import { Producer } from './produce/producer.ts';
+import { ProducerIdentity } from './produce/producer-identity.ts';
+import { Publisher } from './produce/publisher.ts';
+import type { Receipt } from './produce/receipt.ts';
+import { stopProjections } from './projections/local-instances.ts';
+import { Projection } from './projections/projection.ts';
+import { type ProjectionInfo, projectionsOf } from './projections/projection-info.ts';
+import type { ProjectionOptions } from './projections/projection-options.ts';
+import { type Event, EventIterator } from './read/event.ts';
+import { EventRead } from './read/event-read.ts';
+import { getEvent } from './read/get-event.ts';
+import { NamespaceRead, type NamespaceSummary, type NamespacesOptions } from './read/namespaces.ts';
+import type { ReadOptions } from './read/read-options.ts';
+import { type Trace, type TraceOptions, traceEvent } from './read/trace.ts';
+import type { EventDefinitions } from './typed/event-definitions.ts';
+import type { EventSchemas } from './typed/event-types.ts';
+import { TagCoverage } from './typed/migration/tag-coverage.ts';
+import { TypedClient } from './typed/typed-client.ts';
 
 const GROUP = proto.GroupServiceDefinition;
 

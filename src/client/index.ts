@@ -1,6 +1,6 @@
 /** The public API of the TypeScript client. */
 
-export type { GroupRateLimit, JobState, RecurringPause, RetentionHold, UnfinishedState } from '../base/index.js';
+export type { GroupRateLimit, JobState, RecurringPause, RetentionHold, UnfinishedState } from '../base/index.ts';
 export {
   type Action,
   type ErrorCode,
@@ -9,8 +9,8 @@ export {
   FlotillaError,
   type Permission,
   type Role,
-} from '../base/index.js';
-export type { EventJson, NonDurableEventJson, StreamAncestor, UntimedEventJson } from '../codecs/index.js';
+} from '../base/index.ts';
+export type { EventJson, NonDurableEventJson, StreamAncestor, UntimedEventJson } from '../codecs/index.ts';
 export {
   Access,
   type AccessOptions,
@@ -23,11 +23,11 @@ export {
   type RevocationOptions,
   type RotationOptions,
   type TokenOptions,
-} from './admin/access.js';
-export type { BackupStatus, StreamBackupStatus } from './admin/backup-status.js';
-export { Channel, type ChannelInfo } from './admin/channel.js';
-export type { DiagnoseOptions } from './admin/diagnostics.js';
-export type { BackupPurge } from './admin/erasure.js';
+} from './admin/access.ts';
+export type { BackupStatus, StreamBackupStatus } from './admin/backup-status.ts';
+export { Channel, type ChannelInfo } from './admin/channel.ts';
+export type { DiagnoseOptions } from './admin/diagnostics.ts';
+export type { BackupPurge } from './admin/erasure.ts';
 export {
   type ErasedRanges,
   type EraseOptions,
@@ -35,12 +35,12 @@ export {
   type ErasureSelector,
   type PurgedOptions,
   type ReplicaPurge,
-} from './admin/erasure.js';
-export type { PageOptions } from './admin/list-page.js';
-export type { BalanceOptions, NodeStatus, QuarantinedReplica, StreamMove } from './admin/members.js';
-export type { RecordedDefinition, RecordedTag } from './admin/recorded-definitions.js';
-export { type RecurringInfo, type RecurringOptions, RecurringSchedule } from './admin/recurring.js';
-export type { ScheduledOptions, ScheduledState } from './admin/schedule.js';
+} from './admin/erasure.ts';
+export type { PageOptions } from './admin/list-page.ts';
+export type { BalanceOptions, NodeStatus, QuarantinedReplica, StreamMove } from './admin/members.ts';
+export type { RecordedDefinition, RecordedTag } from './admin/recorded-definitions.ts';
+export { type RecurringInfo, type RecurringOptions, RecurringSchedule } from './admin/recurring.ts';
+export type { ScheduledOptions, ScheduledState } from './admin/schedule.ts';
 export type {
   EventSchema,
   NewStreamOptions,
@@ -51,7 +51,7 @@ export type {
   StreamInfo,
   StreamSettings,
   StreamSummary,
-} from './admin/streams.js';
+} from './admin/streams.ts';
 export {
   type SecretOptions,
   Webhook,
@@ -59,29 +59,29 @@ export {
   type WebhookChanges,
   type WebhookInfo,
   type WebhookOptions,
-} from './admin/webhook.js';
-export { Aggregate, type LoadOptions, type StateOptions } from './aggregates/aggregate.js';
-export type { ChangeReceipt } from './aggregates/change-receipt.js';
-export type { ChangeOptions, CommandOptions, Decide } from './aggregates/command.js';
-export type { Aggregates, JointReceipt, StatesOf } from './aggregates/joint-change.js';
-export type { Loaded } from './aggregates/load.js';
-export type { AggregateOptions, Evolve } from './aggregates/model.js';
-export type { AggregateScope } from './aggregates/scope.js';
-export type { SnapshotOptions } from './aggregates/snapshot-options.js';
-export { FlotillaClient } from './client.js';
-export type { ClientOptions } from './client-options.js';
-export type { CallOptions } from './connection/signals.js';
-export { ConsumerGroup, type RunOptions } from './consumers/consumer-group.js';
-export { Delivery, type RetryOptions } from './consumers/delivery.js';
-export type { LoopOptions } from './consumers/delivery-loop.js';
-export type { GroupInfo, GroupMember } from './consumers/group-info.js';
-export type { GroupJob, JobFailure, JobInfo, JobSelection, JobsOptions } from './consumers/group-jobs.js';
-export type { GroupChanges, GroupOptions, GroupStart } from './consumers/group-options.js';
-export type { EnqueueOptions } from './consumers/job-producer.js';
-export type { JobWaitOptions } from './consumers/job-waits.js';
-export type { ParkedEvent, ParkedOptions, UnparkOptions } from './consumers/parked-events.js';
-export type { Fairness, OrderKey, QueueInfo, QueueOptions, TenantInfo } from './consumers/queue-options.js';
-export type { ReleaseOptions } from './consumers/release-options.js';
+} from './admin/webhook.ts';
+export { Aggregate, type LoadOptions, type StateOptions } from './aggregates/aggregate.ts';
+export type { ChangeReceipt } from './aggregates/change-receipt.ts';
+export type { ChangeOptions, CommandOptions, Decide } from './aggregates/command.ts';
+export type { Aggregates, JointReceipt, StatesOf } from './aggregates/joint-change.ts';
+export type { Loaded } from './aggregates/load.ts';
+export type { AggregateOptions, Evolve } from './aggregates/model.ts';
+export type { AggregateScope } from './aggregates/scope.ts';
+export type { SnapshotOptions } from './aggregates/snapshot-options.ts';
+export { FlotillaClient } from './client.ts';
+export type { ClientOptions } from './client-options.ts';
+export type { CallOptions } from './connection/signals.ts';
+export { ConsumerGroup, type RunOptions } from './consumers/consumer-group.ts';
+export { Delivery, type RetryOptions } from './consumers/delivery.ts';
+export type { LoopOptions } from './consumers/delivery-loop.ts';
+export type { GroupInfo, GroupMember } from './consumers/group-info.ts';
+export type { GroupJob, JobFailure, JobInfo, JobSelection, JobsOptions } from './consumers/group-jobs.ts';
+export type { GroupChanges, GroupOptions, GroupStart } from './consumers/group-options.ts';
+export type { EnqueueOptions } from './consumers/job-producer.ts';
+export type { JobWaitOptions } from './consumers/job-waits.ts';
+export type { ParkedEvent, ParkedOptions, UnparkOptions } from './consumers/parked-events.ts';
+export type { Fairness, OrderKey, QueueInfo, QueueOptions, TenantInfo } from './consumers/queue-options.ts';
+export type { ReleaseOptions } from './consumers/release-options.ts';
 export type {
   ImportDifference,
   ImportInfo,
@@ -91,18 +91,18 @@ export type {
   ImportRow,
   ImportSource,
   ImportVerification,
-} from './imports/import-types.js';
-export type { DerivedTags, TagValues } from './options/tag-types.js';
-export type { AppendConditions, AppendOptions, ExpectedLast } from './produce/append-options.js';
-export type { EventInput } from './produce/event-input.js';
-export { Producer } from './produce/producer.js';
-export { Receipt } from './produce/receipt.js';
-export type { TypedAppendOptions } from './produce/typed-query.js';
-export { type CheckpointStoreDefinition, defineCheckpointStore } from './projections/checkpoint-store.js';
-export { type PostgresCheckpointOptions, postgresCheckpoint } from './projections/postgres-checkpoint.js';
-export type { PostgresPool, PostgresTransaction } from './projections/postgres-transaction.js';
-export { Projection } from './projections/projection.js';
-export type { ProjectionFailure, ProjectionInfo, ProjectionState } from './projections/projection-info.js';
+} from './imports/import-types.ts';
+export type { DerivedTags, TagValues } from './options/tag-types.ts';
+export type { AppendConditions, AppendOptions, ExpectedLast } from './produce/append-options.ts';
+export type { EventInput } from './produce/event-input.ts';
+export { Producer } from './produce/producer.ts';
+export { Receipt } from './produce/receipt.ts';
+export type { TypedAppendOptions } from './produce/typed-query.ts';
+export { type CheckpointStoreDefinition, defineCheckpointStore } from './projections/checkpoint-store.ts';
+export { type PostgresCheckpointOptions, postgresCheckpoint } from './projections/postgres-checkpoint.ts';
+export type { PostgresPool, PostgresTransaction } from './projections/postgres-transaction.ts';
+export { Projection } from './projections/projection.ts';
+export type { ProjectionFailure, ProjectionInfo, ProjectionState } from './projections/projection-info.ts';
 export type {
   CheckpointStore,
   ProjectionContext,
@@ -113,32 +113,32 @@ export type {
   ProjectionRunOptions,
   ProjectionWaitOptions,
   RebuildOptions,
-} from './projections/projection-options.js';
-export { Event, EventIterator } from './read/event.js';
-export type { FilterOptions, QueryItem } from './read/filter-options.js';
+} from './projections/projection-options.ts';
+export { Event, EventIterator } from './read/event.ts';
+export type { FilterOptions, QueryItem } from './read/filter-options.ts';
 /** @internal */
-export type { LogStart } from './read/log-read.js';
-export type { NamespaceSummary, NamespacesOptions } from './read/namespaces.js';
-export type { ReadOptions, ReadStarted } from './read/read-options.js';
-export type { Trace, TracedEvent, TraceOptions } from './read/trace.js';
+export type { LogStart } from './read/log-read.ts';
+export type { NamespaceSummary, NamespacesOptions } from './read/namespaces.ts';
+export type { ReadOptions, ReadStarted } from './read/read-options.ts';
+export type { Trace, TracedEvent, TraceOptions } from './read/trace.ts';
 export {
   AggregateDefinition,
   type AggregateKey,
   type AggregateRules,
   type EntityScope,
-} from './typed/aggregate-definition.js';
-export { defineEvents, EventDefinitions, type EventOf, type InputOf, type StateOf } from './typed/event-definitions.js';
-export type { EventDefinition } from './typed/event-kind.js';
-export type { CreatedEvent, EventSchemas, TypedEvent, TypedEventInput } from './typed/event-types.js';
+} from './typed/aggregate-definition.ts';
+export { defineEvents, EventDefinitions, type EventOf, type InputOf, type StateOf } from './typed/event-definitions.ts';
+export type { EventDefinition } from './typed/event-kind.ts';
+export type { CreatedEvent, EventSchemas, TypedEvent, TypedEventInput } from './typed/event-types.ts';
 export type {
   MigrateOptions,
   MigrationChange,
   MigrationProblem,
   MigrationProgress,
   MigrationReport,
-} from './typed/migration/migration-report.js';
-export type { StandardSchema } from './typed/standard-schema.js';
-export { type ClientOf, TypedClient } from './typed/typed-client.js';
-export { TypedEvents } from './typed/typed-events.js';
-export { TypedProducer } from './typed/typed-producer.js';
-export type { Upcast } from './typed/versions.js';
+} from './typed/migration/migration-report.ts';
+export type { StandardSchema } from './typed/standard-schema.ts';
+export { type ClientOf, TypedClient } from './typed/typed-client.ts';
+export { TypedEvents } from './typed/typed-events.ts';
+export { TypedProducer } from './typed/typed-producer.ts';
+export type { Upcast } from './typed/versions.ts';

@@ -1,5 +1,5 @@
-import { LIMITS } from '../base/index.js';
-import type { StreamGroup } from '../stream/index.js';
+import { LIMITS } from '../base/index.ts';
+import type { StreamGroup } from '../stream/index.ts';
 
 type Group = Pick<StreamGroup, 'role'>;
 

@@ -1,6 +1,6 @@
-import { type ActorId, LIMITS, type Member, type NodeInstance, sameInstance } from '../base/index.js';
-import type { Membership, VersionRange } from '../codecs/index.js';
-import type { Clock, Logger } from '../raft-group/index.js';
+import { type ActorId, LIMITS, type Member, type NodeInstance, sameInstance } from '../base/index.ts';
+import type { Membership, VersionRange } from '../codecs/index.ts';
+import type { Clock, Logger } from '../raft-group/index.ts';
 import {
   availabilityOf,
   type ClusterCommand,
@@ -11,10 +11,10 @@ import {
   type KeyPins,
   successorsOf,
   UNPINNED,
-} from '../state-machines/cluster/index.js';
-import type { StreamGroup } from '../stream/index.js';
-import { CLUSTER_GROUP, type Cluster } from './cluster.js';
-import { LeaderLoop, type StepOutcome } from './reconciling-loop.js';
+} from '../state-machines/cluster/index.ts';
+import type { StreamGroup } from '../stream/index.ts';
+import { CLUSTER_GROUP, type Cluster } from './cluster.ts';
+import { LeaderLoop, type StepOutcome } from './reconciling-loop.ts';
 
 /** The address and versions that a member's running process reports. */
 export interface MemberReport extends Member {

@@ -12,9 +12,9 @@ import {
   UNKNOWN_VERSION,
   type Voucher,
   versionError,
-} from '../base/index.js';
-import { type ActiveVersion, BASELINE, type Feature, versionHas } from '../operations/index.js';
-import type { Clock, RaftGroup } from '../raft-group/index.js';
+} from '../base/index.ts';
+import { type ActiveVersion, BASELINE, type Feature, versionHas } from '../operations/index.ts';
+import type { Clock, RaftGroup } from '../raft-group/index.ts';
 import {
   type ApiKey,
   type BackupChange,
@@ -33,7 +33,7 @@ import {
   type NewStream,
   type RestoredStream,
   type User,
-} from '../state-machines/cluster/index.js';
+} from '../state-machines/cluster/index.ts';
 
 /** The Raft group that holds the cluster state. Every member has a replica. */
 export const CLUSTER_GROUP = groupId(0);

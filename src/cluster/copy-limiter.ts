@@ -1,4 +1,4 @@
-import { type ActorId, type GroupId, LIMITS } from '../base/index.js';
+import { type ActorId, type GroupId, LIMITS } from '../base/index.ts';
 
 /** A waiting stream asks again after `memberRetryMs`. If it does not, it must not hold up the others. */
 const WAITING_MS = 5 * LIMITS.memberRetryMs;

@@ -1,8 +1,8 @@
-import { type GroupId, LIMITS, type NodeInstance, type Term } from '../base/index.js';
-import { isDrained, successorsOf } from '../state-machines/cluster/index.js';
-import type { StreamGroup } from '../stream/index.js';
-import type { Cluster } from './cluster.js';
-import { isTrueInTime, ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
+import { type GroupId, LIMITS, type NodeInstance, type Term } from '../base/index.ts';
+import { isDrained, successorsOf } from '../state-machines/cluster/index.ts';
+import type { StreamGroup } from '../stream/index.ts';
+import type { Cluster } from './cluster.ts';
+import { isTrueInTime, ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.ts';
 
 export interface LeaderReconcilerOptions extends ReconcilingLoopOptions {
   readonly self: NodeInstance;

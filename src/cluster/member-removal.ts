@@ -1,9 +1,9 @@
-import { type NodeInstance, sameInstance } from '../base/index.js';
-import type { Membership } from '../codecs/index.js';
-import { isJoint } from '../raft/index.js';
-import type { Clock } from '../raft-group/index.js';
-import type { StreamGroup } from '../stream/index.js';
-import { isTrueInTime } from './reconciling-loop.js';
+import { type NodeInstance, sameInstance } from '../base/index.ts';
+import type { Membership } from '../codecs/index.ts';
+import { isJoint } from '../raft/index.ts';
+import type { Clock } from '../raft-group/index.ts';
+import type { StreamGroup } from '../stream/index.ts';
+import { isTrueInTime } from './reconciling-loop.ts';
 
 type Replica = Pick<StreamGroup, 'self' | 'membership' | 'members' | 'confirmReadIndex'>;
 

@@ -1,13 +1,13 @@
-import { type ActorId, type GroupId, LIMITS, type NodeInstance, sameInstance } from '../base/index.js';
-import type { Membership } from '../codecs/index.js';
-import { changeConfiguration, isJoint, isMember, isQuorum } from '../raft/index.js';
-import type { Clock, Logger } from '../raft-group/index.js';
-import { type ClusterState, isHeldBy, streamOf } from '../state-machines/cluster/index.js';
-import type { StreamGroup } from '../stream/index.js';
-import type { ChangeLimiter } from './change-limiter.js';
-import { CLUSTER_GROUP } from './cluster.js';
-import type { Copy, CopyLimiter } from './copy-limiter.js';
-import { isTrueInTime, LeaderLoop, type StepOutcome } from './reconciling-loop.js';
+import { type ActorId, type GroupId, LIMITS, type NodeInstance, sameInstance } from '../base/index.ts';
+import type { Membership } from '../codecs/index.ts';
+import { changeConfiguration, isJoint, isMember, isQuorum } from '../raft/index.ts';
+import type { Clock, Logger } from '../raft-group/index.ts';
+import { type ClusterState, isHeldBy, streamOf } from '../state-machines/cluster/index.ts';
+import type { StreamGroup } from '../stream/index.ts';
+import type { ChangeLimiter } from './change-limiter.ts';
+import { CLUSTER_GROUP } from './cluster.ts';
+import type { Copy, CopyLimiter } from './copy-limiter.ts';
+import { isTrueInTime, LeaderLoop, type StepOutcome } from './reconciling-loop.ts';
 
 /** The smallest number of voters that tolerates the loss of one voter. */
 const FAULT_TOLERANT_VOTERS = 3;

@@ -1,8 +1,8 @@
-import { Semaphore } from '../async/index.js';
-import { type GroupId, LIMITS } from '../base/index.js';
-import { type CatalogueEntry, streamOf } from '../state-machines/cluster/index.js';
-import { CLUSTER_GROUP, type Cluster } from './cluster.js';
-import { isTrueInTime, ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
+import { Semaphore } from '../async/index.ts';
+import { type GroupId, LIMITS } from '../base/index.ts';
+import { type CatalogueEntry, streamOf } from '../state-machines/cluster/index.ts';
+import { CLUSTER_GROUP, type Cluster } from './cluster.ts';
+import { isTrueInTime, ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.ts';
 
 /** A directory of quarantined replicas. */
 interface Folder {

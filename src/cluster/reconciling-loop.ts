@@ -1,6 +1,6 @@
-import { FlotillaError, LIMITS } from '../base/index.js';
-import type { Clock, Logger, Timer } from '../raft-group/index.js';
-import type { StreamGroup } from '../stream/index.js';
+import { FlotillaError, LIMITS } from '../base/index.ts';
+import type { Clock, Logger, Timer } from '../raft-group/index.ts';
+import type { StreamGroup } from '../stream/index.ts';
 
 /**
  * The result of one step. After `done`, the step made progress and the loop runs again. After `nothing`, the loop is

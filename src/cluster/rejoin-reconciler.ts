@@ -1,7 +1,7 @@
-import { type ActorId, FlotillaError, type GroupId } from '../base/index.js';
-import type { ReplicaQuarantine } from '../raft-group/index.js';
-import type { StreamGroup } from '../stream/index.js';
-import { ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
+import { type ActorId, FlotillaError, type GroupId } from '../base/index.ts';
+import type { ReplicaQuarantine } from '../raft-group/index.ts';
+import type { StreamGroup } from '../stream/index.ts';
+import { ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.ts';
 
 export interface RejoinReconcilerOptions extends ReconcilingLoopOptions {
   readonly quarantine: ReplicaQuarantine | undefined;

@@ -1,11 +1,11 @@
-import { FlotillaError, type GroupId, type NodeInstance, sameInstance } from '../base/index.js';
-import type { Membership } from '../codecs/index.js';
-import type { GroupDirectory } from '../raft-group/index.js';
-import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../state-machines/cluster/index.js';
-import { STREAM_KIND } from '../state-machines/stream/index.js';
-import type { Cluster } from './cluster.js';
-import { CLUSTER_GROUP } from './cluster.js';
-import { ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
+import { FlotillaError, type GroupId, type NodeInstance, sameInstance } from '../base/index.ts';
+import type { Membership } from '../codecs/index.ts';
+import type { GroupDirectory } from '../raft-group/index.ts';
+import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../state-machines/cluster/index.ts';
+import { STREAM_KIND } from '../state-machines/stream/index.ts';
+import type { Cluster } from './cluster.ts';
+import { CLUSTER_GROUP } from './cluster.ts';
+import { ReconcilingLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.ts';
 
 /** The initial membership of a replica that learns its members from the log. */
 export const NO_MEMBERS: Membership = { voters: [], outgoing: [], learners: [], members: [] };

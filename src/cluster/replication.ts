@@ -5,9 +5,9 @@ import {
   type Member,
   type NodeInstance,
   sameInstance,
-} from '../base/index.js';
-import { DEFAULT_STREAM } from '../event/index.js';
-import { Deadlines, type GroupDirectory, GroupHost, type GroupHostOptions, type Logger } from '../raft-group/index.js';
+} from '../base/index.ts';
+import { DEFAULT_STREAM } from '../event/index.ts';
+import { Deadlines, type GroupDirectory, GroupHost, type GroupHostOptions, type Logger } from '../raft-group/index.ts';
 import {
   type CatalogueEntry,
   CLUSTER_KIND,
@@ -15,8 +15,8 @@ import {
   type KeyPins,
   mayListMember,
   streamOf,
-} from '../state-machines/cluster/index.js';
-import { STREAM_KIND } from '../state-machines/stream/index.js';
+} from '../state-machines/cluster/index.ts';
+import { STREAM_KIND } from '../state-machines/stream/index.ts';
 import {
   DEFAULT_GROUP,
   type HostedStream,
@@ -26,18 +26,18 @@ import {
   type StreamGroup,
   StreamHost,
   type StreamStorage,
-} from '../stream/index.js';
-import { ChangeLimiter } from './change-limiter.js';
-import { CLUSTER_GROUP, Cluster, type ClusterOptions } from './cluster.js';
-import { ClusterReconciler, type MemberReport } from './cluster-reconciler.js';
-import { CopyLimiter } from './copy-limiter.js';
-import { LeaderReconciler } from './leader-reconciler.js';
-import { isListedIn, isRemovalCommitted } from './member-removal.js';
-import { MembershipReconciler } from './membership-reconciler.js';
-import { isTrueInTime, type ReconcilingLoop } from './reconciling-loop.js';
-import { RejoinReconciler } from './rejoin-reconciler.js';
-import { ReplicaReconciler } from './replica-reconciler.js';
-import { UnreachableMemberReconciler } from './unreachable-member-reconciler.js';
+} from '../stream/index.ts';
+import { ChangeLimiter } from './change-limiter.ts';
+import { CLUSTER_GROUP, Cluster, type ClusterOptions } from './cluster.ts';
+import { ClusterReconciler, type MemberReport } from './cluster-reconciler.ts';
+import { CopyLimiter } from './copy-limiter.ts';
+import { LeaderReconciler } from './leader-reconciler.ts';
+import { isListedIn, isRemovalCommitted } from './member-removal.ts';
+import { MembershipReconciler } from './membership-reconciler.ts';
+import { isTrueInTime, type ReconcilingLoop } from './reconciling-loop.ts';
+import { RejoinReconciler } from './rejoin-reconciler.ts';
+import { ReplicaReconciler } from './replica-reconciler.ts';
+import { UnreachableMemberReconciler } from './unreachable-member-reconciler.ts';
 
 /** The state machine kinds of a node's Raft groups, keyed by the name stored on disk. */
 export const MACHINES = { [CLUSTER_KIND.name]: CLUSTER_KIND, [STREAM_KIND.name]: STREAM_KIND };

@@ -1,7 +1,7 @@
-import { LIMITS, type NodeInstance, type Term } from '../base/index.js';
-import { clusterCommand } from '../state-machines/cluster/index.js';
-import type { Cluster } from './cluster.js';
-import { LeaderLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.js';
+import { LIMITS, type NodeInstance, type Term } from '../base/index.ts';
+import { clusterCommand } from '../state-machines/cluster/index.ts';
+import type { Cluster } from './cluster.ts';
+import { LeaderLoop, type ReconcilingLoopOptions, type StepOutcome } from './reconciling-loop.ts';
 
 export interface AwayReconcilerOptions extends ReconcilingLoopOptions {
   readonly cluster: Cluster;

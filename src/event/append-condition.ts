@@ -1,9 +1,9 @@
-import { type HistoryMode, invalidArgument, LIMITS } from '../base/index.js';
-import type { EventId } from './event.js';
-import { compileNamespaces, narrowed } from './namespace-filter.js';
-import { checkSize, compileQuery, isEmptyItem, type Query, type QueryTerms } from './query.js';
-import { templateComponentsOf } from './templates.js';
-import { TermNames } from './term-names.js';
+import { type HistoryMode, invalidArgument, LIMITS } from '../base/index.ts';
+import type { EventId } from './event.ts';
+import { compileNamespaces, narrowed } from './namespace-filter.ts';
+import { checkSize, compileQuery, isEmptyItem, type Query, type QueryTerms } from './query.ts';
+import { templateComponentsOf } from './templates.ts';
+import { TermNames } from './term-names.ts';
 
 /** Selects events whose presence makes an append fail. */
 export interface ConditionTerms extends Omit<QueryTerms, 'templates' | 'ignoreCase'> {

@@ -8,7 +8,7 @@ import {
   uint64At,
   viewOf,
   writeUint64,
-} from '../base/index.js';
+} from '../base/index.ts';
 
 /**
  * A batch consists of a header and a body. The body is encoded once, by the client or the receiving node, and the

@@ -1,5 +1,5 @@
-import { invalidArgument } from '../base/index.js';
-import { COMPATIBLE_KEY, isVersionText, VERSION_KEY } from './version-metadata.js';
+import { invalidArgument } from '../base/index.ts';
+import { COMPATIBLE_KEY, isVersionText, VERSION_KEY } from './version-metadata.ts';
 
 /** Labels metadata with the `dataVersion` of a draft or a typed event, replacing the version of any other event. */
 export function withDataVersion(

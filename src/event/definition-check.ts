@@ -1,5 +1,5 @@
 /** Compares untyped events with recorded definitions. The console bundles this file, so keep its imports small. */
-import { COMPATIBLE_KEY, VERSION_KEY } from './version-metadata.js';
+import { COMPATIBLE_KEY, VERSION_KEY } from './version-metadata.ts';
 
 /** The parts of a recorded definition that a typed client adds to each event. */
 export interface DefinedLabels {

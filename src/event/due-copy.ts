@@ -1,5 +1,5 @@
-import { type Event, type EventId, type NewEvent, parseEventId } from './event.js';
-import { withOccurrence } from './occurrence.js';
+import { type Event, type EventId, type NewEvent, parseEventId } from './event.ts';
+import { withOccurrence } from './occurrence.ts';
 
 /*
  * When a scheduled event is due, the leader appends a copy of it. Consumer groups skip the original and deliver the

@@ -1,5 +1,5 @@
-import { asciiText, uint32At } from '../base/index.js';
-import { BATCH_HEADER_BYTES } from './batch-header.js';
+import { asciiText, uint32At } from '../base/index.ts';
+import { BATCH_HEADER_BYTES } from './batch-header.ts';
 
 /**
  * The namespace of a blank: a placeholder that keeps the position of an erased event in its batch. No read returns a

@@ -1,9 +1,9 @@
-import { type ActorId, actorId, type Counter, counter, FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
-import { namespaceProblem } from './names.js';
-import { checkOccurrenceTime } from './occurrence.js';
-import { checkSchedule, type Schedule } from './schedule.js';
-import { checkTags } from './tags.js';
-import { excerpt, utf8Length } from './text.js';
+import { type ActorId, actorId, type Counter, counter, FlotillaError, invalidArgument, LIMITS } from '../base/index.ts';
+import { namespaceProblem } from './names.ts';
+import { checkOccurrenceTime } from './occurrence.ts';
+import { checkSchedule, type Schedule } from './schedule.ts';
+import { checkTags } from './tags.ts';
+import { excerpt, utf8Length } from './text.ts';
 
 /** An event's position in its stream and the node that accepted it. */
 export interface EventId {

@@ -1,4 +1,4 @@
-import { firstWhere } from '../base/index.js';
+import { firstWhere } from '../base/index.ts';
 
 const SLASH = 0x2f;
 const DOT = 0x2e;

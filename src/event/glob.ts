@@ -1,7 +1,7 @@
-import { type FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
-import { GlobAutomaton, type GlobToken } from './glob-automaton.js';
-import { isSystemNamespace, SYSTEM_NAMESPACE_PREFIX } from './names.js';
-import { excerpt, utf8Length } from './text.js';
+import { type FlotillaError, invalidArgument, LIMITS } from '../base/index.ts';
+import { GlobAutomaton, type GlobToken } from './glob-automaton.ts';
+import { isSystemNamespace, SYSTEM_NAMESPACE_PREFIX } from './names.ts';
+import { excerpt, utf8Length } from './text.ts';
 
 /** Selects namespaces. */
 export interface NamespaceFilter {

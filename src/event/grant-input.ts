@@ -1,7 +1,7 @@
-import { invalidArgument } from '../base/index.js';
-import { checkPatterns } from './literal-parameters.js';
-import { requireValue, UNRESTRICTED } from './query-input.js';
-import { checkList, checkSelection } from './strict-selection.js';
+import { invalidArgument } from '../base/index.ts';
+import { checkPatterns } from './literal-parameters.ts';
+import { requireValue, UNRESTRICTED } from './query-input.ts';
+import { checkList, checkSelection } from './strict-selection.ts';
 
 /** A permission as the protocol has it: an empty list restricts nothing. */
 export type GrantLists = Record<'actions' | 'streams' | 'namespaces' | 'groups', string[]>;

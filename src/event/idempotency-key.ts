@@ -9,8 +9,8 @@ import {
   uint32At,
   uint64At,
   viewOf,
-} from '../base/index.js';
-import { BATCH_HEADER_BYTES, KEY_FLAG } from './batch-header.js';
+} from '../base/index.ts';
+import { BATCH_HEADER_BYTES, KEY_FLAG } from './batch-header.ts';
 
 /*
  * An idempotency key is stored as a part of an events record, directly before its batch. The part has a batch header

@@ -1,6 +1,6 @@
 /** Refuses templates, such as `/orders/{id}`, and wildcards in places in which they would match only themselves. */
-import { invalidArgument } from '../base/index.js';
-import { excerpt } from './text.js';
+import { invalidArgument } from '../base/index.ts';
+import { excerpt } from './text.ts';
 
 /** A whole component that is a name in braces. A GUID in braces is not one. */
 const PARAMETER = /(?<=^|\/)\{[A-Za-z_]\w*(?:-[A-Za-z]+)*\}(?=\/|$)/;

@@ -1,5 +1,5 @@
-import { invalidArgument, LIMITS } from '../base/index.js';
-import { excerpt, utf8Length } from './text.js';
+import { invalidArgument, LIMITS } from '../base/index.ts';
+import { excerpt, utf8Length } from './text.ts';
 
 /** The prefix of system namespaces, which clients can read but not write. */
 export const SYSTEM_NAMESPACE_PREFIX = '/$';

@@ -2,8 +2,8 @@
  * Reasons about all namespaces at once. A pattern is read one component at a time, and names that leave every pattern
  * in the same state form a class. The classes are a superset of what can occur, and wildcards match leading dots.
  */
-import { compileGlob, type Glob, isDefaultGlob, isLiteralGlob } from './glob.js';
-import type { NamespaceSelectors } from './namespace-filter.js';
+import { compileGlob, type Glob, isDefaultGlob, isLiteralGlob } from './glob.ts';
+import type { NamespaceSelectors } from './namespace-filter.ts';
 
 /** One component of a pattern. `any` also matches an empty component, and `deep` any number of components. */
 type Part =

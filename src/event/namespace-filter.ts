@@ -1,9 +1,9 @@
-import { invalidArgument, LIMITS } from '../base/index.js';
-import { compileGlob, DEFAULT_GLOB, type Glob, isDefaultGlob, literalGlob, type NamespaceFilter } from './glob.js';
-import { checkNamespace, isSystemNamespace, SYSTEM_NAMESPACE_PREFIX } from './names.js';
-import { compileTemplates } from './templates.js';
-import { type TermNames, TOP_LEVEL_NAMES } from './term-names.js';
-import { excerpt } from './text.js';
+import { invalidArgument, LIMITS } from '../base/index.ts';
+import { compileGlob, DEFAULT_GLOB, type Glob, isDefaultGlob, literalGlob, type NamespaceFilter } from './glob.ts';
+import { checkNamespace, isSystemNamespace, SYSTEM_NAMESPACE_PREFIX } from './names.ts';
+import { compileTemplates } from './templates.ts';
+import { type TermNames, TOP_LEVEL_NAMES } from './term-names.ts';
+import { excerpt } from './text.ts';
 
 /**
  * A filter prefix that ends with this character matches one exact name. Otherwise the filter for `/a/1` and `/a/1/**`

@@ -1,4 +1,4 @@
-import { DEFAULT_GLOB } from './glob.js';
+import { DEFAULT_GLOB } from './glob.ts';
 
 /** The terms of a filter that select namespaces. At least one list is not empty. */
 export interface NamespacePatterns {

@@ -1,5 +1,5 @@
-import { invalidArgument } from '../base/index.js';
-import { BODY_HEADERS } from './body-header.js';
+import { invalidArgument } from '../base/index.ts';
+import { BODY_HEADERS } from './body-header.ts';
 
 /** The fields that determine when an event happened. */
 interface Occurring {

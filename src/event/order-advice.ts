@@ -1,5 +1,5 @@
-import { globsOfPatterns, type NamespacePatterns } from './namespace-patterns.js';
-import type { OrderRule } from './ordering.js';
+import { globsOfPatterns, type NamespacePatterns } from './namespace-patterns.ts';
+import type { OrderRule } from './ordering.ts';
 
 /** Describes the first valid ordering rule that would leave events of a filter unordered, and gives the right form. */
 export function orderProblemOf(rules: readonly OrderRule[], filter: NamespacePatterns): string | undefined {

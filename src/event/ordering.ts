@@ -1,5 +1,5 @@
-import { hasControls, invalidArgument, LIMITS } from '../base/index.js';
-import { excerpt, utf8Length } from './text.js';
+import { hasControls, invalidArgument, LIMITS } from '../base/index.ts';
+import { excerpt, utf8Length } from './text.ts';
 
 /** Assigns an ordering key to some events. It has at least one of the two fields. */
 export interface OrderRule {

@@ -1,6 +1,6 @@
-import { LIMITS } from '../base/index.js';
-import { type Event, type EventId, formatEventId, type NewEvent, parseEventId } from './event.js';
-import { canonicalTags } from './tags.js';
+import { LIMITS } from '../base/index.ts';
+import { type Event, type EventId, formatEventId, type NewEvent, parseEventId } from './event.ts';
+import { canonicalTags } from './tags.ts';
 
 /** An event that a consumer group failed to process. */
 export interface ParkedEvent {

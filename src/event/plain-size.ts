@@ -1,6 +1,6 @@
-import { uint32At } from '../base/index.js';
-import { BATCH_HEADER_BYTES, type BatchHeader, readBatchHeader } from './batch-header.js';
-import { DIGESTS_FLAG, originalDigestsIn } from './erased.js';
+import { uint32At } from '../base/index.ts';
+import { BATCH_HEADER_BYTES, type BatchHeader, readBatchHeader } from './batch-header.ts';
+import { DIGESTS_FLAG, originalDigestsIn } from './erased.ts';
 
 /*
  * A compressed body starts with the length and CRC-32 of the uncompressed body. Their positions are fixed, so that

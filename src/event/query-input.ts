@@ -2,9 +2,9 @@
  * Converts the queries that programs and JSON documents supply. Protocol Buffers cannot tell an empty list from an
  * omitted one, so empty lists must be detected here, before they would silently match everything.
  */
-import { type FlotillaError, invalidArgument } from '../base/index.js';
-import type { QueryItem } from './query.js';
-import { excerpt } from './text.js';
+import { type FlotillaError, invalidArgument } from '../base/index.ts';
+import type { QueryItem } from './query.ts';
+import { excerpt } from './text.ts';
 
 /** Stored filters are shown with plural keys, so both forms are accepted. */
 const ITEM_KEYS: ReadonlyMap<string, keyof QueryItem> = new Map([

@@ -1,6 +1,6 @@
-import { invalidArgument, LIMITS } from '../base/index.js';
-import type { Event } from './event.js';
-import type { NamespaceFilter } from './glob.js';
+import { invalidArgument, LIMITS } from '../base/index.ts';
+import type { Event } from './event.ts';
+import type { NamespaceFilter } from './glob.ts';
 import {
   compileNamespaces,
   type NamespaceSelectors,
@@ -8,10 +8,10 @@ import {
   narrowed,
   selectsNamespaces,
   unionOf,
-} from './namespace-filter.js';
-import { canonicalTags, checkTags, NO_TAGS } from './tags.js';
-import { type TermNames, TOP_LEVEL_NAMES } from './term-names.js';
-import { utf8Length } from './text.js';
+} from './namespace-filter.ts';
+import { canonicalTags, checkTags, NO_TAGS } from './tags.ts';
+import { type TermNames, TOP_LEVEL_NAMES } from './term-names.ts';
+import { utf8Length } from './text.ts';
 
 /** An event matches if it is in one of the namespaces, has one of the types and has all of the tags. */
 export interface QueryItem extends NamespaceSelectors {

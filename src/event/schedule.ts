@@ -1,6 +1,6 @@
-import { invalidArgument, LIMITS, uint32At, viewOf } from '../base/index.js';
-import { BATCH_HEADER_BYTES, PROGRESS_FLAG, readBatch, SCHEDULE_FLAG, type StoredBatch } from './batch-header.js';
-import { BODY_HEADERS } from './body-header.js';
+import { invalidArgument, LIMITS, uint32At, viewOf } from '../base/index.ts';
+import { BATCH_HEADER_BYTES, PROGRESS_FLAG, readBatch, SCHEDULE_FLAG, type StoredBatch } from './batch-header.ts';
+import { BODY_HEADERS } from './body-header.ts';
 
 /** When consumer groups and webhooks receive an event. At most one of the fields is set. */
 export interface Schedule {

@@ -2,9 +2,9 @@
  * Checks the input of calls that erase, discard or grant. An omitted term restricts nothing, so a term that is present
  * must have a value: ignoring it would widen the call.
  */
-import { invalidArgument } from '../base/index.js';
-import { requiredTextsFrom, requireValue, textsFrom } from './query-input.js';
-import { excerpt } from './text.js';
+import { invalidArgument } from '../base/index.ts';
+import { requiredTextsFrom, requireValue, textsFrom } from './query-input.ts';
+import { excerpt } from './text.ts';
 
 /** Throws INVALID_ARGUMENT, which names `field`. It is called for every key that is present, even if undefined. */
 export type TermCheck = (value: unknown, field: string) => void;

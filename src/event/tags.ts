@@ -1,7 +1,7 @@
-import { invalidArgument, LIMITS } from '../base/index.js';
-import { BODY_HEADERS } from './body-header.js';
-import type { TermNames } from './term-names.js';
-import { excerpt, utf8Length } from './text.js';
+import { invalidArgument, LIMITS } from '../base/index.ts';
+import { BODY_HEADERS } from './body-header.ts';
+import type { TermNames } from './term-names.ts';
+import { excerpt, utf8Length } from './text.ts';
 
 export const NO_TAGS: readonly string[] = Object.freeze([]);
 

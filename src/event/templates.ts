@@ -1,8 +1,8 @@
-import { invalidArgument } from '../base/index.js';
-import { checkGlobText, isLiteralGlob, type NamespaceFilter } from './glob.js';
-import { isSystemNamespace } from './names.js';
-import type { TermNames } from './term-names.js';
-import { excerpt } from './text.js';
+import { invalidArgument } from '../base/index.ts';
+import { checkGlobText, isLiteralGlob, type NamespaceFilter } from './glob.ts';
+import { isSystemNamespace } from './names.ts';
+import type { TermNames } from './term-names.ts';
+import { excerpt } from './text.ts';
 
 const WILDCARD = '*';
 

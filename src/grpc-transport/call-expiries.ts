@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
-import type { Caller } from '../base/index.js';
-import type { InboundStream } from './inbound-stream.js';
-import { whenExpired } from './server-security.js';
+import type { Caller } from '../base/index.ts';
+import type { InboundStream } from './inbound-stream.ts';
+import { whenExpired } from './server-security.ts';
 
 type OpenCall = Pick<InboundStream, 'caller' | 'credentials' | 'session'>;
 

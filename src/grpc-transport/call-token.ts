@@ -1,7 +1,7 @@
 import { CallCredentials } from '@grpc/grpc-js';
-import { type FlotillaError, toFlotillaError } from '../base/index.js';
-import { metadataOf } from './status.js';
-import type { IssuedToken, TokenSource } from './token-source.js';
+import { type FlotillaError, toFlotillaError } from '../base/index.ts';
+import { metadataOf } from './status.ts';
+import type { IssuedToken, TokenSource } from './token-source.ts';
 
 /** Authenticates one gRPC call with a token from a {@link TokenSource}. */
 export class CallToken {

@@ -1,5 +1,5 @@
-import { ByteBudget, type Caller, LIMITS, UNAUTHENTICATED_CALLER } from '../base/index.js';
-import { UnsentResponses } from './flow-control.js';
+import { ByteBudget, type Caller, LIMITS, UNAUTHENTICATED_CALLER } from '../base/index.ts';
+import { UnsentResponses } from './flow-control.ts';
 
 /** The memory budgets of a set of calls, for received requests and unsent responses. */
 export interface Budgets {

@@ -1,11 +1,11 @@
 import { X509Certificate } from 'node:crypto';
 import { type ChannelCredentials, type ChannelOptions, credentials } from '@grpc/grpc-js';
-import type { EventLoop } from '../async/index.js';
-import { type FlotillaError, ignoreFailure, invalidArgument, messageOf, present } from '../base/index.js';
-import { type DialledServer, deferredCredentials } from './grpc-internals/deferred-credentials.js';
-import { withoutAddressAsServerName } from './grpc-internals/server-name.js';
-import { FINGERPRINT_MISMATCH } from './grpc-internals/status-texts.js';
-import { environmentRoots, fetchRoot, fingerprintsOf } from './root-certificates.js';
+import type { EventLoop } from '../async/index.ts';
+import { type FlotillaError, ignoreFailure, invalidArgument, messageOf, present } from '../base/index.ts';
+import { type DialledServer, deferredCredentials } from './grpc-internals/deferred-credentials.ts';
+import { withoutAddressAsServerName } from './grpc-internals/server-name.ts';
+import { FINGERPRINT_MISMATCH } from './grpc-internals/status-texts.ts';
+import { environmentRoots, fetchRoot, fingerprintsOf } from './root-certificates.ts';
 
 /**
  * The name in every node's certificate, regardless of its address. A cluster's CA signs only for its own nodes, and no

@@ -1,15 +1,15 @@
 import type { ClientHttp2Stream } from 'node:http2';
 import type { ClientDuplexStream, ClientReadableStream, Metadata, ServiceError } from '@grpc/grpc-js';
-import { FlotillaError, LIMITS, toFlotillaError } from '../base/index.js';
-import { decodeMessage } from '../codecs/index.js';
-import type { CallToken } from './call-token.js';
-import { CLUSTER_HEADER, type ClusterPin } from './cluster-pin.js';
-import { MESSAGE_BYTES_MAX } from './connections.js';
-import { type OnMessage, Outgoing, receiveAll } from './flow-control.js';
-import { encodeFramed, PREFIX_BYTES } from './framing.js';
-import { gateReads, type TransportCall, transportCallOf } from './grpc-internals/index.js';
-import type { RpcMethod } from './service.js';
-import { errorFromStatus, textOf } from './status.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../base/index.ts';
+import { decodeMessage } from '../codecs/index.ts';
+import type { CallToken } from './call-token.ts';
+import { CLUSTER_HEADER, type ClusterPin } from './cluster-pin.ts';
+import { MESSAGE_BYTES_MAX } from './connections.ts';
+import { type OnMessage, Outgoing, receiveAll } from './flow-control.ts';
+import { encodeFramed, PREFIX_BYTES } from './framing.ts';
+import { gateReads, type TransportCall, transportCallOf } from './grpc-internals/index.ts';
+import type { RpcMethod } from './service.ts';
+import { errorFromStatus, textOf } from './status.ts';
 
 /**
  * Runs `action` in a later event loop callback. Always cancel calls and close channels through this.

@@ -1,4 +1,4 @@
-import { FlotillaError } from '../base/index.js';
+import { FlotillaError } from '../base/index.ts';
 
 /** Request header with the release of the API that the client was written for. Generated clients may omit it. */
 export const CLIENT_VERSION_HEADER = 'flotilla-client-version';

@@ -5,10 +5,10 @@ import {
   type Metadata,
   type ServiceDefinition,
 } from '@grpc/grpc-js';
-import { FlotillaError, LIMITS, PACKAGE_VERSION, present } from '../base/index.js';
-import { encodeMessage, proto } from '../codecs/index.js';
-import { CallToken } from './call-token.js';
-import { type ChannelSecurity, channelPartsOf } from './channel-security.js';
+import { FlotillaError, LIMITS, PACKAGE_VERSION, present } from '../base/index.ts';
+import { encodeMessage, proto } from '../codecs/index.ts';
+import { CallToken } from './call-token.ts';
+import { type ChannelSecurity, channelPartsOf } from './channel-security.ts';
 import {
   ClientDuplex,
   ClientReadable,
@@ -16,16 +16,16 @@ import {
   cancelWith,
   deferToNextTurn,
   ResponseReadAhead,
-} from './client-call.js';
-import { CLIENT_ID_HEADER } from './client-id.js';
-import { CLIENT_VERSION_HEADER } from './client-version.js';
-import { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
-import { type ChannelLimits, clientOptions } from './connections.js';
-import { Dialer, requestMemory } from './grpc-internals/index.js';
-import { type MethodNames, type RequestOf, type ResponseOf, type RpcService, toServiceDefinition } from './service.js';
-import { metadataOf, textOf } from './status.js';
-import { RENEWS_HEADER } from './token-source.js';
-import { connectTimeoutError } from './transport-errors.js';
+} from './client-call.ts';
+import { CLIENT_ID_HEADER } from './client-id.ts';
+import { CLIENT_VERSION_HEADER } from './client-version.ts';
+import { CLUSTER_HEADER, ClusterPin } from './cluster-pin.ts';
+import { type ChannelLimits, clientOptions } from './connections.ts';
+import { Dialer, requestMemory } from './grpc-internals/index.ts';
+import { type MethodNames, type RequestOf, type ResponseOf, type RpcService, toServiceDefinition } from './service.ts';
+import { metadataOf, textOf } from './status.ts';
+import { RENEWS_HEADER } from './token-source.ts';
+import { connectTimeoutError } from './transport-errors.ts';
 
 const DEFINITIONS = new WeakMap<RpcService, ServiceDefinition>();
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
-import { FlotillaError } from '../base/index.js';
-import { type ChannelSecurity, NO_SECURITY } from './channel-security.js';
-import type { TokenSource } from './token-source.js';
+import { FlotillaError } from '../base/index.ts';
+import { type ChannelSecurity, NO_SECURITY } from './channel-security.ts';
+import type { TokenSource } from './token-source.ts';
 
 /**
  * Carries a cluster id. In a response, it is the node's cluster. In a request, it is the only cluster that may accept

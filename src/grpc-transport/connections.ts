@@ -1,5 +1,5 @@
 import type { ChannelOptions } from '@grpc/grpc-js';
-import { LIMITS } from '../base/index.js';
+import { LIMITS } from '../base/index.ts';
 
 /** The maximum message size. Any batch that a node accepts must also fit in its append message to a peer. */
 export const MESSAGE_BYTES_MAX = LIMITS.eventDataBytesMax + LIMITS.messageOverheadBytes;

@@ -1,6 +1,6 @@
 import type { EventEmitter } from 'node:events';
-import { Wakeup, WeightedSemaphore } from '../async/index.js';
-import { FlotillaError, ignoreFailure, LIMITS } from '../base/index.js';
+import { Wakeup, WeightedSemaphore } from '../async/index.ts';
+import { FlotillaError, ignoreFailure, LIMITS } from '../base/index.ts';
 
 /** Called for each message in order. If it returns a promise, the next message waits until that settles. */
 export type OnMessage<Message> = (message: Message) => Promise<void> | undefined | void;

@@ -1,4 +1,4 @@
-import { encodeMessage } from '../codecs/index.js';
+import { encodeMessage } from '../codecs/index.ts';
 
 /** The gRPC message prefix: a compression flag and the length. */
 export const PREFIX_BYTES = 5;

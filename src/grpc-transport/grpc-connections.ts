@@ -1,11 +1,11 @@
-import { type Caller, type DescriptorBudget, descriptorBudget, FlotillaError } from '../base/index.js';
+import { type Caller, type DescriptorBudget, descriptorBudget, FlotillaError } from '../base/index.ts';
 import {
   budgetExhausted,
   ConnectionShare,
   type OnBudgetExhausted,
   type PortConnection,
   PortConnections,
-} from './port-connections.js';
+} from './port-connections.ts';
 
 export interface ConnectionBudgetOptions {
   /** Default: the budget of a process with no limit of open files. */

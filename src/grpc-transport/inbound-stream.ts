@@ -6,7 +6,7 @@ import {
   type ServerHttp2Stream,
   type ServerStreamResponseOptions,
 } from 'node:http2';
-import type { CallScheduler } from '../async/index.js';
+import type { CallScheduler } from '../async/index.ts';
 import {
   type ByteBudget,
   type Caller,
@@ -16,16 +16,16 @@ import {
   type Evictable,
   FlotillaError,
   LIMITS,
-} from '../base/index.js';
-import { type Compression, inflate } from '../codecs/index.js';
-import type { Budgets } from './caller-budgets.js';
-import { CLUSTER_HEADER } from './cluster-pin.js';
-import { MESSAGE_BYTES_MAX } from './connections.js';
-import type { UnsentResponses } from './flow-control.js';
-import { PREFIX_BYTES } from './framing.js';
-import type { GrpcServerStream } from './grpc-internals/index.js';
-import type { Credentials } from './server-security.js';
-import { endAsUnavailable, rejectStream, resetStream, withCode } from './status.js';
+} from '../base/index.ts';
+import { type Compression, inflate } from '../codecs/index.ts';
+import type { Budgets } from './caller-budgets.ts';
+import { CLUSTER_HEADER } from './cluster-pin.ts';
+import { MESSAGE_BYTES_MAX } from './connections.ts';
+import type { UnsentResponses } from './flow-control.ts';
+import { PREFIX_BYTES } from './framing.ts';
+import type { GrpcServerStream } from './grpc-internals/index.ts';
+import type { Credentials } from './server-security.ts';
+import { endAsUnavailable, rejectStream, resetStream, withCode } from './status.ts';
 
 /** Node's memory overhead for each chunk of a message. */
 const PIECE_OVERHEAD_BYTES = 256;

@@ -6,7 +6,7 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import { status as GrpcStatus, type Metadata } from '@grpc/grpc-js';
-import { CallScheduler } from '../async/index.js';
+import { CallScheduler } from '../async/index.ts';
 import {
   type ByteBudget,
   type Caller,
@@ -17,18 +17,18 @@ import {
   LIMITS,
   present,
   UNAUTHENTICATED_CALLER,
-} from '../base/index.js';
-import { isCompression, proto } from '../codecs/index.js';
-import { CallExpiries } from './call-expiries.js';
-import { CallerBudgets, type ConnectionBudgets } from './caller-budgets.js';
-import { CLIENT_ID_HEADER, clientIdIn } from './client-id.js';
-import { CLIENT_VERSION_HEADER, rejectionOfClient } from './client-version.js';
-import { CLUSTER_HEADER, foreignCluster } from './cluster-pin.js';
-import type { UnsentResponses } from './flow-control.js';
-import { type CallKind, type ConnectionBudgetOptions, GrpcConnections } from './grpc-connections.js';
-import { type StreamListener, takeStreamListener } from './grpc-internals/index.js';
-import { type InboundMethod, InboundStream } from './inbound-stream.js';
-import type { PortConnection } from './port-connections.js';
+} from '../base/index.ts';
+import { isCompression, proto } from '../codecs/index.ts';
+import { CallExpiries } from './call-expiries.ts';
+import { CallerBudgets, type ConnectionBudgets } from './caller-budgets.ts';
+import { CLIENT_ID_HEADER, clientIdIn } from './client-id.ts';
+import { CLIENT_VERSION_HEADER, rejectionOfClient } from './client-version.ts';
+import { CLUSTER_HEADER, foreignCluster } from './cluster-pin.ts';
+import type { UnsentResponses } from './flow-control.ts';
+import { type CallKind, type ConnectionBudgetOptions, GrpcConnections } from './grpc-connections.ts';
+import { type StreamListener, takeStreamListener } from './grpc-internals/index.ts';
+import { type InboundMethod, InboundStream } from './inbound-stream.ts';
+import type { PortConnection } from './port-connections.ts';
 import {
   type Credentials,
   hasClusterKey,
@@ -36,10 +36,10 @@ import {
   type OnConnected,
   type ServerSecurity,
   UNPROTECTED,
-} from './server-security.js';
-import { rejectStream, resetStream } from './status.js';
-import { RENEWS_HEADER } from './token-source.js';
-import type { TrustedProxies } from './trusted-proxies.js';
+} from './server-security.ts';
+import { rejectStream, resetStream } from './status.ts';
+import { RENEWS_HEADER } from './token-source.ts';
+import type { TrustedProxies } from './trusted-proxies.ts';
 
 const COMPRESSION_HEADER = 'grpc-encoding';
 

@@ -12,20 +12,20 @@ export {
   NODE_NAME,
   ROUTED_CHANNEL,
   renewChannelSecurity,
-} from './channel-security.js';
-export { type CallOptions, type ConnectionOptions, RpcClient } from './client.js';
-export { ClientDuplex, ClientReadable, cancelWith } from './client-call.js';
-export { CLUSTER_HEADER, ClusterPin } from './cluster-pin.js';
-export { MESSAGE_BYTES_MAX } from './connections.js';
-export { type OnMessage, observed } from './flow-control.js';
-export { fetchRoot, fingerprintsOf } from './root-certificates.js';
-export type { CallContext, DuplexStream, Handlers, NestedCalls, ResponseStream, ServerStream } from './server-call.js';
-export type { LargeRequest, LargeRequests, MethodNames, RequestOf, ResponseOf, RpcService } from './service.js';
-export { serialise } from './service.js';
-export { FrameQueue, Outbox, type OutboxOptions } from './session/outbox.js';
-export { CARRIED, type CarriedMethod, frameOf, NO_PAYLOAD, SESSION_HEADER, weightOf } from './session/protocol.js';
-export { isUnknownMethod } from './status.js';
-export { TokenSource } from './token-source.js';
+} from './channel-security.ts';
+export { type CallOptions, type ConnectionOptions, RpcClient } from './client.ts';
+export { ClientDuplex, ClientReadable, cancelWith } from './client-call.ts';
+export { CLUSTER_HEADER, ClusterPin } from './cluster-pin.ts';
+export { MESSAGE_BYTES_MAX } from './connections.ts';
+export { type OnMessage, observed } from './flow-control.ts';
+export { fetchRoot, fingerprintsOf } from './root-certificates.ts';
+export type { CallContext, DuplexStream, Handlers, NestedCalls, ResponseStream, ServerStream } from './server-call.ts';
+export type { LargeRequest, LargeRequests, MethodNames, RequestOf, ResponseOf, RpcService } from './service.ts';
+export { serialise } from './service.ts';
+export { FrameQueue, Outbox, type OutboxOptions } from './session/outbox.ts';
+export { CARRIED, type CarriedMethod, frameOf, NO_PAYLOAD, SESSION_HEADER, weightOf } from './session/protocol.ts';
+export { isUnknownMethod } from './status.ts';
+export { TokenSource } from './token-source.ts';
 export {
   connectionError,
   connectTimeoutError,
@@ -33,4 +33,4 @@ export {
   problemOfFailure,
   responseTimeoutError,
   summaryOfFailure,
-} from './transport-errors.js';
+} from './transport-errors.ts';

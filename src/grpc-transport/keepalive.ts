@@ -1,5 +1,5 @@
 import type { Http2Session } from 'node:http2';
-import { LIMITS } from '../base/index.js';
+import { LIMITS } from '../base/index.ts';
 
 const ALLOWED_SILENCE_MS = new WeakMap<Http2Session, number>();
 

@@ -7,7 +7,7 @@ import {
   FlotillaError,
   type LimitedConnection,
   UNAUTHENTICATED_CALLER,
-} from '../base/index.js';
+} from '../base/index.ts';
 
 /** Limits the connections that are busy with one kind of work. */
 export class ConnectionShare implements BudgetUse {

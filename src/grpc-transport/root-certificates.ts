@@ -3,8 +3,8 @@ import { createHash, X509Certificate } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import { connect, type DetailedPeerCertificate } from 'node:tls';
-import { LIMITS } from '../base/index.js';
-import { nameLookups } from '../blocking-io/index.js';
+import { LIMITS } from '../base/index.ts';
+import { nameLookups } from '../blocking-io/index.ts';
 
 const CHAIN_LENGTH_MAX = 8;
 

@@ -18,15 +18,15 @@ import {
   FlotillaError,
   present,
   UNAUTHENTICATED_CALLER,
-} from '../base/index.js';
-import { type OnMessage, Outgoing, ResponseSender, receiveAll, type UnsentResponses } from './flow-control.js';
-import { encodeFramed } from './framing.js';
-import type { Inbound, Nesting } from './inbound.js';
-import { CALLER_GONE, type InboundStream } from './inbound-stream.js';
-import { allowSilence } from './keepalive.js';
-import type { OnCallCompleted } from './server-security.js';
-import type { RequestDecoder, RequestOf, ResponseOf, RpcMethod, RpcService } from './service.js';
-import { metadataOf, publicError, statusFromError, textOf } from './status.js';
+} from '../base/index.ts';
+import { type OnMessage, Outgoing, ResponseSender, receiveAll, type UnsentResponses } from './flow-control.ts';
+import { encodeFramed } from './framing.ts';
+import type { Inbound, Nesting } from './inbound.ts';
+import { CALLER_GONE, type InboundStream } from './inbound-stream.ts';
+import { allowSilence } from './keepalive.ts';
+import type { OnCallCompleted } from './server-security.ts';
+import type { RequestDecoder, RequestOf, ResponseOf, RpcMethod, RpcService } from './service.ts';
+import { metadataOf, publicError, statusFromError, textOf } from './status.ts';
 
 /** The context of a call, as passed to its handler. */
 export interface CallContext {

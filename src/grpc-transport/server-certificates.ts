@@ -6,7 +6,7 @@ import {
   type Server as SecureServer,
   type TlsOptions,
 } from 'node:tls';
-import { type Identity, NODE_NAME } from './channel-security.js';
+import { type Identity, NODE_NAME } from './channel-security.ts';
 
 /** TLS 1.2 ciphers with forward secrecy and AEAD, per RFC 9325, section 4.2. All TLS 1.3 ciphers have both. */
 const CIPHERS = 'ECDHE+AESGCM:ECDHE+CHACHA20';

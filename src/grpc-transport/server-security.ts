@@ -1,8 +1,8 @@
 import type { ServerHttp2Session } from 'node:http2';
 import { createServer, type Server as NetServer, type Socket } from 'node:net';
 import { createServer as createSecureServer, type Server as SecureServer, type TLSSocket } from 'node:tls';
-import { type Caller, type ErrorCode, LIMITS, UNNAMED_PRINCIPALS, unrestricted } from '../base/index.js';
-import type { ServerCertificates } from './server-certificates.js';
+import { type Caller, type ErrorCode, LIMITS, UNNAMED_PRINCIPALS, unrestricted } from '../base/index.ts';
+import type { ServerCertificates } from './server-certificates.ts';
 
 /** The credentials that a caller presents. */
 export interface Credentials {

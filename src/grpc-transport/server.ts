@@ -6,7 +6,7 @@ import { fileURLToPath } from 'node:url';
 import { Server, ServerCredentials, type UntypedHandleCall } from '@grpc/grpc-js';
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
-import { withTimeout } from '../async/index.js';
+import { withTimeout } from '../async/index.ts';
 import {
   assert,
   type Caller,
@@ -15,17 +15,17 @@ import {
   isError,
   messageOf,
   present,
-} from '../base/index.js';
-import { nameLookups } from '../blocking-io/index.js';
-import { filesOfDescriptorSet, requestSchemas } from '../codecs/index.js';
-import { SERVER_OPTIONS } from './connections.js';
-import type { ConnectionBudgetOptions, GrpcConnections } from './grpc-connections.js';
-import { http2ServersOf, raiseStreamWindows } from './grpc-internals/index.js';
-import { Inbound } from './inbound.js';
-import { keepAlive } from './keepalive.js';
-import { LocalServer } from './local/local-server.js';
-import type { PortConnections } from './port-connections.js';
-import { type Handlers, type OnInternalError, toGrpcHandler } from './server-call.js';
+} from '../base/index.ts';
+import { nameLookups } from '../blocking-io/index.ts';
+import { filesOfDescriptorSet, requestSchemas } from '../codecs/index.ts';
+import { SERVER_OPTIONS } from './connections.ts';
+import type { ConnectionBudgetOptions, GrpcConnections } from './grpc-connections.ts';
+import { http2ServersOf, raiseStreamWindows } from './grpc-internals/index.ts';
+import { Inbound } from './inbound.ts';
+import { keepAlive } from './keepalive.ts';
+import { LocalServer } from './local/local-server.ts';
+import type { PortConnections } from './port-connections.ts';
+import { type Handlers, type OnInternalError, toGrpcHandler } from './server-call.ts';
 import {
   type Credentials,
   listenerOf,
@@ -33,7 +33,7 @@ import {
   type OnConnected,
   type ServerSecurity,
   UNPROTECTED,
-} from './server-security.js';
+} from './server-security.ts';
 import {
   type LargeRequests,
   methodPath,
@@ -41,14 +41,14 @@ import {
   type RpcService,
   serialise,
   toServiceDefinition,
-} from './service.js';
-import { TrustedProxies } from './trusted-proxies.js';
+} from './service.ts';
+import { TrustedProxies } from './trusted-proxies.ts';
 
-export { ResponseSender, UnsentResponses } from './flow-control.js';
-export { localChannel } from './local/local-channel.js';
-export { budgetExhausted, ConnectionShare, PortConnections } from './port-connections.js';
-export { ServerCertificates } from './server-certificates.js';
-export { limitHandshakes, whenExpired } from './server-security.js';
+export { ResponseSender, UnsentResponses } from './flow-control.ts';
+export { localChannel } from './local/local-channel.ts';
+export { budgetExhausted, ConnectionShare, PortConnections } from './port-connections.ts';
+export { ServerCertificates } from './server-certificates.ts';
+export { limitHandshakes, whenExpired } from './server-security.ts';
 export {
   type ConnectionBudgetOptions,
   type Credentials,

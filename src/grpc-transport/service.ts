@@ -1,5 +1,5 @@
 import type { ServiceDefinition } from '@grpc/grpc-js';
-import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../base/index.ts';
 import {
   type Compression,
   decodeMessage,
@@ -9,9 +9,9 @@ import {
   type MessageSchema,
   type PackedBody,
   scanMessage,
-} from '../codecs/index.js';
-import { plainLengthOf } from '../event/index.js';
-import type { InboundMessage } from './inbound-stream.js';
+} from '../codecs/index.ts';
+import { plainLengthOf } from '../event/index.ts';
+import type { InboundMessage } from './inbound-stream.ts';
 
 type WireReader = Parameters<Parameters<typeof decodeMessage>[0]['decode']>[0];
 type WireWriter = Parameters<Parameters<typeof encodeMessage>[0]['encode']>[1];

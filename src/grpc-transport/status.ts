@@ -1,6 +1,6 @@
 import { constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { status as GrpcStatus, Metadata, type StatusObject } from '@grpc/grpc-js';
-import { ERRORS, type ErrorCode, errorFromRecord, FlotillaError, isErrorCode } from '../base/index.js';
+import { ERRORS, type ErrorCode, errorFromRecord, FlotillaError, isErrorCode } from '../base/index.ts';
 import {
   cleanDetails,
   connectionFailure,
@@ -8,8 +8,8 @@ import {
   isEncodingFailure,
   mayHaveBeenSent,
   transportable,
-} from './grpc-internals/index.js';
-import { connectionError, interruptedCallError } from './transport-errors.js';
+} from './grpc-internals/index.ts';
+import { connectionError, interruptedCallError } from './transport-errors.ts';
 
 /** Trailers of a failed call: the stable error code and reason, and the leader's HOST:PORT if known. */
 const CODE_TRAILER = 'flotilla-code';

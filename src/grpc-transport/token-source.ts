@@ -1,4 +1,4 @@
-import { FlotillaError, ignoreFailure, messageOf } from '../base/index.js';
+import { FlotillaError, ignoreFailure, messageOf } from '../base/index.ts';
 
 /** Holds an earlier `authorization` value. The node moves the open calls that use it to the token of this call. */
 export const RENEWS_HEADER = 'flotilla-renews';

@@ -1,5 +1,5 @@
-import { type ErrorCode, type ErrorReason, FlotillaError, messageOf } from '../base/index.js';
-import { nameLookups } from '../blocking-io/index.js';
+import { type ErrorCode, type ErrorReason, FlotillaError, messageOf } from '../base/index.ts';
+import { nameLookups } from '../blocking-io/index.ts';
 
 /** The parts of a transport failure's message, for callers that build a message of their own. */
 interface Parts {

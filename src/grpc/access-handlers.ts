@@ -1,8 +1,8 @@
-import { formatRateLimit, pageOf } from '../base/index.js';
-import { permissionToProto, type proto } from '../codecs/index.js';
-import type { Handlers } from '../grpc-transport/index.js';
-import type { AccessUseCases, Revocation, TokenUseCases } from '../service/index.js';
-import type { ApiKey, User } from '../state-machines/cluster/index.js';
+import { formatRateLimit, pageOf } from '../base/index.ts';
+import { permissionToProto, type proto } from '../codecs/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
+import type { AccessUseCases, Revocation, TokenUseCases } from '../service/index.ts';
+import type { ApiKey, User } from '../state-machines/cluster/index.ts';
 
 /** Implements proto/flotilla/v1/access_service.proto. */
 export function accessHandlers(

@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument } from '../base/index.js';
+import { FlotillaError, invalidArgument } from '../base/index.ts';
 import {
   conditionsFromProto,
   failureToProto,
@@ -7,7 +7,7 @@ import {
   type proto,
   receiptToProto,
   stampFromProto,
-} from '../codecs/index.js';
+} from '../codecs/index.ts';
 import {
   type Arrival,
   type BatchContent,
@@ -15,8 +15,8 @@ import {
   type NewBatch,
   type NumberedBatch,
   type ProduceAnswer,
-} from '../service/index.js';
-import { isFirstOfUnnamed } from '../state-machines/stream/index.js';
+} from '../service/index.ts';
+import { isFirstOfUnnamed } from '../state-machines/stream/index.ts';
 
 /** A request that carries a batch. */
 export interface BatchRequest extends proto.AppendRequest {

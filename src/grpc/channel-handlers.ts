@@ -1,8 +1,8 @@
-import { pageOf } from '../base/index.js';
-import { filterToProto, type proto } from '../codecs/index.js';
-import type { Handlers } from '../grpc-transport/index.js';
-import type { ChannelUseCases } from '../service/index.js';
-import type { Channel } from '../state-machines/stream/index.js';
+import { pageOf } from '../base/index.ts';
+import { filterToProto, type proto } from '../codecs/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
+import type { ChannelUseCases } from '../service/index.ts';
+import type { Channel } from '../state-machines/stream/index.ts';
 
 /** Implements proto/flotilla/v1/channel_service.proto. */
 export function channelHandlers(channels: ChannelUseCases): Handlers<typeof proto.ChannelServiceDefinition> {

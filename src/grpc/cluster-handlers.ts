@@ -1,7 +1,7 @@
-import { ignoreFailure } from '../base/index.js';
-import { proto, SUPPORTED_VERSIONS } from '../codecs/index.js';
-import { type ChannelSecurity, type Handlers, RpcClient } from '../grpc-transport/index.js';
-import type { ClusterUseCases, FetchNodeStatus, NodeRole } from '../service/index.js';
+import { ignoreFailure } from '../base/index.ts';
+import { proto, SUPPORTED_VERSIONS } from '../codecs/index.ts';
+import { type ChannelSecurity, type Handlers, RpcClient } from '../grpc-transport/index.ts';
+import type { ClusterUseCases, FetchNodeStatus, NodeRole } from '../service/index.ts';
 
 /** How long a slow node may delay the cluster status, as long as it shows signs of life. */
 const STATUS_TIMEOUT_MS = 2000;

@@ -1,7 +1,7 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
-import { eventToProto, failureToProto, fitOnePack, packGathered, type proto, receiptToProto } from '../codecs/index.js';
-import type { MemberAnswer, NewBatch, NumberedSettlement, Receipt } from '../service/index.js';
-import { type Delivery, ExpiredDeliveries, type Nack } from '../stream/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../base/index.ts';
+import { eventToProto, failureToProto, fitOnePack, packGathered, type proto, receiptToProto } from '../codecs/index.ts';
+import type { MemberAnswer, NewBatch, NumberedSettlement, Receipt } from '../service/index.ts';
+import { type Delivery, ExpiredDeliveries, type Nack } from '../stream/index.ts';
 
 export function settlementFromProto(
   { requestId, answers, append, cancelCredit, wantsClaims }: proto.Settlement,

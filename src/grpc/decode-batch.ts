@@ -6,12 +6,12 @@ import {
   invalidArgument,
   LIMITS,
   present,
-} from '../base/index.js';
-import { decodeScanned, inflate, type PackedBody, proto, scanMessage, varintOf } from '../codecs/index.js';
-import type { EventLimits } from '../event/index.js';
-import type { LargeRequest, LargeRequests } from '../grpc-transport/index.js';
-import { checkBatch } from '../service/index.js';
-import { type BatchRequest, contentFromProto } from './batch-mapping.js';
+} from '../base/index.ts';
+import { decodeScanned, inflate, type PackedBody, proto, scanMessage, varintOf } from '../codecs/index.ts';
+import type { EventLimits } from '../event/index.ts';
+import type { LargeRequest, LargeRequests } from '../grpc-transport/index.ts';
+import { checkBatch } from '../service/index.ts';
+import { type BatchRequest, contentFromProto } from './batch-mapping.ts';
 
 const PRODUCE = '/flotilla.v1.EventService/Produce';
 

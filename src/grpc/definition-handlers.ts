@@ -1,6 +1,6 @@
-import { eventToProto, type proto } from '../codecs/index.js';
-import type { Handlers } from '../grpc-transport/index.js';
-import type { Service } from '../service/index.js';
+import { eventToProto, type proto } from '../codecs/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
+import type { Service } from '../service/index.ts';
 
 /** Implements proto/flotilla/v1/definition_service.proto. */
 export function definitionHandlers({ definitions }: Service): Handlers<typeof proto.DefinitionServiceDefinition> {

@@ -1,6 +1,6 @@
-import { filterToProto, type proto } from '../codecs/index.js';
-import type { Handlers } from '../grpc-transport/index.js';
-import type { AggregateUseCases, ProjectionStatus, ProjectionUseCases } from '../service/index.js';
+import { filterToProto, type proto } from '../codecs/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
+import type { AggregateUseCases, ProjectionStatus, ProjectionUseCases } from '../service/index.ts';
 
 /** Implements proto/flotilla/v1/aggregate_service.proto. */
 export function aggregateHandlers(aggregates: AggregateUseCases): Handlers<typeof proto.AggregateServiceDefinition> {

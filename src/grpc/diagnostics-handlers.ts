@@ -1,7 +1,7 @@
-import { toFlotillaError } from '../base/index.js';
-import { findingFromProto, findingToProto, proto } from '../codecs/index.js';
-import { type ChannelSecurity, type Handlers, RpcClient } from '../grpc-transport/index.js';
-import type { DiagnosticsUseCases, NodeReports } from '../service/index.js';
+import { toFlotillaError } from '../base/index.ts';
+import { findingFromProto, findingToProto, proto } from '../codecs/index.ts';
+import { type ChannelSecurity, type Handlers, RpcClient } from '../grpc-transport/index.ts';
+import type { DiagnosticsUseCases, NodeReports } from '../service/index.ts';
 
 /** This timeout is longer than the time for which a node waits for its disk while it prepares a report. */
 const REPORT_TIMEOUT_MS = 4000;

@@ -1,6 +1,6 @@
-import { type proto, withoutEmptyLists } from '../codecs/index.js';
-import type { Handlers } from '../grpc-transport/index.js';
-import type { ErasureUseCases } from '../service/index.js';
+import { type proto, withoutEmptyLists } from '../codecs/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
+import type { ErasureUseCases } from '../service/index.ts';
 
 /** Implements proto/flotilla/v1/erasure_service.proto. */
 export function erasureHandlers(erasures: ErasureUseCases): Handlers<typeof proto.ErasureServiceDefinition> {

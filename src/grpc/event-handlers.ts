@@ -1,9 +1,9 @@
-import { invalidArgument } from '../base/index.js';
-import { EncodedMessage, eventToProto, type proto, receiptToProto, rejectSeconds } from '../codecs/index.js';
-import { formatEventId } from '../event/index.js';
-import type { Handlers } from '../grpc-transport/index.js';
-import type { Consistency, EventUseCases, ReadPart, ReadRequest, ReadSink } from '../service/index.js';
-import { batchFromProto, contentFromProto, numberedFromProto, produceResponseToProto } from './batch-mapping.js';
+import { invalidArgument } from '../base/index.ts';
+import { EncodedMessage, eventToProto, type proto, receiptToProto, rejectSeconds } from '../codecs/index.ts';
+import { formatEventId } from '../event/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
+import type { Consistency, EventUseCases, ReadPart, ReadRequest, ReadSink } from '../service/index.ts';
+import { batchFromProto, contentFromProto, numberedFromProto, produceResponseToProto } from './batch-mapping.ts';
 
 /** Implements proto/flotilla/v1/event_service.proto. */
 export function eventHandlers(events: EventUseCases): Handlers<typeof proto.EventServiceDefinition> {

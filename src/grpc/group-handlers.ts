@@ -8,8 +8,9 @@ import {
   mapSettings,
   pageOf,
   TENANT_LIMITS,
-} from '../base/index.js';
+} from '../base/index.ts';
 import {
+  enumValue,
   eventToProto,
   failureToProto,
   filterToProto,
@@ -19,10 +20,10 @@ import {
   queuesFromProto,
   queuesToProto,
   rejectSeconds,
-} from '../codecs/index.js';
-import type { ParkedEvent } from '../event/index.js';
-import { formatEventId, isCompressed, parkedPosition, parseEventId } from '../event/index.js';
-import type { CallContext, Handlers } from '../grpc-transport/index.js';
+} from '../codecs/index.ts';
+import type { ParkedEvent } from '../event/index.ts';
+import { formatEventId, isCompressed, parkedPosition, parseEventId } from '../event/index.ts';
+import type { CallContext, Handlers } from '../grpc-transport/index.ts';
 import {
   backlogOf,
   type GroupInfo,
@@ -32,11 +33,11 @@ import {
   type MemberRequest,
   type NewGroupSettings,
   parkedLossOf,
-} from '../service/index.js';
-import type { GroupSettings } from '../state-machines/stream/index.js';
-import type { Job, JobDetails, JobInfo } from '../stream/index.js';
-import { batchFromProto } from './batch-mapping.js';
-import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } from './consumer-mapping.js';
+} from '../service/index.ts';
+import type { GroupSettings } from '../state-machines/stream/index.ts';
+import type { Job, JobDetails, JobInfo } from '../stream/index.ts';
+import { batchFromProto } from './batch-mapping.ts';
+import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } from './consumer-mapping.ts';
 
 /** Implements proto/flotilla/v1/group_service.proto. */
 export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.GroupServiceDefinition> {
@@ -92,7 +93,7 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
     parkJobs: async (request, { caller }) => ({ count: await groups.jobs.park(caller, request) }),
     getJob: async (request, { caller }) => detailsToProto(await groups.jobs.get(caller, request)),
     cancelJob: async (request, { caller }) => ({
-      state: JOB_STATES.indexOf(await groups.jobs.cancel(caller, request)) + 1,
+      state: enumValue(JOB_STATES, await groups.jobs.cancel(caller, request)),
     }),
     waitForJobs: (stream, { caller, signal }) =>
       groups.waits.serve(caller, {
@@ -188,7 +189,7 @@ export function groupToProto(group: GroupInfo): proto.Group {
     backlogByPriority: [...(group.backlogByPriority ?? [])],
     tenants: (group.tenants ?? []).map(({ limitedBy, ...tenant }) => ({
       ...tenant,
-      limitedBy: limitedBy === undefined ? 0 : TENANT_LIMITS.indexOf(limitedBy) + 1,
+      limitedBy: enumValue(TENANT_LIMITS, limitedBy),
     })),
     tenantCount: group.tenantCount ?? 0,
     hasTooManyTenants: group.hasTooManyTenants ?? false,
@@ -208,7 +209,7 @@ function settingsToProto(settings: GroupSettings): proto.GroupSettings {
     ...queuesToProto(settings),
     rateLimit,
     holdOnPark: holdOnPark ? proto.HoldOnPark.ON : proto.HoldOnPark.UNSPECIFIED,
-    order: GROUP_ORDERS.indexOf(order) + 1,
+    order: enumValue(GROUP_ORDERS, order),
     orderBy: orderRulesToProto(orderBy),
     derivedOrder: derivedOrder === true,
     filter: filterToProto(filter),
@@ -228,8 +229,14 @@ function jobToProto({
   behindComplete = false,
   ...job
 }: JobInfo & Omit<Job, 'state'>): proto.Job {
-  const waiting = { reason: reason === undefined ? 0 : JOB_REASONS.indexOf(reason) + 1, key, behind, behindComplete };
-  return { ...job, ...waiting, state: JOB_STATES.indexOf(job.state) + 1 };
+  return {
+    ...job,
+    reason: enumValue(JOB_REASONS, reason),
+    key,
+    behind,
+    behindComplete,
+    state: enumValue(JOB_STATES, job.state),
+  };
 }
 
 function parkedToProto(parked: ParkedEvent): proto.ParkedEvent {

@@ -1,7 +1,7 @@
-import { type proto, receiptToProto } from '../codecs/index.js';
-import type { Handlers } from '../grpc-transport/index.js';
-import type { Service } from '../service/index.js';
-import { type BatchRequest, contentFromProto } from './batch-mapping.js';
+import { type proto, receiptToProto } from '../codecs/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
+import type { Service } from '../service/index.ts';
+import { type BatchRequest, contentFromProto } from './batch-mapping.ts';
 
 /** Implements proto/flotilla/v1/import_service.proto. */
 export function importHandlers({ imports }: Service): Handlers<typeof proto.ImportServiceDefinition> {

@@ -1,27 +1,27 @@
 /** Maps the gRPC client API to the transport-independent service. */
 
-import { proto } from '../codecs/index.js';
-import type { RpcServer } from '../grpc-transport/server.js';
-import type { Service } from '../service/index.js';
-import { accessHandlers } from './access-handlers.js';
-import { channelHandlers } from './channel-handlers.js';
-import { clusterHandlers } from './cluster-handlers.js';
-import { definitionHandlers } from './definition-handlers.js';
-import { aggregateHandlers, projectionHandlers } from './derived-handlers.js';
-import { diagnosticsHandlers } from './diagnostics-handlers.js';
-import { erasureHandlers } from './erasure-handlers.js';
-import { eventHandlers } from './event-handlers.js';
-import { groupHandlers } from './group-handlers.js';
-import { importHandlers } from './import-handlers.js';
-import { recurringHandlers } from './recurring-handlers.js';
-import { scheduleHandlers } from './schedule-handlers.js';
-import { sessionHandlers } from './session/server-session.js';
-import { backupHandlers, namespaceHandlers, streamHandlers, traceHandlers } from './stream-handlers.js';
-import { webhookHandlers } from './webhook-handlers.js';
+import { proto } from '../codecs/index.ts';
+import type { RpcServer } from '../grpc-transport/server.ts';
+import type { Service } from '../service/index.ts';
+import { accessHandlers } from './access-handlers.ts';
+import { channelHandlers } from './channel-handlers.ts';
+import { clusterHandlers } from './cluster-handlers.ts';
+import { definitionHandlers } from './definition-handlers.ts';
+import { aggregateHandlers, projectionHandlers } from './derived-handlers.ts';
+import { diagnosticsHandlers } from './diagnostics-handlers.ts';
+import { erasureHandlers } from './erasure-handlers.ts';
+import { eventHandlers } from './event-handlers.ts';
+import { groupHandlers } from './group-handlers.ts';
+import { importHandlers } from './import-handlers.ts';
+import { recurringHandlers } from './recurring-handlers.ts';
+import { scheduleHandlers } from './schedule-handlers.ts';
+import { sessionHandlers } from './session/server-session.ts';
+import { backupHandlers, namespaceHandlers, streamHandlers, traceHandlers } from './stream-handlers.ts';
+import { webhookHandlers } from './webhook-handlers.ts';
 
-export { remoteStatusOver } from './cluster-handlers.js';
-export { largeBatches } from './decode-batch.js';
-export { remoteReportsOver } from './diagnostics-handlers.js';
+export { remoteStatusOver } from './cluster-handlers.ts';
+export { largeBatches } from './decode-batch.ts';
+export { remoteReportsOver } from './diagnostics-handlers.ts';
 
 /** Registers the client-facing gRPC services on a server. */
 export function addClientServices(server: RpcServer, service: Service): void {

@@ -1,7 +1,7 @@
-import { pageOf } from '../base/index.js';
-import { newEventFromProto, newEventToProto, type proto, receiptToProto } from '../codecs/index.js';
-import type { Handlers } from '../grpc-transport/index.js';
-import type { RecurringStatus, Service } from '../service/index.js';
+import { pageOf } from '../base/index.ts';
+import { newEventFromProto, newEventToProto, type proto, receiptToProto } from '../codecs/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
+import type { RecurringStatus, Service } from '../service/index.ts';
 
 /** Implements proto/flotilla/v1/recurring_service.proto. */
 export function recurringHandlers({ recurring }: Service): Handlers<typeof proto.RecurringServiceDefinition> {

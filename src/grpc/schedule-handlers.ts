@@ -1,6 +1,6 @@
-import { eventToProto, proto } from '../codecs/index.js';
-import type { Handlers } from '../grpc-transport/index.js';
-import type { ScheduleUseCases } from '../service/index.js';
+import { eventToProto, proto } from '../codecs/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
+import type { ScheduleUseCases } from '../service/index.ts';
 
 const STATES = {
   pending: proto.ScheduledState.PENDING,

@@ -1,7 +1,7 @@
-import { HISTORIES, invalidArgument, LIMITS, pageOf } from '../base/index.js';
-import { keepUnfinishedFrom, keepUnfinishedToProto, proto } from '../codecs/index.js';
-import { type EventId, formatEventId } from '../event/index.js';
-import type { Handlers } from '../grpc-transport/index.js';
+import { HISTORIES, invalidArgument, LIMITS, pageOf } from '../base/index.ts';
+import { keepUnfinishedFrom, keepUnfinishedToProto, proto } from '../codecs/index.ts';
+import { type EventId, formatEventId } from '../event/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
 import type {
   BackupProgress,
   BackupUseCases,
@@ -15,8 +15,8 @@ import type {
   StreamUseCases,
   TracedEvent,
   TraceUseCases,
-} from '../service/index.js';
-import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../state-machines/stream/index.js';
+} from '../service/index.ts';
+import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../state-machines/stream/index.ts';
 
 const { KeepUnfinished, ViolationPolicy } = proto;
 

@@ -1,16 +1,17 @@
-import { GROUP_ORDERS, invalidArgument, mapSettings, pageOf, SHARED_SETTING_NAMES } from '../base/index.js';
+import { GROUP_ORDERS, invalidArgument, mapSettings, pageOf, SHARED_SETTING_NAMES } from '../base/index.ts';
 import {
+  enumValue,
   filterToProto,
   orderRulesFromProto,
   orderRulesToProto,
   proto,
   queuesFromProto,
   queuesToProto,
-} from '../codecs/index.js';
-import type { Handlers } from '../grpc-transport/index.js';
-import type { WebhookInfo, WebhookSettings, WebhookUseCases, WebhookWithSecret } from '../service/index.js';
-import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../state-machines/stream/index.js';
-import { groupToProto, startFromProto } from './group-handlers.js';
+} from '../codecs/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
+import type { WebhookInfo, WebhookSettings, WebhookUseCases, WebhookWithSecret } from '../service/index.ts';
+import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../state-machines/stream/index.ts';
+import { groupToProto, startFromProto } from './group-handlers.ts';
 
 /** Implements proto/flotilla/v1/webhook_service.proto. */
 export function webhookHandlers(webhooks: WebhookUseCases): Handlers<typeof proto.WebhookServiceDefinition> {
@@ -89,11 +90,11 @@ function webhookToProto(info: WebhookInfo): proto.Webhook {
       maxRedirects: maxRedirects === 0 ? -1 : maxRedirects,
       maxPerMinute: maxPerMinute === 0 ? -1 : maxPerMinute,
       filter: filterToProto(filter),
-      order: GROUP_ORDERS.indexOf(order) + 1,
+      order: enumValue(GROUP_ORDERS, order),
       orderBy: orderRulesToProto(settings.orderBy),
       ...queuesToProto(settings),
-      format: WEBHOOK_FORMATS.indexOf(format) + 1,
-      onUndeliverable: UNDELIVERABLE.indexOf(onUndeliverable) + 1,
+      format: enumValue(WEBHOOK_FORMATS, format),
+      onUndeliverable: enumValue(UNDELIVERABLE, onUndeliverable),
       headers: undefined,
       ids: info.uniqueIds === true ? proto.WebhookIds.UNIQUE : proto.WebhookIds.EVENT,
     },

@@ -1,7 +1,7 @@
-import { LIMITS } from '../base/index.js';
-import type { Aggregate, Delivery, Event, EventInput, FlotillaClient } from '../client/index.js';
-import type { Operation } from './load.js';
-import { randomBelow, randomPayload } from './payloads.js';
+import { LIMITS } from '../base/index.ts';
+import type { Aggregate, Delivery, Event, EventInput, FlotillaClient } from '../client/index.ts';
+import type { Operation } from './load.ts';
+import { randomBelow, randomPayload } from './payloads.ts';
 
 export const AGGREGATE_EVENTS = 20;
 

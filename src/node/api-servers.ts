@@ -1,4 +1,4 @@
-import { withTimeout } from '../async/index.js';
+import { withTimeout } from '../async/index.ts';
 import {
   AssertionFailure,
   type BudgetName,
@@ -8,19 +8,19 @@ import {
   LIMITS,
   present,
   UNAUTHENTICATED_CALLER,
-} from '../base/index.js';
-import { proto } from '../codecs/index.js';
-import { addClientServices, largeBatches, remoteReportsOver, remoteStatusOver } from '../grpc/index.js';
-import { type Handlers, MESSAGE_BYTES_MAX } from '../grpc-transport/index.js';
+} from '../base/index.ts';
+import { proto } from '../codecs/index.ts';
+import { addClientServices, largeBatches, remoteReportsOver, remoteStatusOver } from '../grpc/index.ts';
+import { type Handlers, MESSAGE_BYTES_MAX } from '../grpc-transport/index.ts';
 import {
   type ConnectionBudgetOptions,
   type Credentials,
   RpcServer,
   TrustedProxies,
   UNPROTECTED,
-} from '../grpc-transport/server.js';
-import { HttpServer, type Readiness } from '../http/index.js';
-import type { Formation, PeerLinks } from '../peer/index.js';
+} from '../grpc-transport/server.ts';
+import { HttpServer, type Readiness } from '../http/index.ts';
+import type { Formation, PeerLinks } from '../peer/index.ts';
 import {
   addMember,
   authorize,
@@ -29,20 +29,20 @@ import {
   ReadResources,
   Service,
   type ServiceObserver,
-} from '../service/index.js';
-import { nodeDisk, processBudget } from '../storage/index.js';
-import type { Stream } from '../stream/index.js';
-import { AuditLog } from './audit-log.js';
-import { clientEndpointOf } from './client-endpoint.js';
-import type { ClusterMember } from './cluster-member.js';
-import type { CopyGuard } from './copy-guard.js';
-import { NodeReporter } from './diagnostics/node-reporter.js';
-import type { KnownAccounts } from './known-accounts.js';
-import type { NodeParts } from './node-parts.js';
-import { quarantinedCopiesOf } from './quarantined-copies.js';
-import type { StatusLog } from './status-log.js';
-import { threadPoolOf } from './threads/node-threads.js';
-import type { ThreadPool } from './threads/thread-pool.js';
+} from '../service/index.ts';
+import { nodeDisk, processBudget } from '../storage/index.ts';
+import type { Stream } from '../stream/index.ts';
+import { AuditLog } from './audit-log.ts';
+import { clientEndpointOf } from './client-endpoint.ts';
+import type { ClusterMember } from './cluster-member.ts';
+import type { CopyGuard } from './copy-guard.ts';
+import { NodeReporter } from './diagnostics/node-reporter.ts';
+import type { KnownAccounts } from './known-accounts.ts';
+import type { NodeParts } from './node-parts.ts';
+import { quarantinedCopiesOf } from './quarantined-copies.ts';
+import type { StatusLog } from './status-log.ts';
+import { threadPoolOf } from './threads/node-threads.ts';
+import type { ThreadPool } from './threads/thread-pool.ts';
 
 type ServingParts = Omit<NodeParts, 'environment'> & {
   readonly environment?: Pick<NodeParts['environment'], 'storeRun'>;

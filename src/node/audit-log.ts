@@ -1,9 +1,9 @@
-import { LIMITS, maskSecrets } from '../base/index.js';
-import { shorten } from '../event/index.js';
-import type { OnCallCompleted } from '../grpc-transport/server.js';
-import { OPERATIONS, operationOfRpc } from '../operations/index.js';
-import type { Logger } from '../raft-group/index.js';
-import type { StatusLog } from './status-log.js';
+import { LIMITS, maskSecrets } from '../base/index.ts';
+import { shorten } from '../event/index.ts';
+import type { OnCallCompleted } from '../grpc-transport/server.ts';
+import { OPERATIONS, operationOfRpc } from '../operations/index.ts';
+import type { Logger } from '../raft-group/index.ts';
+import type { StatusLog } from './status-log.ts';
 
 /** The request fields to log. The rest of a request may be large or secret. */
 const SUBJECTS = ['stream', 'name', 'user', 'actorId', 'id', 'reason'];

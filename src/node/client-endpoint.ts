@@ -1,6 +1,6 @@
-import type { Endpoint } from '../operations/index.js';
-import { isLoopback } from './config/addresses.js';
-import type { NodeParts } from './node-parts.js';
+import type { Endpoint } from '../operations/index.ts';
+import { isLoopback } from './config/addresses.ts';
+import type { NodeParts } from './node-parts.ts';
 
 /**
  * How clients reach this cluster, for the connection string of a new API key. `forwardedHost` is the host that the

@@ -1,5 +1,5 @@
 import { randomInt } from 'node:crypto';
-import { runSliced, TimeSlicer } from '../async/index.js';
+import { runSliced, TimeSlicer } from '../async/index.ts';
 import {
   type ActorId,
   FlotillaError,
@@ -9,25 +9,25 @@ import {
   type NodeInstance,
   present,
   sameInstance,
-} from '../base/index.js';
-import { CLUSTER_GROUP, QuarantineMonitor, Replication } from '../cluster/index.js';
-import { checkingPackedBody, NodeKey } from '../codecs/index.js';
-import { DEFAULT_STREAM } from '../event/index.js';
-import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.js';
-import type { HostedGroup } from '../raft-group/index.js';
-import { accountExists, NoLocalReplicaError } from '../service/index.js';
-import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../state-machines/cluster/index.js';
-import { listQuarantineDirectories, processBudget } from '../storage/index.js';
-import { DEFAULT_GROUP, type Erasure, type HostedStream, type Stream, type WebhookTransport } from '../stream/index.js';
-import { ClusterBootstrap } from '../upgrade/index.js';
-import { AddressGuard, WebhookSender } from '../webhook/index.js';
-import { retentionHold } from './backup/retention-hold.js';
-import type { DirectoryOrigin } from './directory-origin.js';
-import { diskHanging } from './disk-failover.js';
-import { type DivergedReplica, describeDivergence, divergedReplicas } from './diverged-replicas.js';
-import { indexBuilds } from './index-builds.js';
-import { KnownCluster, removedInstances, storedState } from './known-cluster.js';
-import type { NodeParts } from './node-parts.js';
+} from '../base/index.ts';
+import { CLUSTER_GROUP, QuarantineMonitor, Replication } from '../cluster/index.ts';
+import { checkingPackedBody, NodeKey } from '../codecs/index.ts';
+import { DEFAULT_STREAM } from '../event/index.ts';
+import { type Formation, type Founded, PeerDiscovery, PeerLinks } from '../peer/index.ts';
+import type { HostedGroup } from '../raft-group/index.ts';
+import { accountExists, NoLocalReplicaError } from '../service/index.ts';
+import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../state-machines/cluster/index.ts';
+import { listQuarantineDirectories, processBudget } from '../storage/index.ts';
+import { DEFAULT_GROUP, type Erasure, type HostedStream, type Stream, type WebhookTransport } from '../stream/index.ts';
+import { ClusterBootstrap } from '../upgrade/index.ts';
+import { AddressGuard, WebhookSender } from '../webhook/index.ts';
+import { retentionHold } from './backup/retention-hold.ts';
+import type { DirectoryOrigin } from './directory-origin.ts';
+import { diskHanging } from './disk-failover.ts';
+import { type DivergedReplica, describeDivergence, divergedReplicas } from './diverged-replicas.ts';
+import { indexBuilds } from './index-builds.ts';
+import { KnownCluster, removedInstances, storedState } from './known-cluster.ts';
+import type { NodeParts } from './node-parts.ts';
 import {
   collectMemberMetrics,
   countedEvents,
@@ -35,10 +35,10 @@ import {
   logIgnoredRetention,
   observeGroup,
   observeStream,
-} from './observers.js';
-import { QuarantinedReplicas } from './quarantined-replicas.js';
-import type { SupportedVersions } from './supported-versions.js';
-import { VERSION } from './version.js';
+} from './observers.ts';
+import { QuarantinedReplicas } from './quarantined-replicas.ts';
+import type { SupportedVersions } from './supported-versions.ts';
+import { VERSION } from './version.ts';
 
 /** Called when this node becomes the leader of a stream, or of group 0 if `stream` is undefined. */
 export type OnElected = (term: number, stream: string | undefined) => void;

@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SerialQueue, withTimeout } from '../async/index.js';
-import { type Caller, type Finding, ignoreFailure, unrestricted } from '../base/index.js';
-import type { Service } from '../service/index.js';
-import { pauseOf } from '../state-machines/stream/index.js';
-import type { Stream } from '../stream/index.js';
-import type { ClusterMember } from './cluster-member.js';
-import type { DirectoryOrigin } from './directory-origin.js';
-import type { NodeParts } from './node-parts.js';
+import { SerialQueue, withTimeout } from '../async/index.ts';
+import { type Caller, type Finding, ignoreFailure, unrestricted } from '../base/index.ts';
+import type { Service } from '../service/index.ts';
+import { pauseOf } from '../state-machines/stream/index.ts';
+import type { Stream } from '../stream/index.ts';
+import type { ClusterMember } from './cluster-member.ts';
+import type { DirectoryOrigin } from './directory-origin.ts';
+import type { NodeParts } from './node-parts.ts';
 
 interface Parts extends Pick<NodeParts, 'config' | 'environment' | 'logging' | 'metrics'> {
   readonly origin: DirectoryOrigin;

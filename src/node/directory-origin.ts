@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ignoreFailure, shellCommand } from '../base/index.js';
+import { ignoreFailure, shellCommand } from '../base/index.ts';
 import {
   type Disk,
   isDataLoss,
@@ -8,8 +8,8 @@ import {
   readCheckedFile,
   replaceCheckedFile,
   unlessCorrupt,
-} from '../storage/disk/index.js';
-import { NO_BACKUP, type ServerConfig } from './config/index.js';
+} from '../storage/disk/index.ts';
+import { NO_BACKUP, type ServerConfig } from './config/index.ts';
 
 /** The content of the file `origin`. */
 interface Origin {

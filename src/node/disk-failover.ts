@@ -1,7 +1,7 @@
-import { withTimeout } from '../async/index.js';
-import { type ActorId, FlotillaError, ignoreFailure, LIMITS } from '../base/index.js';
-import type { Clock, HostedGroup, Logger } from '../raft-group/index.js';
-import type { DiskMonitor } from '../storage/index.js';
+import { withTimeout } from '../async/index.ts';
+import { type ActorId, FlotillaError, ignoreFailure, LIMITS } from '../base/index.ts';
+import type { Clock, HostedGroup, Logger } from '../raft-group/index.ts';
+import type { DiskMonitor } from '../storage/index.ts';
 
 /** A peer's disk must be this many times as fast as this node's, so that equally slow nodes keep their roles. */
 const FASTER_BY = 4;

@@ -1,9 +1,9 @@
-import type { GroupId } from '../base/index.js';
-import { CLUSTER_GROUP, type Replication } from '../cluster/index.js';
-import { DEFAULT_STREAM } from '../event/index.js';
-import type { Divergence } from '../raft-group/index.js';
-import { streamOf } from '../state-machines/cluster/index.js';
-import { DEFAULT_GROUP } from '../stream/index.js';
+import type { GroupId } from '../base/index.ts';
+import { CLUSTER_GROUP, type Replication } from '../cluster/index.ts';
+import { DEFAULT_STREAM } from '../event/index.ts';
+import type { Divergence } from '../raft-group/index.ts';
+import { streamOf } from '../state-machines/cluster/index.ts';
+import { DEFAULT_GROUP } from '../stream/index.ts';
 
 /** A replica that has stopped because its leader's log contradicts records that are committed here. */
 export interface DivergedReplica {

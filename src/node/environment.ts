@@ -1,7 +1,7 @@
-import type { WarningCode } from '../base/index.js';
-import type { ChannelSecurity } from '../grpc-transport/index.js';
-import { type Clock, systemClock } from '../raft-group/index.js';
-import { openHostVolume } from './volume.js';
+import type { WarningCode } from '../base/index.ts';
+import type { ChannelSecurity } from '../grpc-transport/index.ts';
+import { type Clock, systemClock } from '../raft-group/index.ts';
+import { openHostVolume } from './volume.ts';
 
 /** The clocks, disk and network that a node runs on. */
 export interface NodeEnvironment {

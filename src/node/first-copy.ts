@@ -1,10 +1,10 @@
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ignoreFailure, type NodeInstance, sameInstance } from '../base/index.js';
-import type { Replication } from '../cluster/index.js';
-import { isHeldBy } from '../state-machines/cluster/index.js';
-import type { StreamGroup } from '../stream/index.js';
-import type { NodeParts } from './node-parts.js';
+import { ignoreFailure, type NodeInstance, sameInstance } from '../base/index.ts';
+import type { Replication } from '../cluster/index.ts';
+import { isHeldBy } from '../state-machines/cluster/index.ts';
+import type { StreamGroup } from '../stream/index.ts';
+import type { NodeParts } from './node-parts.ts';
 
 /** Each poll visits every stream in the catalogue. */
 const POLL_MS = 500;

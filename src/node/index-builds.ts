@@ -1,5 +1,5 @@
-import type { Replication } from '../cluster/index.js';
-import { lacksIndex } from '../stream/index.js';
+import type { Replication } from '../cluster/index.ts';
+import { lacksIndex } from '../stream/index.ts';
 
 export interface IndexBuild {
   readonly stream: string;

@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError, LIMITS, unrestricted } from '../base/index.js';
-import type { Logger } from '../raft-group/index.js';
-import type { Service } from '../service/index.js';
+import { FlotillaError, LIMITS, unrestricted } from '../base/index.ts';
+import type { Logger } from '../raft-group/index.ts';
+import type { Service } from '../service/index.ts';
 
 const NAME = 'admin';
 const CALLER = unrestricted('--initial-admin-password');

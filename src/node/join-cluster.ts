@@ -1,13 +1,13 @@
-import type { GroupId, Member } from '../base/index.js';
-import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, missingGroups, NO_MEMBERS } from '../cluster/index.js';
-import type { Membership } from '../codecs/index.js';
-import { DEFAULT_STREAM } from '../event/index.js';
-import type { Founded } from '../peer/index.js';
-import { CLUSTER_KIND } from '../state-machines/cluster/index.js';
-import { STREAM_KIND } from '../state-machines/stream/index.js';
-import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
-import { FirstCopy } from './first-copy.js';
-import type { NodeParts } from './node-parts.js';
+import type { GroupId, Member } from '../base/index.ts';
+import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, missingGroups, NO_MEMBERS } from '../cluster/index.ts';
+import type { Membership } from '../codecs/index.ts';
+import { DEFAULT_STREAM } from '../event/index.ts';
+import type { Founded } from '../peer/index.ts';
+import { CLUSTER_KIND } from '../state-machines/cluster/index.ts';
+import { STREAM_KIND } from '../state-machines/stream/index.ts';
+import { DEFAULT_GROUP, incarnationOf } from '../stream/index.ts';
+import { FirstCopy } from './first-copy.ts';
+import type { NodeParts } from './node-parts.ts';
 
 /**
  * Creates the two Raft groups that every member has, then records the membership. On later starts, it only recreates

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Caller, FlotillaError, LIMITS } from '../base/index.js';
-import type { Cluster } from '../cluster/index.js';
-import { type Credentials, whenExpired } from '../grpc-transport/server.js';
-import type { TokenKeys } from '../security/index.js';
-import { authenticate } from '../service/index.js';
-import type { Accounts } from '../state-machines/cluster/index.js';
+import { type Caller, FlotillaError, LIMITS } from '../base/index.ts';
+import type { Cluster } from '../cluster/index.ts';
+import { type Credentials, whenExpired } from '../grpc-transport/server.ts';
+import type { TokenKeys } from '../security/index.ts';
+import { authenticate } from '../service/index.ts';
+import type { Accounts } from '../state-machines/cluster/index.ts';
 
 /** This node's view of the cluster's API keys and users. */
 export class KnownAccounts {

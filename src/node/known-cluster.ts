@@ -1,7 +1,7 @@
-import type { Member, NodeInstance, Voucher } from '../base/index.js';
-import type { IndexedMembership } from '../codecs/index.js';
-import { isAdmitted, type RecoveredGroup } from '../raft-group/index.js';
-import { ClusterMachine, type ClusterState } from '../state-machines/cluster/index.js';
+import type { Member, NodeInstance, Voucher } from '../base/index.ts';
+import type { IndexedMembership } from '../codecs/index.ts';
+import { isAdmitted, type RecoveredGroup } from '../raft-group/index.ts';
+import { ClusterMachine, type ClusterState } from '../state-machines/cluster/index.ts';
 
 /** This node's view of the members. It comes from group 0 or, until that has caught up, from the join response. */
 export class KnownCluster {

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError, LIMITS } from '../base/index.js';
-import type { ClusterMember } from './cluster-member.js';
+import { FlotillaError, LIMITS } from '../base/index.ts';
+import type { ClusterMember } from './cluster-member.ts';
 
 const POLL_MS = 10;
 const POLL_MS_MAX = 250;

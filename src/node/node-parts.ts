@@ -1,10 +1,10 @@
-import type { VersionRange } from '../codecs/index.js';
-import type { ChannelSecurity } from '../grpc-transport/index.js';
-import type { DiskMonitor, LevelStorage, NodeDirectory, SpaceGuard } from '../storage/index.js';
-import type { Logging, Metrics } from '../telemetry/index.js';
-import type { ServerConfig } from './config/index.js';
-import type { NodeEnvironment } from './environment.js';
-import type { NodeSecurity } from './node-security.js';
+import type { VersionRange } from '../codecs/index.ts';
+import type { ChannelSecurity } from '../grpc-transport/index.ts';
+import type { DiskMonitor, LevelStorage, NodeDirectory, SpaceGuard } from '../storage/index.ts';
+import type { Logging, Metrics } from '../telemetry/index.ts';
+import type { ServerConfig } from './config/index.ts';
+import type { NodeEnvironment } from './environment.ts';
+import type { NodeSecurity } from './node-security.ts';
 
 export interface NodeParts {
   readonly config: ServerConfig;

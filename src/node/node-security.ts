@@ -5,11 +5,11 @@ import {
   fingerprintsOf,
   type Identity,
   renewChannelSecurity,
-} from '../grpc-transport/index.js';
-import { ServerCertificates } from '../grpc-transport/server.js';
-import { CertificateAuthority, TokenKeys } from '../security/index.js';
-import { isWildcard } from './config/addresses.js';
-import type { ServerConfig } from './config/index.js';
+} from '../grpc-transport/index.ts';
+import { ServerCertificates } from '../grpc-transport/server.ts';
+import { CertificateAuthority, TokenKeys } from '../security/index.ts';
+import { isWildcard } from './config/addresses.ts';
+import type { ServerConfig } from './config/index.ts';
 
 /** The credentials that a node derives from the cluster key at startup. Its certificates are renewed daily. */
 export interface NodeSecurity {

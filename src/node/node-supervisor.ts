@@ -1,6 +1,6 @@
-import { FlotillaError, ignoreFailure, LIMITS, messageOf } from '../base/index.js';
-import { ClusterReplicaLost, MACHINES } from '../cluster/index.js';
-import { isCopyError } from '../peer/index.js';
+import { FlotillaError, ignoreFailure, LIMITS, messageOf } from '../base/index.ts';
+import { ClusterReplicaLost, MACHINES } from '../cluster/index.ts';
+import { isCopyError } from '../peer/index.ts';
 import {
   DiskMonitor,
   type LevelStorage,
@@ -9,17 +9,17 @@ import {
   openStorage,
   SpaceGuard,
   type StorageOptions,
-} from '../storage/index.js';
-import type { Logging, Metrics } from '../telemetry/index.js';
-import type { ServerConfig } from './config/index.js';
-import { HOST } from './environment.js';
-import { FlotillaNode } from './node.js';
-import type { NodeParts } from './node-parts.js';
-import { nodeSecurityOf } from './node-security.js';
-import { observeRepairs } from './observers.js';
-import { quarantinePolicy } from './quarantined-replicas.js';
-import type { Volume } from './volume.js';
-import { Watchdog } from './watchdog.js';
+} from '../storage/index.ts';
+import type { Logging, Metrics } from '../telemetry/index.ts';
+import type { ServerConfig } from './config/index.ts';
+import { HOST } from './environment.ts';
+import { FlotillaNode } from './node.ts';
+import type { NodeParts } from './node-parts.ts';
+import { nodeSecurityOf } from './node-security.ts';
+import { observeRepairs } from './observers.ts';
+import { quarantinePolicy } from './quarantined-replicas.ts';
+import type { Volume } from './volume.ts';
+import { Watchdog } from './watchdog.ts';
 
 /** A handle to a running node. */
 export type RunningNode = Pick<

@@ -1,16 +1,16 @@
-import { type ActorId, BUDGET_NAMES, type BudgetName, type BudgetUse, type GroupId, LIMITS } from '../base/index.js';
-import type { Replication } from '../cluster/index.js';
-import { DEFAULT_STREAM } from '../event/index.js';
-import type { PeerLinks } from '../peer/index.js';
-import type { GroupObserver, Logger } from '../raft-group/index.js';
-import { roleOf } from '../service/index.js';
+import { type ActorId, BUDGET_NAMES, type BudgetName, type BudgetUse, type GroupId, LIMITS } from '../base/index.ts';
+import type { Replication } from '../cluster/index.ts';
+import { DEFAULT_STREAM } from '../event/index.ts';
+import type { PeerLinks } from '../peer/index.ts';
+import type { GroupObserver, Logger } from '../raft-group/index.ts';
+import { roleOf } from '../service/index.ts';
 import {
   failingCountOf,
   forwardedBatchOf,
   type StreamSettings,
   settingsAreEqual,
-} from '../state-machines/stream/index.js';
-import type { RepairObserver, SpaceGuard } from '../storage/index.js';
+} from '../state-machines/stream/index.ts';
+import type { RepairObserver, SpaceGuard } from '../storage/index.ts';
 import {
   countLost,
   DEFAULT_GROUP,
@@ -19,8 +19,8 @@ import {
   type PeerEvents,
   type Stream,
   type StreamObserver,
-} from '../stream/index.js';
-import { type Metrics, RAFT_ROLES } from '../telemetry/index.js';
+} from '../stream/index.ts';
+import { type Metrics, RAFT_ROLES } from '../telemetry/index.ts';
 
 const LOGGED_RANGES = 100;
 const INDEX_PROGRESS = {

@@ -1,6 +1,6 @@
-import type { Logger } from '../raft-group/index.js';
-import type { QuarantinedCopies } from '../service/index.js';
-import type { LevelStorage } from '../storage/index.js';
+import type { Logger } from '../raft-group/index.ts';
+import type { QuarantinedCopies } from '../service/index.ts';
+import type { LevelStorage } from '../storage/index.ts';
 
 /** Lets erasures delete quarantined copies, and logs each deletion. */
 export function quarantinedCopiesOf(quarantine: LevelStorage['quarantine'], logger: Logger): QuarantinedCopies {

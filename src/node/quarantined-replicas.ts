@@ -1,13 +1,13 @@
 import { randomInt } from 'node:crypto';
-import { type ActorId, FlotillaError, type GroupId, LIMITS, VERSION_4 } from '../base/index.js';
-import { CLUSTER_GROUP, missingGroups, type Replication } from '../cluster/index.js';
-import type { proto } from '../codecs/index.js';
-import { DEFAULT_STREAM } from '../event/index.js';
-import type { Logger, QuarantineNote, ReplicaQuarantine } from '../raft-group/index.js';
-import { type CatalogueEntry, isHeldBy, streamOf } from '../state-machines/cluster/index.js';
-import type { NodeDirectory, QuarantinePolicy } from '../storage/index.js';
-import { DEFAULT_GROUP } from '../stream/index.js';
-import type { Metrics } from '../telemetry/index.js';
+import { type ActorId, FlotillaError, type GroupId, LIMITS, VERSION_4 } from '../base/index.ts';
+import { CLUSTER_GROUP, missingGroups, type Replication } from '../cluster/index.ts';
+import type { proto } from '../codecs/index.ts';
+import { DEFAULT_STREAM } from '../event/index.ts';
+import type { Logger, QuarantineNote, ReplicaQuarantine } from '../raft-group/index.ts';
+import { type CatalogueEntry, isHeldBy, streamOf } from '../state-machines/cluster/index.ts';
+import type { NodeDirectory, QuarantinePolicy } from '../storage/index.ts';
+import { DEFAULT_GROUP } from '../stream/index.ts';
+import type { Metrics } from '../telemetry/index.ts';
 
 const GUIDE = 'see docs/operations/recovery.md';
 

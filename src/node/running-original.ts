@@ -1,10 +1,10 @@
 import { connect } from 'node:net';
-import { LIMITS, type Member } from '../base/index.js';
-import { nameLookups } from '../blocking-io/index.js';
-import { NodeKey, SUPPORTED_VERSIONS } from '../codecs/index.js';
-import { copyError, MigratedKeys, probe } from '../peer/index.js';
-import { parseAddress } from './config/index.js';
-import type { NodeParts } from './node-parts.js';
+import { LIMITS, type Member } from '../base/index.ts';
+import { nameLookups } from '../blocking-io/index.ts';
+import { NodeKey, SUPPORTED_VERSIONS } from '../codecs/index.ts';
+import { copyError, MigratedKeys, probe } from '../peer/index.ts';
+import { parseAddress } from './config/index.ts';
+import type { NodeParts } from './node-parts.ts';
 
 /**
  * Rejects if the member that last ran on this directory still answers at its address, which makes the directory a copy.

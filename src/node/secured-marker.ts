@@ -1,7 +1,7 @@
-import type { Cluster } from '../cluster/index.js';
-import { BASELINE } from '../operations/index.js';
-import { securedMarkerPath } from '../storage/index.js';
-import type { NodeParts } from './node-parts.js';
+import type { Cluster } from '../cluster/index.ts';
+import { BASELINE } from '../operations/index.ts';
+import { securedMarkerPath } from '../storage/index.ts';
+import type { NodeParts } from './node-parts.ts';
 
 /** Marks the directory of a node with a cluster key, so that `checkStart` refuses to serve it without one. */
 export class SecuredMarker {

@@ -1,8 +1,8 @@
-import { ignoreFailure, invalidArgument, shellCommand } from '../base/index.js';
-import { readIdentity } from '../storage/directory/index.js';
-import { nodeDisk, nodePathOf, securedMarkerPath } from '../storage/index.js';
-import type { ServerConfig } from './config/index.js';
-import { DirectoryOrigin } from './directory-origin.js';
+import { ignoreFailure, invalidArgument, shellCommand } from '../base/index.ts';
+import { readIdentity } from '../storage/directory/index.ts';
+import { nodeDisk, nodePathOf, securedMarkerPath } from '../storage/index.ts';
+import type { ServerConfig } from './config/index.ts';
+import { DirectoryOrigin } from './directory-origin.ts';
 
 /**
  * Throws INVALID_ARGUMENT if the node would run without the cluster key or the backup that its directory has had. It

@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ActorId, type Caller, FlotillaError, ignoreFailure, LIMITS, unrestricted } from '../base/index.js';
-import type { Cluster } from '../cluster/index.js';
-import { DEFAULT_STREAM, shorten } from '../event/index.js';
-import type { Logger } from '../raft-group/index.js';
-import type { Service, StatusEvent, Subscribed } from '../service/index.js';
-import type { ClusterMember } from './cluster-member.js';
+import { type ActorId, type Caller, FlotillaError, ignoreFailure, LIMITS, unrestricted } from '../base/index.ts';
+import type { Cluster } from '../cluster/index.ts';
+import { DEFAULT_STREAM, shorten } from '../event/index.ts';
+import type { Logger } from '../raft-group/index.ts';
+import type { Service, StatusEvent, Subscribed } from '../service/index.ts';
+import type { ClusterMember } from './cluster-member.ts';
 
 export interface StatusLogOptions {
   /** The name of the stream, which is created if it does not exist. */

@@ -1,7 +1,7 @@
-import { FIRST_VERSION, FlotillaError } from '../base/index.js';
-import type { VersionRange } from '../codecs/index.js';
-import { ActiveVersion } from '../operations/index.js';
-import type { Logger } from '../raft-group/index.js';
+import { FIRST_VERSION, FlotillaError } from '../base/index.ts';
+import type { VersionRange } from '../codecs/index.ts';
+import { ActiveVersion } from '../operations/index.ts';
+import type { Logger } from '../raft-group/index.ts';
 
 /** The protocol versions that a node offers: those that this build supports, from the cluster's active version up. */
 export class SupportedVersions extends ActiveVersion {

@@ -1,4 +1,4 @@
-import { LIMITS } from '../base/index.js';
+import { LIMITS } from '../base/index.ts';
 import {
   type Ballast,
   BallastFile,
@@ -11,17 +11,17 @@ import {
   nodeDisk,
   nodePathOf,
   openNodeDirectory,
-} from '../storage/index.js';
-import type { Logging } from '../telemetry/index.js';
+} from '../storage/index.ts';
+import type { Logging } from '../telemetry/index.ts';
 import {
   clusterBeforeBaseline,
   migrateDirectory,
   requireKnownFormats,
   requireOlderPeersStopped,
-} from '../upgrade/index.js';
-import type { ServerConfig } from './config/index.js';
-import { nodeSecurityOf } from './node-security.js';
-import { checkStart } from './start-checks.js';
+} from '../upgrade/index.ts';
+import type { ServerConfig } from './config/index.ts';
+import { nodeSecurityOf } from './node-security.ts';
+import { checkStart } from './start-checks.ts';
 
 /** A node's locked directory and the disk that holds it. */
 export interface Volume {

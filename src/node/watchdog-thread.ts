@@ -4,11 +4,11 @@ import type { Debugger } from 'node:inspector';
 import { isatty } from 'node:tty';
 import { promisify } from 'node:util';
 import { workerData } from 'node:worker_threads';
-import { withTimeout } from '../async/index.js';
-import { messageOf } from '../base/index.js';
-import { isWindows } from '../platform/index.js';
-import { StallDetector, type ThreadActivity } from './stall-detector.js';
-import { DEBUGGED, HEARTBEATS, type WatchdogData } from './watchdog.js';
+import { withTimeout } from '../async/index.ts';
+import { messageOf } from '../base/index.ts';
+import { isWindows } from '../platform/index.ts';
+import { StallDetector, type ThreadActivity } from './stall-detector.ts';
+import { DEBUGGED, HEARTBEATS, type WatchdogData } from './watchdog.ts';
 
 /** The time to wait for the main thread to pause, which it does at its next function call or loop iteration. */
 const STACK_WAIT_MS = 2_000;

@@ -1,7 +1,8 @@
+import { extname } from 'node:path';
 import { isMainThread, Worker } from 'node:worker_threads';
-import { messageOf } from '../base/index.js';
-import type { Logger } from '../raft-group/index.js';
-import type { LogDestination } from '../telemetry/index.js';
+import { messageOf } from '../base/index.ts';
+import type { Logger } from '../raft-group/index.ts';
+import type { LogDestination } from '../telemetry/index.ts';
 
 /** The number of heartbeats within one watchdog timeout. */
 const HEARTBEATS_PER_TIMEOUT = 10;
@@ -55,7 +56,7 @@ export class Watchdog {
     };
     greet();
     const workerData: WatchdogData = { ...options, shared, tickMs, watchesMainThread: isMainThread };
-    const worker = new Worker(new URL('./watchdog-thread.js', import.meta.url), {
+    const worker = new Worker(new URL(`./watchdog-thread${extname(import.meta.url)}`, import.meta.url), {
       name: 'watchdog',
       workerData,
       // Do not inherit the host's preloaded modules or limits.

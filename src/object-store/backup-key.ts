@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { invalidArgument, messageOf, parseSecretFile } from '../base/index.js';
+import { invalidArgument, messageOf, parseSecretFile } from '../base/index.ts';
 
 const PREFIX = 'flotilla-backup-key-';
 const KEY_FORM = new RegExp(`^${PREFIX}[\\w-]{43}$`);

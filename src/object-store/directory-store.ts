@@ -3,9 +3,9 @@ import type { Dirent } from 'node:fs';
 import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { FlotillaError, messageOf } from '../base/index.js';
-import { outsideFiles } from '../blocking-io/index.js';
-import { removePath, renamePath, syncDirectory, unlessCode } from '../platform/index.js';
+import { FlotillaError, messageOf } from '../base/index.ts';
+import { outsideFiles } from '../blocking-io/index.ts';
+import { removePath, renamePath, syncDirectory, unlessCode } from '../platform/index.ts';
 import {
   checkedKey,
   checkedPrefix,
@@ -14,7 +14,7 @@ import {
   type ObjectStore,
   sortedByKey,
   unavailable,
-} from './store.js';
+} from './store.ts';
 
 const PARTIAL = '.flotilla-partial-';
 /** A younger partial file may belong to another writer. */

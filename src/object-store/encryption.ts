@@ -4,8 +4,8 @@
  * name is authenticated too, so one object cannot stand in for another.
  */
 import { createCipheriv, createDecipheriv, hkdfSync, randomBytes } from 'node:crypto';
-import { FlotillaError } from '../base/index.js';
-import type { ObjectStore } from './store.js';
+import { FlotillaError } from '../base/index.ts';
+import type { ObjectStore } from './store.ts';
 
 const CIPHER = 'aes-256-gcm';
 const MAGIC = Buffer.from('FLOTENC1');

@@ -1,6 +1,6 @@
 import { resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { invalidArgument } from '../base/index.js';
+import { invalidArgument } from '../base/index.ts';
 
 export interface BucketLocation {
   readonly kind: 'bucket';

@@ -1,8 +1,8 @@
-import { DirectoryStore } from './directory-store.js';
-import { withEncryption } from './encryption.js';
-import { parseLocation } from './location.js';
-import { type S3Options, S3Store } from './s3/s3-store.js';
-import type { ObjectStore } from './store.js';
+import { DirectoryStore } from './directory-store.ts';
+import { withEncryption } from './encryption.ts';
+import { parseLocation } from './location.ts';
+import { type S3Options, S3Store } from './s3/s3-store.ts';
+import type { ObjectStore } from './store.ts';
 
 export interface ObjectStoreOptions extends S3Options {
   /** From `readBackupKey`. */

@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument } from '../base/index.js';
+import { FlotillaError, invalidArgument } from '../base/index.ts';
 
 export interface ObjectInfo {
   readonly key: string;

@@ -1,7 +1,7 @@
 import { randomInt } from 'node:crypto';
-import { type Counter, counter, term } from '../base/index.js';
-import { type LogRecord, type LogTail, sealRecord } from '../codecs/index.js';
-import { decodeAncestry, encodeAncestry } from '../state-machines/stream/index.js';
+import { type Counter, counter, term } from '../base/index.ts';
+import { type LogRecord, type LogTail, sealRecord } from '../codecs/index.ts';
+import { decodeAncestry, encodeAncestry } from '../state-machines/stream/index.ts';
 
 /** No stream sustains a million events a second from the moment of its restore, so none overtakes the clock. */
 const COUNTERS_PER_MS = 1000;

@@ -1,4 +1,4 @@
-import type { Ancestry } from '../state-machines/stream/index.js';
+import type { Ancestry } from '../state-machines/stream/index.ts';
 
 /** The fields with which a report describes an inclusive range of counters. */
 export function extentOf(

@@ -1,6 +1,6 @@
-import { logIndex } from '../base/index.js';
-import type { LogRecord } from '../codecs/index.js';
-import { decodeErasure, type Erased, type ErasurePart, Removal } from '../state-machines/stream/index.js';
+import { logIndex } from '../base/index.ts';
+import type { LogRecord } from '../codecs/index.ts';
+import { decodeErasure, type Erased, type ErasurePart, Removal } from '../state-machines/stream/index.ts';
 
 /**
  * Collects the erasures in the given records. Unlike a replica, it does not count expired events as erased, because a

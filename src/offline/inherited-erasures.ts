@@ -1,4 +1,4 @@
-import { CounterSet, finish, LIMITS, type LogIndex, logIndex, term } from '../base/index.js';
+import { CounterSet, finish, LIMITS, type LogIndex, logIndex, term } from '../base/index.ts';
 import {
   batchesOf,
   eventIn,
@@ -7,7 +7,7 @@ import {
   openingStoredBatch,
   sealRecord,
   tailAfter,
-} from '../codecs/index.js';
+} from '../codecs/index.ts';
 import {
   ERASED_NAMESPACE,
   type Event,
@@ -16,7 +16,7 @@ import {
   type StoredBatch,
   scheduledIn,
   schedulePartsIn,
-} from '../event/index.js';
+} from '../event/index.ts';
 import {
   type Ancestry,
   decodeErasure,
@@ -25,8 +25,8 @@ import {
   type RecurringErasure,
   type RecurringSchedule,
   without,
-} from '../state-machines/stream/index.js';
-import { copiedEvent } from '../stream/index.js';
+} from '../state-machines/stream/index.ts';
+import { copiedEvent } from '../stream/index.ts';
 
 const REASON = 'erased before a restore or recovery';
 

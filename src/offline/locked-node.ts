@@ -1,12 +1,12 @@
 import { mkdtemp } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { type ActorId, actorId, FlotillaError, LIMITS } from '../base/index.js';
-import { isWindows, removePath } from '../platform/index.js';
-import { lockDirectoryForReading, nodePathOf } from '../storage/directory/index.js';
-import { type DiskDatabase, EnvironmentFailure, isEnvironmentFailure } from '../storage/disk/index.js';
-import { openLevelDatabase, pathExists, withMirror, withOriginalPath } from '../storage/level/index.js';
-import { requireKnownFormats } from '../upgrade/index.js';
+import { type ActorId, actorId, FlotillaError, LIMITS } from '../base/index.ts';
+import { isWindows, removePath } from '../platform/index.ts';
+import { lockDirectoryForReading, nodePathOf } from '../storage/directory/index.ts';
+import { type DiskDatabase, EnvironmentFailure, isEnvironmentFailure } from '../storage/disk/index.ts';
+import { openLevelDatabase, pathExists, withMirror, withOriginalPath } from '../storage/level/index.ts';
+import { requireKnownFormats } from '../upgrade/index.ts';
 
 /** Identifies a stopped node. */
 export interface StoppedNodeAddress {

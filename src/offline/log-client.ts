@@ -1,4 +1,4 @@
-import type { FlotillaClient } from '../client/index.js';
+import type { FlotillaClient } from '../client/index.ts';
 
 /** A `FlotillaClient`, plain or typed. */
 export interface LogClient extends Pick<FlotillaClient, 'streams'> {

@@ -9,8 +9,8 @@ import {
   sameInstance,
   type Term,
   term,
-} from '../base/index.js';
-import { CLUSTER_GROUP, MACHINES } from '../cluster/index.js';
+} from '../base/index.ts';
+import { CLUSTER_GROUP, MACHINES } from '../cluster/index.ts';
 import {
   encodeMembership,
   type LogRecord,
@@ -18,16 +18,16 @@ import {
   type Membership,
   sealRecord,
   tailAfter,
-} from '../codecs/index.js';
-import { isVoter, type ReplicaInstance, replicaInstance } from '../raft/index.js';
-import { type GroupLog, type RecoveredGroup, systemClock } from '../raft-group/index.js';
-import { ClusterMachine, type ClusterState, encodeContent, type Founding } from '../state-machines/cluster/index.js';
-import type { RecordKind } from '../state-machines/index.js';
-import { groupsPathOf, type NodeIdentity } from '../storage/directory/index.js';
-import type { Disk } from '../storage/disk/index.js';
-import { type LevelStorage, openStorage } from '../storage/index.js';
-import { DEFAULT_GROUP } from '../stream/index.js';
-import { bootstrapCheckpoint } from '../upgrade/index.js';
+} from '../codecs/index.ts';
+import { isVoter, type ReplicaInstance, replicaInstance } from '../raft/index.ts';
+import { type GroupLog, type RecoveredGroup, systemClock } from '../raft-group/index.ts';
+import { ClusterMachine, type ClusterState, encodeContent, type Founding } from '../state-machines/cluster/index.ts';
+import type { RecordKind } from '../state-machines/index.ts';
+import { groupsPathOf, type NodeIdentity } from '../storage/directory/index.ts';
+import type { Disk } from '../storage/disk/index.ts';
+import { type LevelStorage, openStorage } from '../storage/index.ts';
+import { DEFAULT_GROUP } from '../stream/index.ts';
+import { bootstrapCheckpoint } from '../upgrade/index.ts';
 
 /** A stopped node's directory and identity. */
 export interface StoppedFolder {

@@ -1,4 +1,4 @@
-import { type Feature, versionHas } from './features.js';
+import { type Feature, versionHas } from './features.ts';
 
 /** The highest cluster version that a node or a client knows to be active. It never decreases. */
 export class ActiveVersion {

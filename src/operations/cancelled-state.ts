@@ -1,5 +1,5 @@
-import { type JobState, VERSION_8, versionError } from '../base/index.js';
-import { FEATURES } from './features.js';
+import { type JobState, VERSION_8, versionError } from '../base/index.ts';
+import { FEATURES } from './features.ts';
 
 /** A leader on the last release answers the cancellation of a scheduled job with its state, and runs it later. */
 export function cancelledState(state: JobState): JobState {

@@ -1,6 +1,6 @@
 /** The syntax of connection strings. A typo can move the secret into any part, so errors quote no values. */
-import { containsSecret, DEFAULT_PORT, invalidArgument, LIMITS, normalizeHost } from '../base/index.js';
-import { checkStreamName } from '../event/index.js';
+import { containsSecret, DEFAULT_PORT, invalidArgument, LIMITS, normalizeHost } from '../base/index.ts';
+import { checkStreamName } from '../event/index.ts';
 
 /** How a client reaches a cluster and verifies its nodes. */
 export interface Endpoint {

@@ -1,4 +1,4 @@
-import { VERSION_8, VERSION_9 } from '../base/index.js';
+import { VERSION_8, VERSION_9 } from '../base/index.ts';
 
 /** Something that older nodes lack, or would silently ignore. */
 export interface Feature {

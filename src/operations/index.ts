@@ -1,7 +1,7 @@
 /** Defines every operation and every versioned feature once, as data that the node, the client and the tests read. */
 
-export { ActiveVersion } from './active-version.js';
-export { cancelledState } from './cancelled-state.js';
+export { ActiveVersion } from './active-version.ts';
+export { cancelledState } from './cancelled-state.ts';
 export {
   type ConnectionString,
   type Endpoint,
@@ -9,7 +9,7 @@ export {
   isConnectionString,
   parseConnectionString,
   streamForKey,
-} from './connection-string.js';
-export { BASELINE, FEATURES, type Feature, versionHas } from './features.js';
-export { type Operation, type Placement, requirementOf } from './operation.js';
-export { OPERATIONS, operationOfRpc } from './table.js';
+} from './connection-string.ts';
+export { BASELINE, FEATURES, type Feature, versionHas } from './features.ts';
+export { type Operation, type Placement, requirementOf } from './operation.ts';
+export { OPERATIONS, operationOfRpc } from './table.ts';

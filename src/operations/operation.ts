@@ -1,5 +1,5 @@
-import type { Action } from '../base/index.js';
-import type { Feature } from './features.js';
+import type { Action } from '../base/index.ts';
+import type { Feature } from './features.ts';
 
 /**
  * Where an operation runs. Any node accepts it and forwards it if necessary.

@@ -1,5 +1,5 @@
-import { FEATURES } from './features.js';
-import type { Operation } from './operation.js';
+import { FEATURES } from './features.ts';
+import type { Operation } from './operation.ts';
 
 export const OPERATIONS = {
   // Events

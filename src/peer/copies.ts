@@ -1,7 +1,7 @@
 import { LRUCache } from 'lru-cache';
-import { FlotillaError, LIMITS, type Member, type NodeInstance } from '../base/index.js';
-import { type BootHistory, type BootRegistry, foreign, type Hello, includesBoot, latestBoot } from './hello.js';
-import type { ProbeAnswer } from './probe.js';
+import { FlotillaError, LIMITS, type Member, type NodeInstance } from '../base/index.ts';
+import { type BootHistory, type BootRegistry, foreign, type Hello, includesBoot, latestBoot } from './hello.ts';
+import type { ProbeAnswer } from './probe.ts';
 
 /** The error that stops a copy. `original` has the address at which it answered. */
 export function copyError({ actor, address }: Member): FlotillaError {

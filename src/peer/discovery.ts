@@ -1,11 +1,11 @@
-import { actorId, FlotillaError, invalidArgument, LIMITS, type Member, messageOf } from '../base/index.js';
-import { type NodeKey, proto } from '../codecs/index.js';
-import { type ChannelSecurity, RpcClient } from '../grpc-transport/index.js';
-import type { Clock, Logger, Timer } from '../raft-group/index.js';
-import type { Introduction } from './founding.js';
-import { CallerHandshake, callAfterHandshake } from './handshake.js';
-import { type Hello, isAddress } from './hello.js';
-import type { MigratedKeys } from './migrated-keys.js';
+import { actorId, FlotillaError, invalidArgument, LIMITS, type Member, messageOf } from '../base/index.ts';
+import { type NodeKey, proto } from '../codecs/index.ts';
+import { type ChannelSecurity, RpcClient } from '../grpc-transport/index.ts';
+import type { Clock, Logger, Timer } from '../raft-group/index.ts';
+import type { Introduction } from './founding.ts';
+import { CallerHandshake, callAfterHandshake } from './handshake.ts';
+import { type Hello, isAddress } from './hello.ts';
+import type { MigratedKeys } from './migrated-keys.ts';
 
 /** The timeout of one `Introduce` call. */
 const INTRODUCE_TIMEOUT_MS = 1000;

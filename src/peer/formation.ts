@@ -1,9 +1,9 @@
-import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type Member } from '../base/index.js';
-import { NodeKey, type proto, type VersionRange, voucherFromProto } from '../codecs/index.js';
-import { type ChannelSecurity, problemOfFailure } from '../grpc-transport/index.js';
-import type { Logger } from '../raft-group/index.js';
-import type { KeyPins } from '../state-machines/cluster/index.js';
-import { copyError } from './copies.js';
+import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type Member } from '../base/index.ts';
+import { NodeKey, type proto, type VersionRange, voucherFromProto } from '../codecs/index.ts';
+import { type ChannelSecurity, problemOfFailure } from '../grpc-transport/index.ts';
+import type { Logger } from '../raft-group/index.ts';
+import type { KeyPins } from '../state-machines/cluster/index.ts';
+import { copyError } from './copies.ts';
 import {
   type DiscoveryClient,
   fetchIntroduction,
@@ -11,7 +11,7 @@ import {
   memberFromProto,
   memberToProto,
   RpcDiscoveryClient,
-} from './discovery.js';
+} from './discovery.ts';
 import {
   actorsOf,
   type Founded,
@@ -25,9 +25,9 @@ import {
   type Step,
   type UnreachableAddress,
   whyCannotForm,
-} from './founding.js';
-import { MigratedKeys } from './migrated-keys.js';
-import { probe } from './probe.js';
+} from './founding.ts';
+import { MigratedKeys } from './migrated-keys.ts';
+import { probe } from './probe.ts';
 
 /** The pause between rounds of introductions, and the random fraction added to it. */
 const ROUND_MS = 120;

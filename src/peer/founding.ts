@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
-import type { ActorId, Member, Voucher } from '../base/index.js';
-import type { Membership, VersionRange } from '../codecs/index.js';
-import { actorInUseMessage, type KeyPins } from '../state-machines/cluster/index.js';
-import { foreign, requireCommonVersion } from './hello.js';
+import type { ActorId, Member, Voucher } from '../base/index.ts';
+import type { Membership, VersionRange } from '../codecs/index.ts';
+import { actorInUseMessage, type KeyPins } from '../state-machines/cluster/index.ts';
+import { foreign, requireCommonVersion } from './hello.ts';
 
 /** A node's report about itself and its peers during cluster formation. */
 export interface Introduction {

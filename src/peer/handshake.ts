@@ -1,9 +1,9 @@
 import { randomBytes } from 'node:crypto';
-import { FlotillaError, LIMITS, type NodeInstance } from '../base/index.js';
-import { instanceOf, isSignedBy, type NodeKey, type proto } from '../codecs/index.js';
-import type { CallContext, ClientDuplex, ClientReadable, DuplexStream, OnMessage } from '../grpc-transport/index.js';
-import { type BootHistory, bootMetadata, foreign, type Hello, helloMetadata, seenBootsMetadata } from './hello.js';
-import type { MigratedKeys } from './migrated-keys.js';
+import { FlotillaError, LIMITS, type NodeInstance } from '../base/index.ts';
+import { instanceOf, isSignedBy, type NodeKey, type proto } from '../codecs/index.ts';
+import type { CallContext, ClientDuplex, ClientReadable, DuplexStream, OnMessage } from '../grpc-transport/index.ts';
+import { type BootHistory, bootMetadata, foreign, type Hello, helloMetadata, seenBootsMetadata } from './hello.ts';
+import type { MigratedKeys } from './migrated-keys.ts';
 
 /*
  * Every stream between nodes starts with a handshake in which each side proves its identity. Instances and cluster ids

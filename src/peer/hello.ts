@@ -1,7 +1,7 @@
-import { type ActorId, actorId, FlotillaError, LIMITS, type NodeInstance } from '../base/index.js';
-import { formatVersions, parseVersions, type VersionRange } from '../codecs/index.js';
-import type { CallContext } from '../grpc-transport/index.js';
-import { BASELINE } from '../operations/index.js';
+import { type ActorId, actorId, FlotillaError, LIMITS, type NodeInstance } from '../base/index.ts';
+import { formatVersions, parseVersions, type VersionRange } from '../codecs/index.ts';
+import type { CallContext } from '../grpc-transport/index.ts';
+import { BASELINE } from '../operations/index.ts';
 
 /** The two connections that a node opens to each peer, so that small messages do not queue behind appends. */
 export type LinkKind = 'control' | 'bulk';

@@ -1,8 +1,8 @@
-import { type ActorId, FlotillaError, LIMITS, type Member, type Voucher } from '../base/index.js';
-import { findVoucher, type NodeKey, type proto, type VersionRange, voucherFromProto } from '../codecs/index.js';
-import type { CallContext } from '../grpc-transport/index.js';
-import type { CopyDetector } from './copies.js';
-import { CalleeHandshake } from './handshake.js';
+import { type ActorId, FlotillaError, LIMITS, type Member, type Voucher } from '../base/index.ts';
+import { findVoucher, type NodeKey, type proto, type VersionRange, voucherFromProto } from '../codecs/index.ts';
+import type { CallContext } from '../grpc-transport/index.ts';
+import type { CopyDetector } from './copies.ts';
+import { CalleeHandshake } from './handshake.ts';
 import {
   type BootHistory,
   type BootRegistry,
@@ -12,8 +12,8 @@ import {
   latestBoot,
   readHello,
   requireLaterBoot,
-} from './hello.js';
-import type { MigratedKeys } from './migrated-keys.js';
+} from './hello.ts';
+import type { MigratedKeys } from './migrated-keys.ts';
 
 /** A gRPC stream that a peer has opened to this node. */
 export class InboundPeerStream {

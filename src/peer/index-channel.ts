@@ -1,9 +1,9 @@
-import { FlotillaError, groupId } from '../base/index.js';
-import type { proto } from '../codecs/index.js';
-import type { ClientDuplex, DuplexStream, RpcClient } from '../grpc-transport/index.js';
-import { noteDroppedBuffers } from '../platform/index.js';
-import type { IndexRequest, IndexResponse, PeerEvents } from '../stream/index.js';
-import type { CallerHandshake } from './handshake.js';
+import { FlotillaError, groupId } from '../base/index.ts';
+import type { proto } from '../codecs/index.ts';
+import type { ClientDuplex, DuplexStream, RpcClient } from '../grpc-transport/index.ts';
+import { noteDroppedBuffers } from '../platform/index.ts';
+import type { IndexRequest, IndexResponse, PeerEvents } from '../stream/index.ts';
+import type { CallerHandshake } from './handshake.ts';
 
 /** The replicas of a new node copy their indexes one after the other, and share a connection if the gaps are short. */
 const IDLE_MS = 2000;

@@ -1,14 +1,14 @@
 /** Authenticated links between nodes, peer discovery and cluster formation. */
 
-export { copyError, isCopyError } from './copies.js';
-export { type DiscoveryClient, fetchIntroduction, PeerDiscovery, RpcDiscoveryClient } from './discovery.js';
-export { Formation, type FormationOptions, type FormationStore } from './formation.js';
-export type { Founded, Predecessor } from './founding.js';
-export { CallerHandshake } from './handshake.js';
-export { type BootRegistry, unsupportedRelease } from './hello.js';
-export { InboundStreams } from './inbound-streams.js';
-export { PeerLinks, type PeerLinksOptions } from './links.js';
-export { MigratedKeys } from './migrated-keys.js';
-export { mayReceive, maySend } from './peer.js';
-export { probe } from './probe.js';
-export type { InboundRelay, OutboundRelay, RelayedCall, RelayHandler, RelayOptions } from './relay.js';
+export { copyError, isCopyError } from './copies.ts';
+export { type DiscoveryClient, fetchIntroduction, PeerDiscovery, RpcDiscoveryClient } from './discovery.ts';
+export { Formation, type FormationOptions, type FormationStore } from './formation.ts';
+export type { Founded, Predecessor } from './founding.ts';
+export { CallerHandshake } from './handshake.ts';
+export { type BootRegistry, unsupportedRelease } from './hello.ts';
+export { InboundStreams } from './inbound-streams.ts';
+export { PeerLinks, type PeerLinksOptions } from './links.ts';
+export { MigratedKeys } from './migrated-keys.ts';
+export { mayReceive, maySend } from './peer.ts';
+export { probe } from './probe.ts';
+export type { InboundRelay, OutboundRelay, RelayedCall, RelayHandler, RelayOptions } from './relay.ts';

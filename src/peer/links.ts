@@ -8,7 +8,7 @@ import {
   type LogIndex,
   type Member,
   type NodeInstance,
-} from '../base/index.js';
+} from '../base/index.ts';
 import {
   type ClockMessage,
   clockMessageToProto,
@@ -18,22 +18,22 @@ import {
   peerMessageToProto,
   proto,
   voucherToProto,
-} from '../codecs/index.js';
-import { type OnMessage, RpcClient } from '../grpc-transport/index.js';
-import type { Message } from '../raft/index.js';
-import type { GroupsTransport, LinkState, LogPart, RecordSource, RoundRequest } from '../raft-group/index.js';
-import type { Proposed } from '../state-machines/index.js';
-import type { IndexRequest, IndexResponse, IndexTransport, SubmittedBatch } from '../stream/index.js';
-import { CopyDetector } from './copies.js';
-import { CallerHandshake, receiveAfterHandshake } from './handshake.js';
-import type { Boot, Hello, LinkKind } from './hello.js';
-import { InboundStreams, type InboundStreamsOptions } from './inbound-streams.js';
-import { IndexChannel } from './index-channel.js';
-import { isFatalRejection } from './outbound-streams.js';
-import { maySend, Peer, PeerConnection } from './peer.js';
-import { type LogRejection, PeerServer, type PeerServerOptions, rejectionLogger } from './peer-server.js';
-import { probe } from './probe.js';
-import type { OutboundRelay, RelayedCall, RelayOptions } from './relay.js';
+} from '../codecs/index.ts';
+import { type OnMessage, RpcClient } from '../grpc-transport/index.ts';
+import type { Message } from '../raft/index.ts';
+import type { GroupsTransport, LinkState, LogPart, RecordSource, RoundRequest } from '../raft-group/index.ts';
+import type { Proposed } from '../state-machines/index.ts';
+import type { IndexRequest, IndexResponse, IndexTransport, SubmittedBatch } from '../stream/index.ts';
+import { CopyDetector } from './copies.ts';
+import { CallerHandshake, receiveAfterHandshake } from './handshake.ts';
+import type { Boot, Hello, LinkKind } from './hello.ts';
+import { InboundStreams, type InboundStreamsOptions } from './inbound-streams.ts';
+import { IndexChannel } from './index-channel.ts';
+import { isFatalRejection } from './outbound-streams.ts';
+import { maySend, Peer, PeerConnection } from './peer.ts';
+import { type LogRejection, PeerServer, type PeerServerOptions, rejectionLogger } from './peer-server.ts';
+import { probe } from './probe.ts';
+import type { OutboundRelay, RelayedCall, RelayOptions } from './relay.ts';
 
 export interface PeerLinksOptions extends InboundStreamsOptions, PeerServerOptions {
   /** The cluster's members, including this node. */

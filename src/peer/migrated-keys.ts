@@ -1,6 +1,6 @@
-import { LIMITS } from '../base/index.js';
-import { instanceOf } from '../codecs/index.js';
-import { type KeyPins, UNPINNED } from '../state-machines/cluster/index.js';
+import { LIMITS } from '../base/index.ts';
+import { instanceOf } from '../codecs/index.ts';
+import { type KeyPins, UNPINNED } from '../state-machines/cluster/index.ts';
 
 export interface MigratedKeysOptions {
   readonly pins: KeyPins;

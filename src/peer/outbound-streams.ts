@@ -10,23 +10,23 @@ import {
   logIndex,
   present,
   term,
-} from '../base/index.js';
-import { conditionsToProto, frameOf, keyToProto, type NodeKey, proto, stampToProto } from '../codecs/index.js';
-import { NO_PRODUCER } from '../event/index.js';
+} from '../base/index.ts';
+import { conditionsToProto, frameOf, keyToProto, type NodeKey, proto, stampToProto } from '../codecs/index.ts';
+import { NO_PRODUCER } from '../event/index.ts';
 import {
   type ChannelSecurity,
   type ClientDuplex,
   type ClientReadable,
   type ConnectionOptions,
   RpcClient,
-} from '../grpc-transport/index.js';
-import type { Proposed } from '../state-machines/index.js';
-import type { SubmittedBatch } from '../stream/index.js';
-import { isCopyError } from './copies.js';
-import { CallerHandshake } from './handshake.js';
-import { foreign, type Hello } from './hello.js';
-import type { MigratedKeys } from './migrated-keys.js';
-import { OutboundRelay, type RelayedCall, type RelayOptions } from './relay.js';
+} from '../grpc-transport/index.ts';
+import type { Proposed } from '../state-machines/index.ts';
+import type { SubmittedBatch } from '../stream/index.ts';
+import { isCopyError } from './copies.ts';
+import { CallerHandshake } from './handshake.ts';
+import { foreign, type Hello } from './hello.ts';
+import type { MigratedKeys } from './migrated-keys.ts';
+import { OutboundRelay, type RelayedCall, type RelayOptions } from './relay.ts';
 
 /** A node rejects a frame with more than 65,536 fields, and each message has up to ten besides its records. */
 const FRAME_MESSAGES = 4096;

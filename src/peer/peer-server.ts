@@ -1,4 +1,4 @@
-import { type ErrorCode, FlotillaError, groupId, LIMITS, logIndex, type Member } from '../base/index.js';
+import { type ErrorCode, FlotillaError, groupId, LIMITS, logIndex, type Member } from '../base/index.ts';
 import {
   clockMessageFromProto,
   conditionsFromProto,
@@ -12,22 +12,22 @@ import {
   requestsOf,
   stampFromPeer,
   voucherToProto,
-} from '../codecs/index.js';
-import { compileConditions } from '../event/index.js';
-import type { CallContext, ChannelSecurity, DuplexStream } from '../grpc-transport/index.js';
-import { noteDroppedBuffers } from '../platform/index.js';
-import type { Logger } from '../raft-group/index.js';
-import type { Proposed } from '../state-machines/index.js';
-import type { PeerEvents } from '../stream/index.js';
-import type { CopyDetector } from './copies.js';
-import { memberToProto, requireReachable } from './discovery.js';
-import type { Founded } from './founding.js';
-import { type CalleeHandshake, firstRequestOf } from './handshake.js';
-import { foreign, type Hello } from './hello.js';
-import type { InboundPeerStream, InboundStreams } from './inbound-streams.js';
-import { answerFetch } from './index-channel.js';
-import { mayReceive } from './peer.js';
-import { type RelayHandler, serveRelayed } from './relay.js';
+} from '../codecs/index.ts';
+import { compileConditions } from '../event/index.ts';
+import type { CallContext, ChannelSecurity, DuplexStream } from '../grpc-transport/index.ts';
+import { noteDroppedBuffers } from '../platform/index.ts';
+import type { Logger } from '../raft-group/index.ts';
+import type { Proposed } from '../state-machines/index.ts';
+import type { PeerEvents } from '../stream/index.ts';
+import type { CopyDetector } from './copies.ts';
+import { memberToProto, requireReachable } from './discovery.ts';
+import type { Founded } from './founding.ts';
+import { type CalleeHandshake, firstRequestOf } from './handshake.ts';
+import { foreign, type Hello } from './hello.ts';
+import type { InboundPeerStream, InboundStreams } from './inbound-streams.ts';
+import { answerFetch } from './index-channel.ts';
+import { mayReceive } from './peer.ts';
+import { type RelayHandler, serveRelayed } from './relay.ts';
 
 export interface PeerServerOptions {
   readonly clusterId: string;

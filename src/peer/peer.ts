@@ -1,8 +1,8 @@
-import { type FlotillaError, LIMITS, type Member, type NodeInstance, present } from '../base/index.js';
-import { isFromLeaderOrCandidate, type Message } from '../raft/index.js';
-import type { LinkState } from '../raft-group/index.js';
-import type { Hello, LinkKind } from './hello.js';
-import { type OutboundOptions, OutboundStreams } from './outbound-streams.js';
+import { type FlotillaError, LIMITS, type Member, type NodeInstance, present } from '../base/index.ts';
+import { isFromLeaderOrCandidate, type Message } from '../raft/index.ts';
+import type { LinkState } from '../raft-group/index.ts';
+import type { Hello, LinkKind } from './hello.ts';
+import { type OutboundOptions, OutboundStreams } from './outbound-streams.ts';
 
 /** The number of addresses kept per peer that only other nodes have reported. */
 const REPORTED_ADDRESSES_MAX = 4;

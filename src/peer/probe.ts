@@ -1,9 +1,9 @@
-import { FlotillaError, LIMITS } from '../base/index.js';
-import { type NodeKey, proto } from '../codecs/index.js';
-import { type ChannelSecurity, RpcClient } from '../grpc-transport/index.js';
-import { CallerHandshake } from './handshake.js';
-import { type BootHistory, type Hello, readBootHistory } from './hello.js';
-import type { MigratedKeys } from './migrated-keys.js';
+import { FlotillaError, LIMITS } from '../base/index.ts';
+import { type NodeKey, proto } from '../codecs/index.ts';
+import { type ChannelSecurity, RpcClient } from '../grpc-transport/index.ts';
+import { CallerHandshake } from './handshake.ts';
+import { type BootHistory, type Hello, readBootHistory } from './hello.ts';
+import type { MigratedKeys } from './migrated-keys.ts';
 
 /** Evidence that a process with the wanted member's key is running. */
 export interface ProbeAnswer {

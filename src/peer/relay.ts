@@ -1,8 +1,8 @@
-import { type ActorId, type ErrorCode, FlotillaError, LIMITS } from '../base/index.js';
-import { decodePlainData, encodePlainData, type proto } from '../codecs/index.js';
-import type { CallContext, ClientDuplex, DuplexStream, OnMessage, RpcClient } from '../grpc-transport/index.js';
-import type { CallerHandshake } from './handshake.js';
-import type { InboundPeerStream } from './inbound-streams.js';
+import { type ActorId, type ErrorCode, FlotillaError, LIMITS } from '../base/index.ts';
+import { decodePlainData, encodePlainData, type proto } from '../codecs/index.ts';
+import type { CallContext, ClientDuplex, DuplexStream, OnMessage, RpcClient } from '../grpc-transport/index.ts';
+import type { CallerHandshake } from './handshake.ts';
+import type { InboundPeerStream } from './inbound-streams.ts';
 
 const NOTHING = new Uint8Array(0);
 

@@ -1,5 +1,5 @@
 import { readdirSync, readFileSync } from 'node:fs';
-import { isWindows } from './system.js';
+import { isWindows } from './system.ts';
 
 /** Returns this process's limit of open files, which Node.js raises to the hard limit, or undefined if it has none. */
 export function openFileLimit(): number | undefined {

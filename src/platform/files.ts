@@ -1,7 +1,7 @@
 import { statSync } from 'node:fs';
 import { copyFile, rename, rm, statfs, symlink } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { hasSystemCode, isWindows } from './system.js';
+import { hasSystemCode, isWindows } from './system.ts';
 
 /** On Windows, a file cannot be renamed or removed while a virus scanner or a search indexer has it open. */
 const IN_USE = ['EPERM', 'EACCES', 'EBUSY', 'ENOTEMPTY'];

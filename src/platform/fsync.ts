@@ -1,5 +1,5 @@
 import { open } from 'node:fs/promises';
-import { hasSystemCode, isMacOs, isWindows } from './system.js';
+import { hasSystemCode, isMacOs, isWindows } from './system.ts';
 
 /**
  * The error codes with which Windows refuses to flush a directory, for example on a network share. NTFS journals

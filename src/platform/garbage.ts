@@ -1,5 +1,5 @@
 import { runInNewContext } from 'node:vm';
-import { setV8Flag } from './v8-flags.js';
+import { setV8Flag } from './v8-flags.ts';
 
 /** Well below the growth of external memory at which V8 starts a full collection. */
 const DROPPED_BYTES_MAX = 4 * 1024 * 1024;

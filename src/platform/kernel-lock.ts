@@ -1,7 +1,7 @@
 import { closeSync, constants, fstatSync, openSync, statSync } from 'node:fs';
 import { constants as osConstants, type } from 'node:os';
 import { getSystemErrorName } from 'node:util';
-import { isWindows, systemCodeOf } from './system.js';
+import { isWindows, systemCodeOf } from './system.ts';
 
 export type LockMode = 'exclusive' | 'shared';
 

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { constants } from 'node:os';
 import type * as Koffi from 'koffi';
-import { hasSystemCode, isWindows } from './system.js';
+import { hasSystemCode, isWindows } from './system.ts';
 
 /** The signals that ask a process to shut down. SIGBREAK is Ctrl-Break, which Windows service wrappers send. */
 export function stopSignals(): NodeJS.Signals[] {

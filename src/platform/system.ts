@@ -1,4 +1,4 @@
-import { isError } from '../base/index.js';
+import { isError } from '../base/index.ts';
 
 export function isWindows(): boolean {
   return process.platform === 'win32';

@@ -1,5 +1,5 @@
 import { constants, getPriority, setPriority } from 'node:os';
-import { systemCodeOf } from './system.js';
+import { systemCodeOf } from './system.ts';
 
 /** Gives other threads precedence over the calling one. Outside Linux, a priority would apply to the whole process. */
 export function lowerThreadPriority(): void {

@@ -1,12 +1,12 @@
-import type { ActorId, GroupId, Random } from '../base/index.js';
-import type { ActiveVersion } from '../operations/index.js';
-import { type DiskPressure, RaftCore, type Settings } from '../raft/index.js';
-import type { Command, MachineKind, StateMachine } from '../state-machines/index.js';
-import type { Campaigns } from './host/campaigns.js';
-import { Inbox } from './inbox.js';
-import { AppliedState } from './log/applied-state.js';
-import { CachedLog } from './log/cached-log.js';
-import type { CacheBudget } from './log/record-cache.js';
+import type { ActorId, GroupId, Random } from '../base/index.ts';
+import type { ActiveVersion } from '../operations/index.ts';
+import { type DiskPressure, RaftCore, type Settings } from '../raft/index.ts';
+import type { Command, MachineKind, StateMachine } from '../state-machines/index.ts';
+import type { Campaigns } from './host/campaigns.ts';
+import { Inbox } from './inbox.ts';
+import { AppliedState } from './log/applied-state.ts';
+import { CachedLog } from './log/cached-log.ts';
+import type { CacheBudget } from './log/record-cache.ts';
 import type {
   Clock,
   CommandTransport,
@@ -15,13 +15,13 @@ import type {
   GroupsTransport,
   PeerTransport,
   Storage,
-} from './ports.js';
-import { ReplicaIds } from './replica-ids.js';
-import { ReadIndexes } from './requests/read-indexes.js';
-import { IndexWaiters, RoleWaiters } from './requests/waiters.js';
-import type { Deadlines } from './time/deadlines.js';
-import { GroupTime } from './time/group-time.js';
-import type { ClockReadings } from './time/peer-clocks.js';
+} from './ports.ts';
+import { ReplicaIds } from './replica-ids.ts';
+import { ReadIndexes } from './requests/read-indexes.ts';
+import { IndexWaiters, RoleWaiters } from './requests/waiters.ts';
+import type { Deadlines } from './time/deadlines.ts';
+import { GroupTime } from './time/group-time.ts';
+import type { ClockReadings } from './time/peer-clocks.ts';
 
 /** How the Raft groups of a node copy logs from its peers. */
 export interface LogCopying {

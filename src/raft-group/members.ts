@@ -7,8 +7,8 @@ import {
   type LogIndex,
   logIndex,
   type NodeInstance,
-} from '../base/index.js';
-import type { Membership } from '../codecs/index.js';
+} from '../base/index.ts';
+import type { Membership } from '../codecs/index.ts';
 import {
   type ChangeRejection,
   type Configuration,
@@ -16,9 +16,9 @@ import {
   type MemberChange,
   majorityOf,
   type TermStart,
-} from '../raft/index.js';
-import type { GroupParts } from './group-parts.js';
-import { nothingProposed } from './requests/proposals.js';
+} from '../raft/index.ts';
+import type { GroupParts } from './group-parts.ts';
+import { nothingProposed } from './requests/proposals.ts';
 
 /**
  * The number of election timeouts without a response after which a follower counts as stalled. A node that has joined

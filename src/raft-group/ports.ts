@@ -7,10 +7,10 @@ import type {
   LogIndex,
   NodeInstance,
   TimeBound,
-} from '../base/index.js';
-import type { Checkpoint, ClockMessage, IndexedMembership, LogRecord, LogTail, Membership } from '../codecs/index.js';
-import type { HardState, LastEntry, Message, TermStart } from '../raft/index.js';
-import type { Command, MachineKind, Proposed, StateMachine } from '../state-machines/index.js';
+} from '../base/index.ts';
+import type { Checkpoint, ClockMessage, IndexedMembership, LogRecord, LogTail, Membership } from '../codecs/index.ts';
+import type { HardState, LastEntry, Message, TermStart } from '../raft/index.ts';
+import type { Command, MachineKind, Proposed, StateMachine } from '../state-machines/index.ts';
 
 /**
  * One Raft group's part of a write. It is applied in this order: hard state, checkpoint, snapshot, truncation, append,

@@ -7,25 +7,25 @@ import {
   logIndex,
   type Term,
   type TimeBound,
-} from '../base/index.js';
-import type { Checkpoint, LogRecord, LogTail, Membership } from '../codecs/index.js';
-import type { AppendResult, DiskPressure, Message, RaftCore, Role, SpaceNeed } from '../raft/index.js';
-import { type Command, type Proposed, type StateMachine, traitsOf } from '../state-machines/index.js';
-import { type GroupOptions, type GroupParts, partsOf } from './group-parts.js';
-import type { AppliedState } from './log/applied-state.js';
-import { EarlyBlanks } from './log/early-blanks.js';
-import { LogCompactor } from './log/log-compactor.js';
-import { LogCopier } from './log/log-copier.js';
-import { partsOfRound } from './log/log-parts.js';
-import { Replicator } from './log/replicator.js';
-import { SnapshotTransfers } from './log/snapshot-transfers.js';
-import { Members } from './members.js';
-import type { CurrentRedaction, Divergence, LinkState, LogPart } from './ports.js';
-import { AdmissionQueue } from './requests/admission-queue.js';
-import { noLeader, nothingProposed, notLeader } from './requests/proposals.js';
-import { DISK_SHORTAGES, diskNearlyFull, Proposer } from './requests/proposer.js';
-import type { Deadline } from './time/deadlines.js';
-import type { GroupTime } from './time/group-time.js';
+} from '../base/index.ts';
+import type { Checkpoint, LogRecord, LogTail, Membership } from '../codecs/index.ts';
+import type { AppendResult, DiskPressure, Message, RaftCore, Role, SpaceNeed } from '../raft/index.ts';
+import { type Command, type Proposed, type StateMachine, traitsOf } from '../state-machines/index.ts';
+import { type GroupOptions, type GroupParts, partsOf } from './group-parts.ts';
+import type { AppliedState } from './log/applied-state.ts';
+import { EarlyBlanks } from './log/early-blanks.ts';
+import { LogCompactor } from './log/log-compactor.ts';
+import { LogCopier } from './log/log-copier.ts';
+import { partsOfRound } from './log/log-parts.ts';
+import { Replicator } from './log/replicator.ts';
+import { SnapshotTransfers } from './log/snapshot-transfers.ts';
+import { Members } from './members.ts';
+import type { CurrentRedaction, Divergence, LinkState, LogPart } from './ports.ts';
+import { AdmissionQueue } from './requests/admission-queue.ts';
+import { noLeader, nothingProposed, notLeader } from './requests/proposals.ts';
+import { DISK_SHORTAGES, diskNearlyFull, Proposer } from './requests/proposer.ts';
+import type { Deadline } from './time/deadlines.ts';
+import type { GroupTime } from './time/group-time.ts';
 
 /** A node needs leaders for group 0 and the stream `default` to become ready, so their campaigns never queue. */
 const LAST_URGENT_GROUP = 1;

@@ -6,8 +6,8 @@ import {
   sameInstance,
   type Term,
   term,
-} from '../base/index.js';
-import type { LogRecord } from '../codecs/index.js';
+} from '../base/index.ts';
+import type { LogRecord } from '../codecs/index.ts';
 import {
   type Configuration,
   isFromLeaderOrCandidate,
@@ -16,8 +16,8 @@ import {
   type ReplicaInstance,
   type ReplicaNotice,
   replicaInstance,
-} from '../raft/index.js';
-import type { PeerTransport, RecoveredGroup } from './ports.js';
+} from '../raft/index.ts';
+import type { PeerTransport, RecoveredGroup } from './ports.ts';
 
 /** Represents an original replica, which has no id, in `ReplicaNotice.rejected`. */
 const ORIGINAL = 0;

@@ -1,4 +1,4 @@
-import { type ActorId, assert, invalidArgument, type LogIndex, type NodeInstance, present } from '../base/index.js';
+import { type ActorId, assert, invalidArgument, type LogIndex, type NodeInstance, present } from '../base/index.ts';
 
 /** One replica of a Raft group, and the node that stores it. */
 export interface ReplicaInstance extends NodeInstance {

@@ -1,4 +1,4 @@
-import { type ActorId, assert, type LogIndex, logIndex, type NodeInstance, type Term } from '../base/index.js';
+import { type ActorId, assert, type LogIndex, logIndex, type NodeInstance, type Term } from '../base/index.ts';
 import {
   type Configuration,
   changeConfiguration,
@@ -6,11 +6,11 @@ import {
   type IndexedHistory,
   isOnlyVoter,
   type MemberChange,
-} from './configuration.js';
-import { diskShortage, type EventRejection, eventRejection, type SpaceNeed } from './disk-pressure.js';
-import { contradictedIndex } from './divergence.js';
-import type { PersistStep } from './durability.js';
-import { hardStatePersisted, startPreVote } from './election.js';
+} from './configuration.ts';
+import { diskShortage, type EventRejection, eventRejection, type SpaceNeed } from './disk-pressure.ts';
+import { contradictedIndex } from './divergence.ts';
+import type { PersistStep } from './durability.ts';
+import { hardStatePersisted, startPreVote } from './election.ts';
 import {
   acknowledgeDurable,
   appendCommitted,
@@ -18,7 +18,7 @@ import {
   expectCommits,
   installSnapshot,
   isLeaderOverdue,
-} from './follower.js';
+} from './follower.ts';
 import {
   type AppendPlan,
   advanceCommit,
@@ -32,18 +32,18 @@ import {
   type SnapshotPlan,
   sendCommitNotices,
   tickLeader,
-} from './leader.js';
-import type { Append, DiskPressure, EntryInfo, Message } from './messages.js';
-import { needsCommitNotice } from './passive-followers.js';
-import type { Progress } from './progress.js';
-import { expectLeader, isQuiesced, peerPresenceChanged, wakeFollower, wakeLeader, watchedPeers } from './quiescence.js';
-import { isQuorum } from './quorum.js';
-import { addRead } from './reads.js';
-import { type CoreOptions, type LeaderRole, RaftOutput, type Role, ServerState } from './server-state.js';
-import { type LinkChange, linkChanged, requirePlausible, step } from './step.js';
-import type { TermStart } from './term-index.js';
-import { startTransfer } from './transfer.js';
-import { withdrawFor } from './withdrawal.js';
+} from './leader.ts';
+import type { Append, DiskPressure, EntryInfo, Message } from './messages.ts';
+import { needsCommitNotice } from './passive-followers.ts';
+import type { Progress } from './progress.ts';
+import { expectLeader, isQuiesced, peerPresenceChanged, wakeFollower, wakeLeader, watchedPeers } from './quiescence.ts';
+import { isQuorum } from './quorum.ts';
+import { addRead } from './reads.ts';
+import { type CoreOptions, type LeaderRole, RaftOutput, type Role, ServerState } from './server-state.ts';
+import { type LinkChange, linkChanged, requirePlausible, step } from './step.ts';
+import type { TermStart } from './term-index.ts';
+import { startTransfer } from './transfer.ts';
+import { withdrawFor } from './withdrawal.ts';
 
 /**
  * The Raft algorithm for one group, as a pure state machine with no clock, entropy source, disk or network. A driver

@@ -1,11 +1,11 @@
-import type { ActorId } from '../base/index.js';
-import type { Append, EntryInfo, HeartbeatResult } from './messages.js';
-import type { Progress } from './progress.js';
-import { isQuiesced, wakeLeader } from './quiescence.js';
-import { isQuorum } from './quorum.js';
-import type { LeaderRole, ServerState } from './server-state.js';
-import { isResponsive } from './sparse-heartbeats.js';
-import { bestSuccessor, startTransfer } from './transfer.js';
+import type { ActorId } from '../base/index.ts';
+import type { Append, EntryInfo, HeartbeatResult } from './messages.ts';
+import type { Progress } from './progress.ts';
+import { isQuiesced, wakeLeader } from './quiescence.ts';
+import { isQuorum } from './quorum.ts';
+import type { LeaderRole, ServerState } from './server-state.ts';
+import { isResponsive } from './sparse-heartbeats.ts';
+import { bestSuccessor, startTransfer } from './transfer.ts';
 
 /*
  * Handles servers that run out of disk space. This does not affect safety. It only decides which entries a server

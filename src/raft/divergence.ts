@@ -1,6 +1,6 @@
-import type { LogIndex, Term } from '../base/index.js';
-import type { Message } from './messages.js';
-import type { ServerState } from './server-state.js';
+import type { LogIndex, Term } from '../base/index.ts';
+import type { Message } from './messages.ts';
+import type { ServerState } from './server-state.ts';
 
 /**
  * The index at which a leader's message contradicts an entry that is committed here. Leader Completeness (section

@@ -1,5 +1,5 @@
-import { type ActorId, assert, type LogIndex, logIndex, type Term } from '../base/index.js';
-import type { Message } from './messages.js';
+import { type ActorId, assert, type LogIndex, logIndex, type Term } from '../base/index.ts';
+import type { Message } from './messages.ts';
 
 /** The state that must be durable before a vote or an acknowledgement is sent (dissertation, figure 3.1). */
 export interface HardState {

@@ -1,9 +1,9 @@
-import { type ActorId, assert, term } from '../base/index.js';
-import { isVoter, membersOf } from './configuration.js';
-import { becomeLeader } from './leader.js';
-import type { VoteRequest, VoteResponse } from './messages.js';
-import { voteOutcome } from './quorum.js';
-import type { ServerState } from './server-state.js';
+import { type ActorId, assert, term } from '../base/index.ts';
+import { isVoter, membersOf } from './configuration.ts';
+import { becomeLeader } from './leader.ts';
+import type { VoteRequest, VoteResponse } from './messages.ts';
+import { voteOutcome } from './quorum.ts';
+import type { ServerState } from './server-state.ts';
 
 /**
  * Checks whether an election can be won before increasing the term, so that a partitioned server does not depose a

@@ -1,11 +1,11 @@
-import { type ActorId, assert, FlotillaError, type LogIndex, logIndex, term } from '../base/index.js';
-import type { IndexedConfiguration } from './configuration.js';
-import { acceptedEntries, reportedPressure } from './disk-pressure.js';
-import type { Append, AppendResult, EntryInfo, Heartbeat, SnapshotChunk } from './messages.js';
-import { isPassive, observeAppend, stayActive } from './passive-followers.js';
-import { agreesToQuiesce, isQuiesced, reliesOnNode } from './quiescence.js';
-import type { ServerState } from './server-state.js';
-import type { TermStart } from './term-index.js';
+import { type ActorId, assert, FlotillaError, type LogIndex, logIndex, term } from '../base/index.ts';
+import type { IndexedConfiguration } from './configuration.ts';
+import { acceptedEntries, reportedPressure } from './disk-pressure.ts';
+import type { Append, AppendResult, EntryInfo, Heartbeat, SnapshotChunk } from './messages.ts';
+import { isPassive, observeAppend, stayActive } from './passive-followers.ts';
+import { agreesToQuiesce, isQuiesced, reliesOnNode } from './quiescence.ts';
+import type { ServerState } from './server-state.ts';
+import type { TermStart } from './term-index.ts';
 
 /** Handles AppendEntries (dissertation, figure 3.1). The message's term must equal this server's. */
 export function handleAppend(server: ServerState, from: ActorId, message: Append): void {

@@ -1,8 +1,8 @@
-import { type ActorId, type LogIndex, logIndex } from '../base/index.js';
-import type { Heartbeat } from './messages.js';
-import type { Progress } from './progress.js';
-import type { LeaderRole, ServerState } from './server-state.js';
-import { isSparse, wasSparse } from './sparse-heartbeats.js';
+import { type ActorId, type LogIndex, logIndex } from '../base/index.ts';
+import type { Heartbeat } from './messages.ts';
+import type { Progress } from './progress.ts';
+import type { LeaderRole, ServerState } from './server-state.ts';
+import { isSparse, wasSparse } from './sparse-heartbeats.ts';
 
 /** The round of a heartbeat that only carries the commit index, and needs no response. */
 export const COMMIT_NOTICE = 0;

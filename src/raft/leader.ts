@@ -1,4 +1,4 @@
-import { type ActorId, assert, type LogIndex, logIndex, type NodeInstance, type Term } from '../base/index.js';
+import { type ActorId, assert, type LogIndex, logIndex, type NodeInstance, type Term } from '../base/index.ts';
 import {
   type Configuration,
   changeConfiguration,
@@ -9,12 +9,12 @@ import {
   leaveJoint,
   membersOf,
   withIdentities,
-} from './configuration.js';
-import { recordPressure, yieldUnderPressure } from './disk-pressure.js';
-import { COMMIT_NOTICE, heartbeatsCoveredUntilMs, lacksCommit, sendHeartbeat } from './heartbeats.js';
-import type { Append, AppendResult, EntryInfo, HeartbeatResult, SnapshotResult } from './messages.js';
-import { batchDueMs, holdsForBatch, needsCommitNotice, releaseBatch } from './passive-followers.js';
-import { Progress } from './progress.js';
+} from './configuration.ts';
+import { recordPressure, yieldUnderPressure } from './disk-pressure.ts';
+import { COMMIT_NOTICE, heartbeatsCoveredUntilMs, lacksCommit, sendHeartbeat } from './heartbeats.ts';
+import type { Append, AppendResult, EntryInfo, HeartbeatResult, SnapshotResult } from './messages.ts';
+import { batchDueMs, holdsForBatch, needsCommitNotice, releaseBatch } from './passive-followers.ts';
+import { Progress } from './progress.ts';
 import {
   asksToQuiesce,
   considerQuiescing,
@@ -23,12 +23,12 @@ import {
   nextHeartbeatMs,
   quiesceOnceAgreed,
   wakeLeader,
-} from './quiescence.js';
-import { committedIndex, isQuorum } from './quorum.js';
-import { confirmReads, widenReadRound } from './reads.js';
-import type { LeaderRole, ServerState } from './server-state.js';
-import { isResponsive, isSparse, trustsQuorum, wasSparse } from './sparse-heartbeats.js';
-import { startTransfer, transferIfCaughtUp } from './transfer.js';
+} from './quiescence.ts';
+import { committedIndex, isQuorum } from './quorum.ts';
+import { confirmReads, widenReadRound } from './reads.ts';
+import type { LeaderRole, ServerState } from './server-state.ts';
+import { isResponsive, isSparse, trustsQuorum, wasSparse } from './sparse-heartbeats.ts';
+import { startTransfer, transferIfCaughtUp } from './transfer.ts';
 
 /** The start of the next append to a follower. The driver chooses how many entries to include. */
 export interface AppendPlan {

@@ -1,5 +1,5 @@
-import type { ActorId, LogIndex, Term } from '../base/index.js';
-import type { Configuration } from './configuration.js';
+import type { ActorId, LogIndex, Term } from '../base/index.ts';
+import type { Configuration } from './configuration.ts';
 
 /** How full a server's disk is, as reported by its driver. */
 export type DiskPressure = 'ok' | 'low' | 'full';

@@ -1,9 +1,9 @@
-import { type ActorId, LIMITS } from '../base/index.js';
-import { lacksCommit } from './heartbeats.js';
-import type { Append } from './messages.js';
-import type { Progress } from './progress.js';
-import { isPresentQuorum } from './quiescence.js';
-import type { LeaderRole, ServerState } from './server-state.js';
+import { type ActorId, LIMITS } from '../base/index.ts';
+import { lacksCommit } from './heartbeats.ts';
+import type { Append } from './messages.ts';
+import type { Progress } from './progress.ts';
+import { isPresentQuorum } from './quiescence.ts';
+import type { LeaderRole, ServerState } from './server-state.ts';
 
 /*
  * A follower is passive if it gets a steady flow of entries that nobody on its node waits for. It reports this with its

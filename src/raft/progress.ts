@@ -1,5 +1,5 @@
-import { assert, type LogIndex, logIndex } from '../base/index.js';
-import type { DiskPressure } from './messages.js';
+import { assert, type LogIndex, logIndex } from '../base/index.ts';
+import type { DiskPressure } from './messages.ts';
 
 /** How far the leader may run ahead of a follower's acknowledgements. */
 export interface ReplicationWindow {

@@ -1,10 +1,10 @@
-import type { ActorId } from '../base/index.js';
-import { isJoint, isVoter, membersOf } from './configuration.js';
-import type { Heartbeat, HeartbeatResult, Message } from './messages.js';
-import type { Progress } from './progress.js';
-import { isQuorum } from './quorum.js';
-import type { FollowerRole, LeaderRole, ServerState } from './server-state.js';
-import { suspectFollower, trustsQuorum, wasSparse } from './sparse-heartbeats.js';
+import type { ActorId } from '../base/index.ts';
+import { isJoint, isVoter, membersOf } from './configuration.ts';
+import type { Heartbeat, HeartbeatResult, Message } from './messages.ts';
+import type { Progress } from './progress.ts';
+import { isQuorum } from './quorum.ts';
+import type { FollowerRole, LeaderRole, ServerState } from './server-state.ts';
+import { suspectFollower, trustsQuorum, wasSparse } from './sparse-heartbeats.ts';
 
 /*
  * An idle Raft group quiesces: it stops its heartbeats and election timers. This follows CockroachDB's quiescence and

@@ -1,5 +1,5 @@
-import { type ActorId, type LogIndex, logIndex } from '../base/index.js';
-import type { Configuration } from './configuration.js';
+import { type ActorId, type LogIndex, logIndex } from '../base/index.ts';
+import type { Configuration } from './configuration.ts';
 
 /** The result of an election, given the votes so far. */
 export type VoteOutcome = 'won' | 'lost' | 'pending';

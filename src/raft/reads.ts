@@ -1,8 +1,8 @@
-import { type ActorId, LIMITS, type LogIndex, logIndex } from '../base/index.js';
-import { COMMIT_NOTICE, sendHeartbeat } from './heartbeats.js';
-import { isPresentQuorum } from './quiescence.js';
-import { committedIndex, isQuorum } from './quorum.js';
-import type { LeaderRole, ServerState, WaitingRead } from './server-state.js';
+import { type ActorId, LIMITS, type LogIndex, logIndex } from '../base/index.ts';
+import { COMMIT_NOTICE, sendHeartbeat } from './heartbeats.ts';
+import { isPresentQuorum } from './quiescence.ts';
+import { committedIndex, isQuorum } from './quorum.ts';
+import type { LeaderRole, ServerState, WaitingRead } from './server-state.ts';
 
 /*
  * A read is confirmed once a quorum has been in the leader's term after the read began (dissertation, section 6.4). No

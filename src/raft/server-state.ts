@@ -1,9 +1,9 @@
-import { type ActorId, LIMITS, type LogIndex, logIndex, type Random, type Term } from '../base/index.js';
-import { type Configuration, type IndexedConfiguration, IndexedHistory, isMember, isVoter } from './configuration.js';
-import { Durability, type HardState, type Outbound } from './durability.js';
-import type { DiskPressure, Message, SnapshotChunk } from './messages.js';
-import type { Progress, ReplicationWindow } from './progress.js';
-import { isBehind, type LastEntry, TermIndex, type TermStart } from './term-index.js';
+import { type ActorId, LIMITS, type LogIndex, logIndex, type Random, type Term } from '../base/index.ts';
+import { type Configuration, type IndexedConfiguration, IndexedHistory, isMember, isVoter } from './configuration.ts';
+import { Durability, type HardState, type Outbound } from './durability.ts';
+import type { DiskPressure, Message, SnapshotChunk } from './messages.ts';
+import type { Progress, ReplicationWindow } from './progress.ts';
+import { isBehind, type LastEntry, TermIndex, type TermStart } from './term-index.ts';
 
 export interface Settings {
   /** A follower campaigns after this long without a leader, plus up to 25% jitter. */

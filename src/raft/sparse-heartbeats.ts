@@ -1,7 +1,7 @@
-import { type ActorId, LIMITS } from '../base/index.js';
-import { isVoter } from './configuration.js';
-import { isQuorum } from './quorum.js';
-import type { LeaderRole, ServerState } from './server-state.js';
+import { type ActorId, LIMITS } from '../base/index.ts';
+import { isVoter } from './configuration.ts';
+import { isQuorum } from './quorum.ts';
+import type { LeaderRole, ServerState } from './server-state.ts';
 
 /*
  * A node with hundreds of awake Raft groups would spend more on heartbeats than on entries, and would lose leaders

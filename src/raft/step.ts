@@ -1,9 +1,9 @@
-import { type ActorId, type FlotillaError, invalidArgument, LIMITS, unreachable } from '../base/index.js';
-import { isVoter } from './configuration.js';
-import { handleVoteRequest, handleVoteResponse, startElection } from './election.js';
-import { handleAppend, handleHeartbeat, handleSnapshotChunk } from './follower.js';
-import { handleAppendResult, handleHeartbeatResult, handleSnapshotResult, startHeartbeatRound } from './leader.js';
-import { isPreVote, leaderOf, type Message, type ReplicaNotice } from './messages.js';
+import { type ActorId, type FlotillaError, invalidArgument, LIMITS, unreachable } from '../base/index.ts';
+import { isVoter } from './configuration.ts';
+import { handleVoteRequest, handleVoteResponse, startElection } from './election.ts';
+import { handleAppend, handleHeartbeat, handleSnapshotChunk } from './follower.ts';
+import { handleAppendResult, handleHeartbeatResult, handleSnapshotResult, startHeartbeatRound } from './leader.ts';
+import { isPreVote, leaderOf, type Message, type ReplicaNotice } from './messages.ts';
 import {
   expectsFewHeartbeats,
   followerLost,
@@ -12,10 +12,10 @@ import {
   wakeByCampaign,
   wakeFollower,
   wakesLeader,
-} from './quiescence.js';
-import { addRead } from './reads.js';
-import type { FollowerRole, ServerState } from './server-state.js';
-import { suspectFollower, wasSparse } from './sparse-heartbeats.js';
+} from './quiescence.ts';
+import { addRead } from './reads.ts';
+import type { FollowerRole, ServerState } from './server-state.ts';
+import { suspectFollower, wasSparse } from './sparse-heartbeats.ts';
 
 /** Throws INVALID_ARGUMENT if no correct member could have sent the message. Such a message must not be stepped. */
 export function requirePlausible({ term, log, role }: ServerState, from: ActorId, message: Message): void {

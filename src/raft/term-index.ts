@@ -1,4 +1,4 @@
-import { assert, type LogIndex, logIndex, present, type Term, term } from '../base/index.js';
+import { assert, type LogIndex, logIndex, present, type Term, term } from '../base/index.ts';
 
 /** The first index of a term in the log. */
 export interface TermStart {

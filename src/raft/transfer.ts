@@ -1,7 +1,7 @@
-import type { ActorId } from '../base/index.js';
-import { isVoter } from './configuration.js';
-import type { Progress } from './progress.js';
-import type { LeaderRole, ServerState } from './server-state.js';
+import type { ActorId } from '../base/index.ts';
+import { isVoter } from './configuration.ts';
+import type { Progress } from './progress.ts';
+import type { LeaderRole, ServerState } from './server-state.ts';
 
 /**
  * Starts a leadership transfer to `to`, or to the most up-to-date voter. Returns false if there is no valid target.

@@ -1,6 +1,6 @@
-import type { ActorId } from '../base/index.js';
-import { isQuorum } from './quorum.js';
-import type { ServerState } from './server-state.js';
+import type { ActorId } from '../base/index.ts';
+import { isQuorum } from './quorum.ts';
+import type { ServerState } from './server-state.ts';
 
 /*
  * A leader whose disk hangs can still commit through its followers, but it applies nothing. Such a server withdraws if

@@ -1,10 +1,10 @@
 import { createRequire } from 'node:module';
 import type * as Ajv from 'ajv';
-import type { Work } from '../base/index.js';
-import type { Patterns } from './patterns.js';
-import { SchemaError } from './schema-error.js';
-import type { Subschema } from './subschemas.js';
-import { type Check, violationOf } from './violation.js';
+import type { Work } from '../base/index.ts';
+import type { Patterns } from './patterns.ts';
+import { SchemaError } from './schema-error.ts';
+import type { Subschema } from './subschemas.ts';
+import { type Check, violationOf } from './violation.ts';
 
 /** Libraries are loaded with the first schema, because most nodes never need them. */
 export const load: (name: string) => unknown = createRequire(import.meta.url);

@@ -1,5 +1,5 @@
-import { excerpt } from '../event/index.js';
-import { SchemaError } from './schema-error.js';
+import { excerpt } from '../event/index.ts';
+import { SchemaError } from './schema-error.ts';
 
 /** A schema without `$schema` is read as 2020-12, except that it may write tuples as earlier drafts do. */
 export type Dialect = 'draft-07' | '2019-09' | '2020-12' | 'undeclared';

@@ -1,4 +1,4 @@
-import { LIMITS } from '../base/index.js';
+import { LIMITS } from '../base/index.ts';
 
 /** Thrown if validating a value would exceed a limit. */
 export class TooMuchEffort extends Error {}

@@ -1,10 +1,10 @@
-import { isDeeperThan, LIMITS, messageOf, schemaNestingProblem, type Work } from '../base/index.js';
-import { checkAssertions, loadingLibraries } from './ajv.js';
-import { TooMuchEffort } from './effort.js';
-import { SchemaError } from './schema-error.js';
-import { type Subschema, Subschemas } from './subschemas.js';
-import { Validator } from './validator.js';
-import { type Violation, violationOf } from './violation.js';
+import { isDeeperThan, LIMITS, messageOf, schemaNestingProblem, type Work } from '../base/index.ts';
+import { checkAssertions, loadingLibraries } from './ajv.ts';
+import { TooMuchEffort } from './effort.ts';
+import { SchemaError } from './schema-error.ts';
+import { type Subschema, Subschemas } from './subschemas.ts';
+import { Validator } from './validator.ts';
+import { type Violation, violationOf } from './violation.ts';
 
 /** A `stored` schema has already been accepted, possibly by a release that checked it differently. */
 type Origin = 'new' | 'stored';

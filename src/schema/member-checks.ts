@@ -2,12 +2,12 @@
  * Implements `contains`, `unevaluatedItems` and `unevaluatedProperties`. Ajv gives wrong results for them, because it
  * tracks evaluated items as a count and ignores an `if` without branches.
  */
-import { isRecord } from '../base/index.js';
-import type { SchemaObject } from './dialects.js';
-import { type Effort, KEY_STEPS } from './effort.js';
-import type { Patterns } from './patterns.js';
-import { type Applied, appliedBy, type Subschema } from './subschemas.js';
-import type { Check, Failure } from './violation.js';
+import { isRecord } from '../base/index.ts';
+import type { SchemaObject } from './dialects.ts';
+import { type Effort, KEY_STEPS } from './effort.ts';
+import type { Patterns } from './patterns.ts';
+import { type Applied, appliedBy, type Subschema } from './subschemas.ts';
+import type { Check, Failure } from './violation.ts';
 
 export interface Evaluator {
   readonly effort: Effort;

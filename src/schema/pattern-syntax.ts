@@ -2,7 +2,7 @@
 import { createRequire } from 'node:module';
 import type * as Regexpp from '@eslint-community/regexpp';
 import type * as Re2 from 're2js';
-import { excerpt } from '../event/index.js';
+import { excerpt } from '../event/index.ts';
 
 const load: (name: string) => unknown = createRequire(import.meta.url);
 

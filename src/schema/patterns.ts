@@ -1,9 +1,9 @@
 import { createRequire } from 'node:module';
 import type * as Re2 from 're2js';
-import { LIMITS, messageOf } from '../base/index.js';
-import { excerpt } from '../event/index.js';
-import type { Effort } from './effort.js';
-import { type Re2Pattern, translatePattern } from './pattern-syntax.js';
+import { LIMITS, messageOf } from '../base/index.ts';
+import { excerpt } from '../event/index.ts';
+import type { Effort } from './effort.ts';
+import { type Re2Pattern, translatePattern } from './pattern-syntax.ts';
 
 interface Pattern {
   test(text: string): boolean;

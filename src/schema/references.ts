@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
-import { isRecord } from '../base/index.js';
-import { excerpt } from '../event/index.js';
-import { below, type Dialect, dialectOf, LISTED, NAMED, type SchemaObject, SINGLE } from './dialects.js';
-import { SchemaError } from './schema-error.js';
+import { isRecord } from '../base/index.ts';
+import { excerpt } from '../event/index.ts';
+import { below, type Dialect, dialectOf, LISTED, NAMED, type SchemaObject, SINGLE } from './dialects.ts';
+import { SchemaError } from './schema-error.ts';
 
 /** The root, or a subschema with an `$id`. References inside it are relative to it. */
 interface Resource {

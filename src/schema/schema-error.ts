@@ -1,4 +1,4 @@
-import { shorten } from '../event/index.js';
+import { shorten } from '../event/index.ts';
 
 /** Thrown if a schema is invalid, unsupported or too expensive to evaluate. */
 export class SchemaError extends Error {

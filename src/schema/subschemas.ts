@@ -1,7 +1,7 @@
-import { isRecord, LIMITS } from '../base/index.js';
-import { ASSERTIONS, type Dialect, LISTED, meaningOf, NAMED, SINGLE } from './dialects.js';
-import { type Located, References } from './references.js';
-import { SchemaError } from './schema-error.js';
+import { isRecord, LIMITS } from '../base/index.ts';
+import { ASSERTIONS, type Dialect, LISTED, meaningOf, NAMED, SINGLE } from './dialects.ts';
+import { type Located, References } from './references.ts';
+import { SchemaError } from './schema-error.ts';
 
 /** A schema of any dialect, normalized to 2020-12, with references resolved and annotations dropped. */
 export interface Subschema {

@@ -1,14 +1,14 @@
 import type { Ajv, ValidateFunction } from 'ajv';
-import { isRecord, messageOf, type Work } from '../base/index.js';
-import { compilerWith } from './ajv.js';
-import { NAMED, type SchemaObject } from './dialects.js';
-import { Effort, KEY_STEPS } from './effort.js';
-import { type Evaluator, memberChecks } from './member-checks.js';
-import { Patterns } from './patterns.js';
-import { SchemaError } from './schema-error.js';
-import { type Applied, appliedBy, type Subschema, type Subschemas } from './subschemas.js';
-import { valueChecks } from './value-checks.js';
-import type { Check, Failure } from './violation.js';
+import { isRecord, messageOf, type Work } from '../base/index.ts';
+import { compilerWith } from './ajv.ts';
+import { NAMED, type SchemaObject } from './dialects.ts';
+import { Effort, KEY_STEPS } from './effort.ts';
+import { type Evaluator, memberChecks } from './member-checks.ts';
+import { Patterns } from './patterns.ts';
+import { SchemaError } from './schema-error.ts';
+import { type Applied, appliedBy, type Subschema, type Subschemas } from './subschemas.ts';
+import { valueChecks } from './value-checks.ts';
+import type { Check, Failure } from './violation.ts';
 
 /** A draft-07 schema for Ajv. `steps` is its fixed cost. Costs that depend on the value are charged at run time. */
 interface Translated {

@@ -2,10 +2,10 @@
  * Replacements for some of Ajv's assertions. Ajv divides in binary floating point, compares array items pairwise, and
  * calls the `valueOf` property of the objects that it compares.
  */
-import { isRecord } from '../base/index.js';
-import type { SchemaObject } from './dialects.js';
-import type { Effort } from './effort.js';
-import { type Check, withDetail } from './violation.js';
+import { isRecord } from '../base/index.ts';
+import type { SchemaObject } from './dialects.ts';
+import type { Effort } from './effort.ts';
+import { type Check, withDetail } from './violation.ts';
 
 /** Converting a value to text takes about this many times as long as testing it. */
 const TEXT_STEPS = 20;

@@ -1,6 +1,6 @@
 import type { ErrorObject } from 'ajv';
-import { shorten } from '../event/index.js';
-import { below } from './dialects.js';
+import { shorten } from '../event/index.ts';
+import { below } from './dialects.ts';
 
 /** The location at which a value violates a schema, and the reason. */
 export interface Violation {

@@ -11,7 +11,7 @@ import { createRequire } from 'node:module';
 import { isIP } from 'node:net';
 import type * as Asn1 from '@peculiar/asn1-schema';
 import type * as X509 from '@peculiar/asn1-x509';
-import { AUTHORITY_NAME, type Identity, NODE_NAME } from '../grpc-transport/index.js';
+import { AUTHORITY_NAME, type Identity, NODE_NAME } from '../grpc-transport/index.ts';
 
 const COMMON_NAME = '2.5.4.3';
 const ECDSA_WITH_SHA256 = '1.2.840.10045.4.3.2';

@@ -1,5 +1,5 @@
 import { createECDH, createPrivateKey, hkdfSync, type KeyObject, randomBytes } from 'node:crypto';
-import { invalidArgument, parseSecretFile } from '../base/index.js';
+import { invalidArgument, parseSecretFile } from '../base/index.ts';
 
 /** Makes a leaked key recognizable to people and to secret scanners. */
 const PREFIX = 'flotilla-cluster-key-';

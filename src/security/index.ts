@@ -1,7 +1,7 @@
 /** Derives certificates and token keys from the cluster key, and hashes passwords. */
 
-export { CertificateAuthority } from './certificates.js';
-export { ClusterKey } from './cluster-key.js';
-export { CursorCipher } from './cursor-cipher.js';
-export { Passwords } from './passwords.js';
-export { TokenKeys } from './token-keys.js';
+export { CertificateAuthority } from './certificates.ts';
+export { ClusterKey } from './cluster-key.ts';
+export { CursorCipher } from './cursor-cipher.ts';
+export { Passwords } from './passwords.ts';
+export { TokenKeys } from './token-keys.ts';

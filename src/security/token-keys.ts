@@ -1,9 +1,9 @@
 import { createSecretKey, type KeyObject } from 'node:crypto';
 import { createRequire } from 'node:module';
 import type Jwt from 'jsonwebtoken';
-import { FlotillaError } from '../base/index.js';
-import type { ClusterKey } from './cluster-key.js';
-import { CursorCipher } from './cursor-cipher.js';
+import { FlotillaError } from '../base/index.ts';
+import type { ClusterKey } from './cluster-key.ts';
+import { CursorCipher } from './cursor-cipher.ts';
 
 /** The only accepted algorithm, so that a token cannot choose how it is verified. */
 const ALGORITHM = 'HS256';

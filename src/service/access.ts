@@ -15,10 +15,10 @@ import {
   parseRateLimits,
   type RateLimit,
   unrestricted,
-} from '../base/index.js';
-import { checkAccountName, checkGroupName, checkStreamName, compileGlob } from '../event/index.js';
-import { OPERATIONS } from '../operations/index.js';
-import type { Passwords } from '../security/index.js';
+} from '../base/index.ts';
+import { checkAccountName, checkGroupName, checkStreamName, compileGlob } from '../event/index.ts';
+import { OPERATIONS } from '../operations/index.ts';
+import type { Passwords } from '../security/index.ts';
 import {
   type Accounts,
   type ApiKey,
@@ -26,14 +26,14 @@ import {
   type NewPassword,
   type NewSecret,
   type User,
-} from '../state-machines/cluster/index.js';
-import { hashOf } from './auth/authenticate.js';
-import type { LogIn } from './auth/log-in.js';
-import type { ClusterView } from './cluster/cluster.js';
-import { authorizeCall, requireCaller } from './context/authorize.js';
-import type { Call, Dispatcher } from './context/dispatcher.js';
-import { requireCluster } from './context/members.js';
-import type { Revocation, RevocationRequest, Revocations } from './revocation.js';
+} from '../state-machines/cluster/index.ts';
+import { hashOf } from './auth/authenticate.ts';
+import type { LogIn } from './auth/log-in.ts';
+import type { ClusterView } from './cluster/cluster.ts';
+import { authorizeCall, requireCaller } from './context/authorize.ts';
+import type { Call, Dispatcher } from './context/dispatcher.ts';
+import { requireCluster } from './context/members.ts';
+import type { Revocation, RevocationRequest, Revocations } from './revocation.ts';
 
 /** Makes a leaked key recognizable to people and to secret scanners. */
 const SECRET_PREFIX = 'flotilla-api-key-';

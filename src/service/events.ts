@@ -1,11 +1,11 @@
-import { type ActorId, type Caller, FlotillaError } from '../base/index.js';
-import { compileStoredFilter, type proto } from '../codecs/index.js';
-import { checkProducerName, type Event, type EventId, parseEventId } from '../event/index.js';
-import { OPERATIONS } from '../operations/index.js';
-import type { OpenedProducer, Stream } from '../stream/index.js';
-import type { Metrics } from '../telemetry/index.js';
-import { type OnSubscribed, observeTails } from './consumers/subscriptions.js';
-import { authorizeCall, type Scope } from './context/authorize.js';
+import { type ActorId, type Caller, FlotillaError } from '../base/index.ts';
+import { compileStoredFilter, type proto } from '../codecs/index.ts';
+import { checkProducerName, type Event, type EventId, parseEventId } from '../event/index.ts';
+import { OPERATIONS } from '../operations/index.ts';
+import type { OpenedProducer, Stream } from '../stream/index.ts';
+import type { Metrics } from '../telemetry/index.ts';
+import { type OnSubscribed, observeTails } from './consumers/subscriptions.ts';
+import { authorizeCall, type Scope } from './context/authorize.ts';
 import type {
   Call,
   CallContext,
@@ -13,9 +13,9 @@ import type {
   StreamContext,
   StreamingCall,
   StreamingContext,
-} from './context/dispatcher.js';
-import { type MembersView, requireCluster } from './context/members.js';
-import { pulled } from './context/sink.js';
+} from './context/dispatcher.ts';
+import { type MembersView, requireCluster } from './context/members.ts';
+import { pulled } from './context/sink.ts';
 import {
   findStream,
   knownStream,
@@ -24,7 +24,7 @@ import {
   type Streams,
   withLeader,
   withLeaderHint,
-} from './context/streams.js';
+} from './context/streams.ts';
 import {
   type AppendAdmission,
   arrivedBatch,
@@ -34,21 +34,21 @@ import {
   type Receipt,
   type RelayedBatch,
   receiptOf,
-} from './produce/append-admission.js';
-import { hashesOfKey } from './produce/hashed-key.js';
-import { NonDurableEvents } from './produce/non-durable.js';
-import type { ProducerStream } from './produce/produce-messages.js';
-import { type OnBatchFailed, ProduceSession } from './produce/produce-session.js';
-import { mayHaveReceipt } from './produce/receipt-scope.js';
-import { relayedProducer } from './produce/relayed-sessions.js';
-import { unnamedProducer } from './produce/unnamed-producer.js';
-import { findChannel } from './read/channels.js';
-import { catchUpWithLeader, eventAt, lastCounterAt, noSuchEvent } from './read/read-position.js';
-import { filterFor, planRead, type ReadPart, type ReadPlan, type ReadRequest } from './read/read-request.js';
-import { Reader, type ReadResources } from './read/read-resources.js';
-import { ReadSession } from './read/read-session.js';
-import { ReadSpreading } from './read/read-targets.js';
-import { snapshotAccess } from './read/snapshot-access.js';
+} from './produce/append-admission.ts';
+import { hashesOfKey } from './produce/hashed-key.ts';
+import { NonDurableEvents } from './produce/non-durable.ts';
+import type { ProducerStream } from './produce/produce-messages.ts';
+import { type OnBatchFailed, ProduceSession } from './produce/produce-session.ts';
+import { mayHaveReceipt } from './produce/receipt-scope.ts';
+import { relayedProducer } from './produce/relayed-sessions.ts';
+import { unnamedProducer } from './produce/unnamed-producer.ts';
+import { findChannel } from './read/channels.ts';
+import { catchUpWithLeader, eventAt, lastCounterAt, noSuchEvent } from './read/read-position.ts';
+import { filterFor, planRead, type ReadPart, type ReadPlan, type ReadRequest } from './read/read-request.ts';
+import { Reader, type ReadResources } from './read/read-resources.ts';
+import { ReadSession } from './read/read-session.ts';
+import { ReadSpreading } from './read/read-targets.ts';
+import { snapshotAccess } from './read/snapshot-access.ts';
 
 export interface EventUseCasesOptions {
   readonly streams: Streams;

@@ -1,16 +1,16 @@
 /** Implements the transport-independent operations of the API, including authorization, validation and routing. */
 
-export { type Caller, unrestricted } from '../base/index.js';
-export type { AccessUseCases } from './access.js';
-export type { AggregateUseCases } from './aggregates/aggregates.js';
-export { accountExists } from './auth/account-ref.js';
-export { authenticate } from './auth/authenticate.js';
-export { RateLimits } from './auth/rate-limits.js';
-export type { BackupUseCases, LogPart, LogRequest } from './backup/backup.js';
-export type { BackupProgress } from './backup/backup-progress.js';
-export { type CatalogueBackup, catalogueCopyOf } from './backup/catalogue-backup.js';
-export type { CopyPart, RestoreUseCases } from './backup/restore.js';
-export type * from './cluster/backup-agent.js';
+export { type Caller, unrestricted } from '../base/index.ts';
+export type { AccessUseCases } from './access.ts';
+export type { AggregateUseCases } from './aggregates/aggregates.ts';
+export { accountExists } from './auth/account-ref.ts';
+export { authenticate } from './auth/authenticate.ts';
+export { RateLimits } from './auth/rate-limits.ts';
+export type { BackupUseCases, LogPart, LogRequest } from './backup/backup.ts';
+export type { BackupProgress } from './backup/backup-progress.ts';
+export { type CatalogueBackup, catalogueCopyOf } from './backup/catalogue-backup.ts';
+export type { CopyPart, RestoreUseCases } from './backup/restore.ts';
+export type * from './cluster/backup-agent.ts';
 export {
   type ClusterStatus,
   type ClusterUseCases,
@@ -19,25 +19,25 @@ export {
   type NodeRole,
   type NodeStatus,
   roleOf,
-} from './cluster/cluster.js';
-export type { StatusEvent } from './cluster/status-events.js';
-export type { GroupInfo, GroupStart, NewGroupSettings } from './consumers/group-info.js';
-export { backlogOf, parkedLossOf } from './consumers/group-info.js';
-export type * from './consumers/group-member.js';
-export type * from './consumers/groups.js';
-export type * from './consumers/member-messages.js';
-export type { JobResponse } from './consumers/responses.js';
-export type { Subscribed } from './consumers/subscriptions.js';
-export type * from './consumers/webhooks.js';
-export { authorize, requireAnyPermission } from './context/authorize.js';
-export { addMember, type MembersView, transferAndWait } from './context/members.js';
-export type { Relay } from './context/relayed-calls.js';
-export type { Sink } from './context/sink.js';
-export { NoLocalReplicaError, type Streams } from './context/streams.js';
-export type { DiagnosticsUseCases, NodeReports } from './diagnostics/diagnostics.js';
-export type { NodeReport } from './diagnostics/survey.js';
-export type { ErasureUseCases, QuarantinedCopies } from './erasure/erasures.js';
-export type { EventUseCases, GetRequest } from './events.js';
+} from './cluster/cluster.ts';
+export type { StatusEvent } from './cluster/status-events.ts';
+export type { GroupInfo, GroupStart, NewGroupSettings } from './consumers/group-info.ts';
+export { backlogOf, parkedLossOf } from './consumers/group-info.ts';
+export type * from './consumers/group-member.ts';
+export type * from './consumers/groups.ts';
+export type * from './consumers/member-messages.ts';
+export type { JobResponse } from './consumers/responses.ts';
+export type { Subscribed } from './consumers/subscriptions.ts';
+export type * from './consumers/webhooks.ts';
+export { authorize, requireAnyPermission } from './context/authorize.ts';
+export { addMember, type MembersView, transferAndWait } from './context/members.ts';
+export type { Relay } from './context/relayed-calls.ts';
+export type { Sink } from './context/sink.ts';
+export { NoLocalReplicaError, type Streams } from './context/streams.ts';
+export type { DiagnosticsUseCases, NodeReports } from './diagnostics/diagnostics.ts';
+export type { NodeReport } from './diagnostics/survey.ts';
+export type { ErasureUseCases, QuarantinedCopies } from './erasure/erasures.ts';
+export type { EventUseCases, GetRequest } from './events.ts';
 export {
   type Arrival,
   type BatchContent,
@@ -45,24 +45,24 @@ export {
   firstSentAfter,
   type NewBatch,
   type Receipt,
-} from './produce/append-admission.js';
-export { labelChecksOf } from './produce/label-check.js';
-export type * from './produce/produce-messages.js';
-export type { ProjectionStatus } from './projections/projection-status.js';
-export type { ProjectionUseCases } from './projections/projections.js';
-export type { ChannelUseCases } from './read/channels.js';
-export type { Consistency, ReadPart, ReadRequest, ReadSink, ReadStarted } from './read/read-request.js';
-export { ReadResources, type ScanThreads } from './read/read-resources.js';
-export type { Revocation } from './revocation.js';
-export type { RecurringStatus } from './schedule/recurring.js';
-export type { ScheduleUseCases } from './schedule/schedule.js';
-export { Service, type ServiceObserver, type ServiceOptions } from './service.js';
-export type { CreateStreamRequest, StreamSummary } from './streams/catalogue.js';
-export type { NamespaceSummary } from './streams/namespace-pages.js';
-export { namespaceChildren } from './streams/namespace-tree.js';
+} from './produce/append-admission.ts';
+export { labelChecksOf } from './produce/label-check.ts';
+export type * from './produce/produce-messages.ts';
+export type { ProjectionStatus } from './projections/projection-status.ts';
+export type { ProjectionUseCases } from './projections/projections.ts';
+export type { ChannelUseCases } from './read/channels.ts';
+export type { Consistency, ReadPart, ReadRequest, ReadSink, ReadStarted } from './read/read-request.ts';
+export { ReadResources, type ScanThreads } from './read/read-resources.ts';
+export type { Revocation } from './revocation.ts';
+export type { RecurringStatus } from './schedule/recurring.ts';
+export type { ScheduleUseCases } from './schedule/schedule.ts';
+export { Service, type ServiceObserver, type ServiceOptions } from './service.ts';
+export type { CreateStreamRequest, StreamSummary } from './streams/catalogue.ts';
+export type { NamespaceSummary } from './streams/namespace-pages.ts';
+export { namespaceChildren } from './streams/namespace-tree.ts';
 export type {
   StreamInfo,
   StreamUseCases,
-} from './streams/stream-use-cases.js';
-export type { TokenUseCases } from './tokens.js';
-export type { TracedEvent, TraceRequest, TraceUseCases } from './traces.js';
+} from './streams/stream-use-cases.ts';
+export type { TokenUseCases } from './tokens.ts';
+export type { TracedEvent, TraceRequest, TraceUseCases } from './traces.ts';

@@ -7,12 +7,12 @@ import {
   LIMITS,
   requireCheckedStreams,
   unrestricted,
-} from '../base/index.js';
-import { type AccountRef, accountOf, currentRef } from './auth/account-ref.js';
-import type { AccountWebhook, WebhookUseCases } from './consumers/webhooks.js';
-import { uncounted } from './context/authorize.js';
-import { requireCluster, type VersionView } from './context/members.js';
-import type { RecurringUseCases } from './schedule/recurring.js';
+} from '../base/index.ts';
+import { type AccountRef, accountOf, currentRef } from './auth/account-ref.ts';
+import type { AccountWebhook, WebhookUseCases } from './consumers/webhooks.ts';
+import { uncounted } from './context/authorize.ts';
+import { requireCluster, type VersionView } from './context/members.ts';
+import type { RecurringUseCases } from './schedule/recurring.ts';
 
 export interface RevocationRequest extends Pick<Account, 'kind' | 'name'> {
   /** Whether to pause the account's webhooks. Default: true. */

@@ -1,9 +1,9 @@
-import { type Caller, invalidArgument, LIMITS } from '../base/index.js';
-import type { TokenKeys } from '../security/index.js';
-import { checkPermissions, type UncheckedPermission } from './access.js';
-import { loggedIn, subjectOf, type TokenClaims } from './auth/authenticate.js';
-import type { LogIn } from './auth/log-in.js';
-import { requireCaller, requireCovered } from './context/authorize.js';
+import { type Caller, invalidArgument, LIMITS } from '../base/index.ts';
+import type { TokenKeys } from '../security/index.ts';
+import { checkPermissions, type UncheckedPermission } from './access.ts';
+import { loggedIn, subjectOf, type TokenClaims } from './auth/authenticate.ts';
+import type { LogIn } from './auth/log-in.ts';
+import { requireCaller, requireCovered } from './context/authorize.ts';
 
 /** Mirrors the request in proto/flotilla/v1/access_service.proto. */
 export interface NewToken {

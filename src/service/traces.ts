@@ -1,16 +1,16 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type LogIndex } from '../base/index.js';
-import type { proto } from '../codecs/index.js';
-import { type Event, formatEventId, isDueNamespace } from '../event/index.js';
-import { OPERATIONS } from '../operations/index.js';
-import type { Stream } from '../stream/index.js';
-import type { Scope } from './context/authorize.js';
-import { CallerSlots } from './context/caller-slots.js';
-import { type Dispatcher, type IteratedCall, iterated, type StreamingContext } from './context/dispatcher.js';
-import { findStream, type Streams, withLeaderHint } from './context/streams.js';
-import { getEvent, readEvent } from './events.js';
-import { removed } from './read/read-position.js';
-import { Reader, type ReadResources } from './read/read-resources.js';
+import { type ErrorCode, FlotillaError, invalidArgument, LIMITS, type LogIndex } from '../base/index.ts';
+import type { proto } from '../codecs/index.ts';
+import { type Event, formatEventId, isDueNamespace } from '../event/index.ts';
+import { OPERATIONS } from '../operations/index.ts';
+import type { Stream } from '../stream/index.ts';
+import type { Scope } from './context/authorize.ts';
+import { CallerSlots } from './context/caller-slots.ts';
+import { type Dispatcher, type IteratedCall, iterated, type StreamingContext } from './context/dispatcher.ts';
+import { findStream, type Streams, withLeaderHint } from './context/streams.ts';
+import { getEvent, readEvent } from './events.ts';
+import { removed } from './read/read-position.ts';
+import { Reader, type ReadResources } from './read/read-resources.ts';
 
 /** Mirrors the request in proto/flotilla/v1/trace_service.proto. */
 export type TraceRequest = Pick<proto.TraceRequest, 'stream' | 'id'> & Partial<proto.TraceRequest>;

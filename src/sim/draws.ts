@@ -1,4 +1,4 @@
-import { present, type Random } from '../base/index.js';
+import { present, type Random } from '../base/index.ts';
 
 /** A random integer from `low` to `high`, inclusive. */
 export function between(random: Random, low: number, high: number): number {

@@ -1,9 +1,9 @@
 /** A deterministic simulator that runs a cluster under injected faults and checks invariants after every step. */
 
-export { Violation } from './checks/violation.js';
-export { type Outcome, type RunOptions, runSeed, SimulationFailure, STEPS_DEFAULT } from './run-seed.js';
-export type { PlantedBug } from './runtime/cluster-options.js';
-export { SimulatedDisk } from './runtime/disk.js';
-export type { Packet } from './runtime/process.js';
-export { EventQueue } from './runtime/time.js';
-export { addStats, emptyStats, type SimulationStats, statNames } from './stats.js';
+export { Violation } from './checks/violation.ts';
+export { type Outcome, type RunOptions, runSeed, SimulationFailure, STEPS_DEFAULT } from './run-seed.ts';
+export type { PlantedBug } from './runtime/cluster-options.ts';
+export { SimulatedDisk } from './runtime/disk.ts';
+export type { Packet } from './runtime/process.ts';
+export { EventQueue } from './runtime/time.ts';
+export { addStats, emptyStats, type SimulationStats, statNames } from './stats.ts';

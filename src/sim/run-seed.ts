@@ -1,8 +1,8 @@
-import { messageOf } from '../base/index.js';
-import { Violation } from './checks/violation.js';
-import type { PlantedBug } from './runtime/cluster-options.js';
-import { Simulation } from './simulation.js';
-import type { SimulationStats } from './stats.js';
+import { messageOf } from '../base/index.ts';
+import { Violation } from './checks/violation.ts';
+import type { PlantedBug } from './runtime/cluster-options.ts';
+import { Simulation } from './simulation.ts';
+import type { SimulationStats } from './stats.ts';
 
 export const STEPS_DEFAULT = 20_000;
 

@@ -1,4 +1,4 @@
-import { asciiBytes, asciiText, FlotillaError } from '../base/index.js';
+import { asciiBytes, asciiText, FlotillaError } from '../base/index.ts';
 
 /*
  * Infrequent records and states, except for their large parts, are stored as JSON so that log dumps are readable. A

@@ -1,4 +1,4 @@
 /** Defines the record kinds and the interface of replicated state machines. */
 
-export * from './record-kinds.js';
-export * from './state-machine.js';
+export * from './record-kinds.ts';
+export * from './state-machine.ts';

@@ -1,4 +1,4 @@
-import { FlotillaError } from '../base/index.js';
+import { FlotillaError } from '../base/index.ts';
 
 /** The rules for appending records of one kind. */
 export interface RecordKindTraits {

@@ -1,5 +1,5 @@
-import type { ActorId, Counter, CounterSet, FlotillaError, LogIndex, Term } from '../base/index.js';
-import type { RecordKind } from './record-kinds.js';
+import type { ActorId, Counter, CounterSet, FlotillaError, LogIndex, Term } from '../base/index.ts';
+import type { RecordKind } from './record-kinds.ts';
 
 /** The fields of a committed record that a state machine needs. `LogRecord` in src/codecs satisfies it. */
 export interface CommittedRecord {

@@ -15,7 +15,7 @@ export {
   securedMarkerPath,
   withNextBoot,
   withStamps,
-} from './directory/index.js';
+} from './directory/index.ts';
 export {
   type Ballast,
   BallastFile,
@@ -31,8 +31,8 @@ export {
   fencedDisk,
   processBudget,
   SpaceGuard,
-} from './disk/index.js';
-export { nodeDisk } from './level/index.js';
-export type { QuarantinePolicy } from './quarantine.js';
-export type { RepairObserver } from './segment/index.js';
-export { type LevelStorage, openStorage, type StorageOptions } from './storage.js';
+} from './disk/index.ts';
+export { nodeDisk } from './level/index.ts';
+export type { QuarantinePolicy } from './quarantine.ts';
+export type { RepairObserver } from './segment/index.ts';
+export { type LevelStorage, openStorage, type StorageOptions } from './storage.ts';

@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import { Semaphore } from '../async/index.js';
-import { FlotillaError, type GroupId, type LogIndex, messageOf, present } from '../base/index.js';
-import type { LogRecord } from '../codecs/index.js';
-import type { QuarantineListener, QuarantineNote, ReplicaQuarantine } from '../raft-group/index.js';
-import { type ExpectedFiles, groupIdsAmong } from './directory/index.js';
-import { isDataLoss, systemCodeOf } from './disk/index.js';
+import { Semaphore } from '../async/index.ts';
+import { FlotillaError, type GroupId, type LogIndex, messageOf, present } from '../base/index.ts';
+import type { LogRecord } from '../codecs/index.ts';
+import type { QuarantineListener, QuarantineNote, ReplicaQuarantine } from '../raft-group/index.ts';
+import { type ExpectedFiles, groupIdsAmong } from './directory/index.ts';
+import { isDataLoss, systemCodeOf } from './disk/index.ts';
 import {
   type AncestorCopies,
   type DeletedAncestors,
@@ -23,7 +23,7 @@ import {
   type ReplicaMarkers,
   readQuarantineNotes,
   type Writer,
-} from './log/index.js';
+} from './log/index.ts';
 
 export interface QuarantinePolicy {
   /** Whether the node may continue without the `corrupt` replicas. If not, the storage fails with DATA_LOSS. */

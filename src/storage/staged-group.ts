@@ -1,11 +1,11 @@
 import { dirname, join } from 'node:path';
-import { FlotillaError, logIndex } from '../base/index.js';
-import { EMPTY_LOG_TAIL } from '../codecs/index.js';
-import type { GroupDirectory, NewGroup, UnfinishedGroup } from '../raft-group/index.js';
-import { IndexWriter } from '../stream/event-index/index.js';
-import { PurgeProof, type StreamStorage } from '../stream/index.js';
-import { type Disk, removeDirectories } from './disk/index.js';
-import { unfinishedPathOf } from './log/index.js';
+import { FlotillaError, logIndex } from '../base/index.ts';
+import { EMPTY_LOG_TAIL } from '../codecs/index.ts';
+import type { GroupDirectory, NewGroup, UnfinishedGroup } from '../raft-group/index.ts';
+import { IndexWriter } from '../stream/event-index/index.ts';
+import { PurgeProof, type StreamStorage } from '../stream/index.ts';
+import { type Disk, removeDirectories } from './disk/index.ts';
+import { unfinishedPathOf } from './log/index.ts';
 
 export interface StagingOptions {
   readonly disk: Disk;

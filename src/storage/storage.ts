@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { Semaphore } from '../async/index.js';
-import { defaultSegmentBytes, FlotillaError, type GroupId, LIMITS, messageOf, VERSION_7 } from '../base/index.js';
+import { Semaphore } from '../async/index.ts';
+import { defaultSegmentBytes, FlotillaError, type GroupId, LIMITS, messageOf, VERSION_7 } from '../base/index.ts';
 import type {
   Clock,
   GroupDirectory,
@@ -10,12 +10,12 @@ import type {
   PersistRequest,
   RecordSource,
   UnfinishedGroup,
-} from '../raft-group/index.js';
-import { DEFAULT_GROUP, type StreamLog, type StreamStorage } from '../stream/index.js';
-import { ExpectedFiles, groupEntriesAmong, groupIdsAmong, type NodeDirectory } from './directory/index.js';
-import { type Disk, guardedVersionOf, isDataLoss, removeDirectories, systemCodeOf } from './disk/index.js';
-import { OpenFiles, writeInThread } from './index-files/index.js';
-import { nodeDisk, unsyncedDisk } from './level/index.js';
+} from '../raft-group/index.ts';
+import { DEFAULT_GROUP, type StreamLog, type StreamStorage } from '../stream/index.ts';
+import { ExpectedFiles, groupEntriesAmong, groupIdsAmong, type NodeDirectory } from './directory/index.ts';
+import { type Disk, guardedVersionOf, isDataLoss, removeDirectories, systemCodeOf } from './disk/index.ts';
+import { OpenFiles, writeInThread } from './index-files/index.ts';
+import { nodeDisk, unsyncedDisk } from './level/index.ts';
 import {
   cleanGroupsDirectory,
   createGroupFiles,
@@ -30,10 +30,10 @@ import {
   scrubPlan,
   Tombstones,
   Writer,
-} from './log/index.js';
-import { Quarantine, type QuarantinePolicy } from './quarantine.js';
-import { OpenDatabaseCache, type RepairContext, type RepairObserver, UNOBSERVED } from './segment/index.js';
-import { stageGroup } from './staged-group.js';
+} from './log/index.ts';
+import { Quarantine, type QuarantinePolicy } from './quarantine.ts';
+import { OpenDatabaseCache, type RepairContext, type RepairObserver, UNOBSERVED } from './segment/index.ts';
+import { stageGroup } from './staged-group.ts';
 
 export interface StorageOptions {
   readonly directory: Pick<NodeDirectory, 'path' | 'groupsPath' | 'identity'> &

@@ -1,13 +1,13 @@
-import { withTimeout } from '../async/index.js';
-import { type FlotillaError, ignoreFailure, LIMITS, streamFull } from '../base/index.js';
-import { openBody } from '../codecs/index.js';
-import type { Clock } from '../raft-group/index.js';
-import { protectsJobs } from '../state-machines/stream/index.js';
-import type { AppendedBatch } from './append/appender.js';
-import type { LogSizes } from './base/log-sizes.js';
-import type { StreamGroup } from './base/stream-group.js';
-import type { Consumers } from './consumers/consumers.js';
-import type { JobHolds } from './job-holds.js';
+import { withTimeout } from '../async/index.ts';
+import { type FlotillaError, ignoreFailure, LIMITS, streamFull } from '../base/index.ts';
+import { openBody } from '../codecs/index.ts';
+import type { Clock } from '../raft-group/index.ts';
+import { protectsJobs } from '../state-machines/stream/index.ts';
+import type { AppendedBatch } from './append/appender.ts';
+import type { LogSizes } from './base/log-sizes.ts';
+import type { StreamGroup } from './base/stream-group.ts';
+import type { Consumers } from './consumers/consumers.ts';
+import type { JobHolds } from './job-holds.ts';
 
 interface CapacityOptions {
   readonly group: StreamGroup;

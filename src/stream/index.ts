@@ -1,21 +1,21 @@
 /** Implements a stream on top of a Raft group: appends, lookups, retention, consumer groups and scheduled delivery. */
 
-export { LinkCollection } from './added-tags/link-collection.js';
-export { sampleTag } from './added-tags/tag-sample.js';
-export { isUnguarded } from './append/dot-guard.js';
-export { refuseMisspelledKeywords } from './append/misspelled-keywords.js';
-export type { Erasure } from './base/erasure.js';
-export type { IndexRequest, IndexResponse, IndexTransport } from './base/index-transport.js';
-export * from './base/ports.js';
+export { LinkCollection } from './added-tags/link-collection.ts';
+export { sampleTag } from './added-tags/tag-sample.ts';
+export { isUnguarded } from './append/dot-guard.ts';
+export { refuseMisspelledKeywords } from './append/misspelled-keywords.ts';
+export type { Erasure } from './base/erasure.ts';
+export type { IndexRequest, IndexResponse, IndexTransport } from './base/index-transport.ts';
+export * from './base/ports.ts';
 export {
   DEFAULT_GROUP,
   incarnationOf,
   lostEventError,
   retryIfOvertaken,
   type StreamGroup,
-} from './base/stream-group.js';
-export type { BacklogStats, TenantBacklog } from './consumers/backlog/backlog.js';
-export type { NewKinds } from './consumers/backlog/passed-events.js';
+} from './base/stream-group.ts';
+export type { BacklogStats, TenantBacklog } from './consumers/backlog/backlog.ts';
+export type { NewKinds } from './consumers/backlog/passed-events.ts';
 export type {
   ConsumerHandle,
   ConsumerPort,
@@ -24,23 +24,23 @@ export type {
   Settlement,
   WorkerJoin,
   WorkerJoined,
-} from './consumers/base/consumer.js';
-export { ExpiredDeliveries } from './consumers/base/consumer.js';
-export type { Job, JobDetails, JobInfo } from './consumers/base/jobs.js';
-export { outcomesIn } from './consumers/base/ledger-filter.js';
-export type { ConsumerGroupStats } from './consumers/consumers.js';
-export type { JobWatch } from './consumers/outcomes/job-watch.js';
-export { unknownGroup } from './consumers/running/local-group.js';
-export type { PullLimits } from './consumers/running/pull-consumer.js';
-export type { StreamObserver } from './context/observers.js';
-export type { BackupHold } from './context/stream-options.js';
-export type { StreamLog, StreamStorage } from './context/stream-storage.js';
-export { BlankLedger, countLost, describeLost } from './erasure/blank-ledger.js';
-export { copiedEvent, ErasureMatcher, selectsOccurrences } from './erasure/matcher.js';
-export { PurgeProof } from './erasure/purge-proof.js';
-export { asRestored, countBlanks, findingBlanks, purgeRecord, purgingRecord } from './erasure/purged-record.js';
-export type { PurgeProgress } from './erasure/purger.js';
-export { mayQuoteEvents } from './erasure/quoting-records.js';
+} from './consumers/base/consumer.ts';
+export { ExpiredDeliveries } from './consumers/base/consumer.ts';
+export type { Job, JobDetails, JobInfo } from './consumers/base/jobs.ts';
+export { outcomesIn } from './consumers/base/ledger-filter.ts';
+export type { ConsumerGroupStats } from './consumers/consumers.ts';
+export type { JobWatch } from './consumers/outcomes/job-watch.ts';
+export { unknownGroup } from './consumers/running/local-group.ts';
+export type { PullLimits } from './consumers/running/pull-consumer.ts';
+export type { StreamObserver } from './context/observers.ts';
+export type { BackupHold } from './context/stream-options.ts';
+export type { StreamLog, StreamStorage } from './context/stream-storage.ts';
+export { BlankLedger, countLost, describeLost } from './erasure/blank-ledger.ts';
+export { copiedEvent, ErasureMatcher, selectsOccurrences } from './erasure/matcher.ts';
+export { PurgeProof } from './erasure/purge-proof.ts';
+export { asRestored, countBlanks, findingBlanks, purgeRecord, purgingRecord } from './erasure/purged-record.ts';
+export type { PurgeProgress } from './erasure/purger.ts';
+export { mayQuoteEvents } from './erasure/quoting-records.ts';
 export {
   type CopiedMatches,
   FORWARDABLE,
@@ -48,22 +48,22 @@ export {
   lacksIndex,
   needsIndex,
   type Search,
-} from './event-index/index.js';
-export type { SaveOutcome } from './lookup/aggregate-snapshots.js';
-export type { Descendant } from './lookup/descendant-search.js';
-export type { Ancestor } from './lookup/descendants.js';
-export type { LastBatch, LocatedEvent } from './lookup/event-lookup.js';
-export { onlyNames } from './lookup/namespace-search.js';
-export { selected } from './lookup/selected.js';
-export type { Listener, ListenerDelivery, NonDurableBatch } from './matching/listeners.js';
-export type { MatchStep } from './matching/matches.js';
-export { unknownChannel } from './matching/subscribers.js';
-export type { Subscription } from './matching/subscription.js';
-export type { FailureInfo, ProjectionHealth, RunningBatch } from './projections/projection-monitor.js';
-export { timingRefusalOf } from './schedule/cron-dialects.js';
-export { exceedsRateLimit, isMoreFrequent } from './schedule/frequency.js';
-export { parseRecurringEvent, type RecurringDefinition } from './schedule/recurring-definition.js';
-export type { RecurringTarget } from './schedule/recurring-schedules.js';
-export type { ScheduledState } from './schedule/scheduler.js';
-export { type OpenedProducer, Stream } from './stream.js';
-export { type HostedStream, StreamHost } from './stream-host.js';
+} from './event-index/index.ts';
+export type { SaveOutcome } from './lookup/aggregate-snapshots.ts';
+export type { Descendant } from './lookup/descendant-search.ts';
+export type { Ancestor } from './lookup/descendants.ts';
+export type { LastBatch, LocatedEvent } from './lookup/event-lookup.ts';
+export { onlyNames } from './lookup/namespace-search.ts';
+export { selected } from './lookup/selected.ts';
+export type { Listener, ListenerDelivery, NonDurableBatch } from './matching/listeners.ts';
+export type { MatchStep } from './matching/matches.ts';
+export { unknownChannel } from './matching/subscribers.ts';
+export type { Subscription } from './matching/subscription.ts';
+export type { FailureInfo, ProjectionHealth, RunningBatch } from './projections/projection-monitor.ts';
+export { timingRefusalOf } from './schedule/cron-dialects.ts';
+export { exceedsRateLimit, isMoreFrequent } from './schedule/frequency.ts';
+export { parseRecurringEvent, type RecurringDefinition } from './schedule/recurring-definition.ts';
+export type { RecurringTarget } from './schedule/recurring-schedules.ts';
+export type { ScheduledState } from './schedule/scheduler.ts';
+export { type OpenedProducer, Stream } from './stream.ts';
+export { type HostedStream, StreamHost } from './stream-host.ts';

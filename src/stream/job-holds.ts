@@ -1,10 +1,10 @@
-import { LIMITS, type RetentionHold } from '../base/index.js';
-import { formatEventId } from '../event/index.js';
-import { type ConsumerGroup, isWebhook, protectsJobs, type StreamSettings } from '../state-machines/stream/index.js';
-import type { Applied, LogSizes } from './base/log-sizes.js';
-import { firstOf, type StreamGroup } from './base/stream-group.js';
-import type { UnfinishedEvent, UnfinishedResult, UnfinishedSearch } from './consumers/backlog/unfinished-events.js';
-import type { Consumers } from './consumers/consumers.js';
+import { LIMITS, type RetentionHold } from '../base/index.ts';
+import { formatEventId } from '../event/index.ts';
+import { type ConsumerGroup, isWebhook, protectsJobs, type StreamSettings } from '../state-machines/stream/index.ts';
+import type { Applied, LogSizes } from './base/log-sizes.ts';
+import { firstOf, type StreamGroup } from './base/stream-group.ts';
+import type { UnfinishedEvent, UnfinishedResult, UnfinishedSearch } from './consumers/backlog/unfinished-events.ts';
+import type { Consumers } from './consumers/consumers.ts';
 
 /** How far unfinished jobs let retention advance. */
 export interface Allowance {

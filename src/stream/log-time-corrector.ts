@@ -1,7 +1,7 @@
-import { FlotillaError, type Term } from '../base/index.js';
-import { trustMs } from '../raft-group/index.js';
-import { logTimeCommand } from '../state-machines/stream/index.js';
-import type { StreamOptions } from './context/stream-options.js';
+import { FlotillaError, type Term } from '../base/index.ts';
+import { trustMs } from '../raft-group/index.ts';
+import { logTimeCommand } from '../state-machines/stream/index.ts';
+import type { StreamOptions } from './context/stream-options.ts';
 
 /**
  * Resets log time if it is in the future, which happens after the clocks of a majority, or of a single-node cluster,

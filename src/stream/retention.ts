@@ -1,7 +1,7 @@
-import { FlotillaError, LIMITS, type LogIndex, logIndex, type RetentionHold, withHold } from '../base/index.js';
-import type { LogRecord } from '../codecs/index.js';
-import { FEATURES } from '../operations/index.js';
-import type { Deadline } from '../raft-group/index.js';
+import { FlotillaError, LIMITS, type LogIndex, logIndex, type RetentionHold, withHold } from '../base/index.ts';
+import type { LogRecord } from '../codecs/index.ts';
+import { FEATURES } from '../operations/index.ts';
+import type { Deadline } from '../raft-group/index.ts';
 import {
   changedSettings,
   hasRetention,
@@ -17,15 +17,15 @@ import {
   settingsCommand,
   waitsForJobs,
   withJobRules,
-} from '../state-machines/stream/index.js';
-import { type Applied, LogSizes } from './base/log-sizes.js';
-import { DEFAULT_GROUP, firstOf, indexFrom } from './base/stream-group.js';
-import { Capacity } from './capacity.js';
-import type { LostJobs } from './consumers/backlog/lost-jobs.js';
-import type { Release } from './consumers/backlog/released-jobs.js';
-import type { Consumers } from './consumers/consumers.js';
-import type { BackupHold, StreamOptions } from './context/stream-options.js';
-import { type Allowance, JobHolds } from './job-holds.js';
+} from '../state-machines/stream/index.ts';
+import { type Applied, LogSizes } from './base/log-sizes.ts';
+import { DEFAULT_GROUP, firstOf, indexFrom } from './base/stream-group.ts';
+import { Capacity } from './capacity.ts';
+import type { LostJobs } from './consumers/backlog/lost-jobs.ts';
+import type { Release } from './consumers/backlog/released-jobs.ts';
+import type { Consumers } from './consumers/consumers.ts';
+import type { BackupHold, StreamOptions } from './context/stream-options.ts';
+import { type Allowance, JobHolds } from './job-holds.ts';
 
 interface Removal {
   /** Lowers the first retained counter, to keep pending scheduled events and to expire many jobs in steps. */

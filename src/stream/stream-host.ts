@@ -1,18 +1,18 @@
-import { Semaphore, TimeSlicer } from '../async/index.js';
-import { type ActorId, FlotillaError, type GroupId, LIMITS, type Random } from '../base/index.js';
-import { type ActiveVersion, BASELINE } from '../operations/index.js';
-import type { Clock, CommandTransport, Deadlines, GroupHost, OwnOptions } from '../raft-group/index.js';
-import type { Proposed } from '../state-machines/index.js';
-import { STREAM_KIND, type StreamCommand } from '../state-machines/stream/index.js';
-import { type IndexRequest, type IndexResponse, type IndexTransport, NOTHING_TO_COPY } from './base/index-transport.js';
-import type { SubmittedBatch } from './base/ports.js';
-import { GroupMemory } from './context/group-memory.js';
-import { ListenerBuffer } from './context/listener-buffer.js';
-import { MatchMemory } from './context/match-memory.js';
-import type { BackupHold, KnownAccounts, StreamOptions, StreamsBudget } from './context/stream-options.js';
-import type { StreamStorage } from './context/stream-storage.js';
-import { IndexBudget, PeerIndexes } from './event-index/index.js';
-import { Stream } from './stream.js';
+import { Semaphore, TimeSlicer } from '../async/index.ts';
+import { type ActorId, FlotillaError, type GroupId, LIMITS, type Random } from '../base/index.ts';
+import { type ActiveVersion, BASELINE } from '../operations/index.ts';
+import type { Clock, CommandTransport, Deadlines, GroupHost, OwnOptions } from '../raft-group/index.ts';
+import type { Proposed } from '../state-machines/index.ts';
+import { STREAM_KIND, type StreamCommand } from '../state-machines/stream/index.ts';
+import { type IndexRequest, type IndexResponse, type IndexTransport, NOTHING_TO_COPY } from './base/index-transport.ts';
+import type { SubmittedBatch } from './base/ports.ts';
+import { GroupMemory } from './context/group-memory.ts';
+import { ListenerBuffer } from './context/listener-buffer.ts';
+import { MatchMemory } from './context/match-memory.ts';
+import type { BackupHold, KnownAccounts, StreamOptions, StreamsBudget } from './context/stream-options.ts';
+import type { StreamStorage } from './context/stream-storage.ts';
+import { IndexBudget, PeerIndexes } from './event-index/index.ts';
+import { Stream } from './stream.ts';
 
 export interface StreamHostOptions {
   readonly groups: GroupHost;

@@ -1,5 +1,5 @@
-import { andThen, runSliced, type TimeSlices, withTimeout } from '../async/index.js';
-import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.js';
+import { andThen, runSliced, type TimeSlices, withTimeout } from '../async/index.ts';
+import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../base/index.ts';
 import {
   batchesOf,
   type EventRows,
@@ -7,7 +7,7 @@ import {
   openingStoredBatch,
   type PackedBody,
   packBody,
-} from '../codecs/index.js';
+} from '../codecs/index.ts';
 import {
   DEAD_LETTERS_FLAG,
   ERASED_NAMESPACE,
@@ -16,10 +16,10 @@ import {
   type NewEvent,
   type Query,
   timestampOfBatch,
-} from '../event/index.js';
-import { BASELINE, FEATURES } from '../operations/index.js';
-import { CommitWaiters } from '../raft-group/index.js';
-import type { Proposed } from '../state-machines/index.js';
+} from '../event/index.ts';
+import { BASELINE, FEATURES } from '../operations/index.ts';
+import { CommitWaiters } from '../raft-group/index.ts';
+import type { Proposed } from '../state-machines/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -36,46 +36,46 @@ import {
   settingsCommand,
   type ValidationChanges,
   withImportStep,
-} from '../state-machines/stream/index.js';
-import { findGained } from './added-tags/gained-events.js';
-import { Tagger } from './added-tags/tagger.js';
-import { type UntaggedPage, type UntaggedRequest, untaggedEvents } from './added-tags/untagged-events.js';
-import { Appender } from './append/appender.js';
-import { ConditionLookup } from './append/condition-lookup.js';
-import { DotGuard } from './append/dot-guard.js';
-import { ErasedKeys } from './append/erased-keys.js';
-import { deadLettersIn, EventChecks } from './append/event-checks.js';
-import { JobChecks } from './append/job-checks.js';
-import { KeyLookup } from './append/key-lookup.js';
-import { DeferredProgress } from './base/deferred-progress.js';
-import { arrivalMs, LogPositions } from './base/log-positions.js';
-import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED } from './base/ports.js';
-import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup } from './base/stream-group.js';
-import { parkedCopies } from './consumers/base/parked.js';
-import { Consumers } from './consumers/consumers.js';
-import { withEarlierResponse } from './consumers/outcomes/job-responses.js';
-import { UniqueJobs } from './consumers/unique-jobs.js';
-import { Webhooks } from './consumers/webhooks.js';
-import type { StreamOptions } from './context/stream-options.js';
-import { Eraser } from './erasure/eraser.js';
-import { HiddenEvents } from './erasure/hidden-events.js';
-import { Purger } from './erasure/purger.js';
-import { EventIndex, loadRows, Search, type SearchOptions } from './event-index/index.js';
-import { LogTimeCorrector } from './log-time-corrector.js';
-import { AggregateSnapshots } from './lookup/aggregate-snapshots.js';
-import type { Descendant } from './lookup/descendant-search.js';
-import { type Ancestor, descendantsOf } from './lookup/descendants.js';
-import { EventLookup } from './lookup/event-lookup.js';
-import { listNamespaces, type NamespaceListing } from './lookup/namespace-list.js';
-import { CommitMatcher } from './matching/commit-matcher.js';
-import { Listeners, type NonDurableBatch } from './matching/listeners.js';
-import { Subscribers } from './matching/subscribers.js';
-import { CheckpointCommitter } from './projections/checkpoint-committer.js';
-import { ProjectionMonitor } from './projections/projection-monitor.js';
-import { Projections } from './projections/projections.js';
-import { Retention } from './retention.js';
-import { RecurringSchedules } from './schedule/recurring-schedules.js';
-import { type AppendUpdate, Scheduler } from './schedule/scheduler.js';
+} from '../state-machines/stream/index.ts';
+import { findGained } from './added-tags/gained-events.ts';
+import { Tagger } from './added-tags/tagger.ts';
+import { type UntaggedPage, type UntaggedRequest, untaggedEvents } from './added-tags/untagged-events.ts';
+import { Appender } from './append/appender.ts';
+import { ConditionLookup } from './append/condition-lookup.ts';
+import { DotGuard } from './append/dot-guard.ts';
+import { ErasedKeys } from './append/erased-keys.ts';
+import { deadLettersIn, EventChecks } from './append/event-checks.ts';
+import { JobChecks } from './append/job-checks.ts';
+import { KeyLookup } from './append/key-lookup.ts';
+import { DeferredProgress } from './base/deferred-progress.ts';
+import { arrivalMs, LogPositions } from './base/log-positions.ts';
+import { type BatchOptions, type NamespaceCount, type SubmittedBatch, UNSLICED } from './base/ports.ts';
+import { firstOf, isOvertaken, retryIfOvertaken, type StreamGroup } from './base/stream-group.ts';
+import { parkedCopies } from './consumers/base/parked.ts';
+import { Consumers } from './consumers/consumers.ts';
+import { withEarlierResponse } from './consumers/outcomes/job-responses.ts';
+import { UniqueJobs } from './consumers/unique-jobs.ts';
+import { Webhooks } from './consumers/webhooks.ts';
+import type { StreamOptions } from './context/stream-options.ts';
+import { Eraser } from './erasure/eraser.ts';
+import { HiddenEvents } from './erasure/hidden-events.ts';
+import { Purger } from './erasure/purger.ts';
+import { EventIndex, loadRows, Search, type SearchOptions } from './event-index/index.ts';
+import { LogTimeCorrector } from './log-time-corrector.ts';
+import { AggregateSnapshots } from './lookup/aggregate-snapshots.ts';
+import type { Descendant } from './lookup/descendant-search.ts';
+import { type Ancestor, descendantsOf } from './lookup/descendants.ts';
+import { EventLookup } from './lookup/event-lookup.ts';
+import { listNamespaces, type NamespaceListing } from './lookup/namespace-list.ts';
+import { CommitMatcher } from './matching/commit-matcher.ts';
+import { Listeners, type NonDurableBatch } from './matching/listeners.ts';
+import { Subscribers } from './matching/subscribers.ts';
+import { CheckpointCommitter } from './projections/checkpoint-committer.ts';
+import { ProjectionMonitor } from './projections/projection-monitor.ts';
+import { Projections } from './projections/projections.ts';
+import { Retention } from './retention.ts';
+import { RecurringSchedules } from './schedule/recurring-schedules.ts';
+import { type AppendUpdate, Scheduler } from './schedule/scheduler.ts';
 
 /** The identity that a named producer stamps on its batches. */
 export interface OpenedProducer {

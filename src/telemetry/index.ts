@@ -1,4 +1,4 @@
 /** Provides a node's structured logs and Prometheus metrics. */
 
-export * from './logging.js';
-export { createMetrics, type Metrics, RAFT_ROLES } from './metrics.js';
+export * from './logging.ts';
+export { createMetrics, type Metrics, RAFT_ROLES } from './metrics.ts';

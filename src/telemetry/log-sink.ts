@@ -1,6 +1,6 @@
 import { closeSync, constants, fstatSync, openSync, statSync, writeSync } from 'node:fs';
-import { LIMITS } from '../base/index.js';
-import { isWindows, systemCodeOf } from '../platform/index.js';
+import { LIMITS } from '../base/index.ts';
+import { isWindows, systemCodeOf } from '../platform/index.ts';
 
 /** The retry interval while the reader is stalled. */
 const RETRY_MS = 20;

@@ -1,9 +1,9 @@
 import { isatty } from 'node:tty';
 import { styleText } from 'node:util';
 import { type Level, type Logger as PinoLogger, pino, stdSerializers, stdTimeFunctions } from 'pino';
-import { escapeControls, escapeControlsInJson, maskSecrets, oneLine } from '../base/index.js';
-import type { Logger } from '../raft-group/index.js';
-import { LogSink } from './log-sink.js';
+import { escapeControls, escapeControlsInJson, maskSecrets, oneLine } from '../base/index.ts';
+import type { Logger } from '../raft-group/index.ts';
+import { LogSink } from './log-sink.ts';
 
 /** The module names that appear in log lines and in `--log MODULE=LEVEL`. */
 export const LOG_MODULES = ['node', 'raft', 'storage', 'peer', 'api', 'http', 'formation'] as const;

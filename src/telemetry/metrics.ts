@@ -1,9 +1,9 @@
 import { collectDefaultMetrics, Registry } from 'prom-client';
-import { ACTIONS, BUDGET_NAMES, ERRORS, type ErrorCode, isErrorCode, PROJECTION_STATES } from '../base/index.js';
-import type { DiskPressure, Message } from '../raft/index.js';
-import type { LinkState } from '../raft-group/index.js';
-import { EventLoopMonitor } from './event-loop-delay.js';
-import { type Instruments, instrumentsOf } from './instruments.js';
+import { ACTIONS, BUDGET_NAMES, ERRORS, type ErrorCode, isErrorCode, PROJECTION_STATES } from '../base/index.ts';
+import type { DiskPressure, Message } from '../raft/index.ts';
+import type { LinkState } from '../raft-group/index.ts';
+import { EventLoopMonitor } from './event-loop-delay.ts';
+import { type Instruments, instrumentsOf } from './instruments.ts';
 
 export const RAFT_ROLES = ['leader', 'follower', 'candidate', 'learner'] as const;
 

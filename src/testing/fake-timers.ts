@@ -1,5 +1,5 @@
-import { type FlotillaError, invalidArgument } from '../base/index.js';
-import type { FlotillaClient } from '../client/index.js';
+import { type FlotillaError, invalidArgument } from '../base/index.ts';
+import type { FlotillaClient } from '../client/index.ts';
 
 /**
  * Whether a timer function is a fake. The fakes of Jest, Vitest and Sinon have a `clock` property. The fakes of

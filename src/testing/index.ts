@@ -1,9 +1,9 @@
 /** An in-memory test cluster for applications, with fault injection and a controllable clock. */
 
 // This file's declarations are published unchanged, so its exported types may only refer to the client.
-import { checkRuntime } from '../base/index.js';
-import type { ClientOptions, FlotillaClient } from '../client/index.js';
-import { MemoryCluster } from './memory-cluster.js';
+import { checkRuntime } from '../base/index.ts';
+import type { ClientOptions, FlotillaClient } from '../client/index.ts';
+import { MemoryCluster } from './memory-cluster.ts';
 
 export interface TestClusterOptions {
   /** The number of nodes, from 1 to 9. Their actor ids start at 1. Default: 1. */

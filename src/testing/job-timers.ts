@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../raft-group/index.js';
+import type { Clock, Timer } from '../raft-group/index.ts';
 
 /** The timers of long jobs. They run on the stream clock, like the leases that they renew. */
 export class JobTimers {

@@ -1,14 +1,14 @@
 import { inspect } from 'node:util';
-import { SerialQueue } from '../async/index.js';
-import { FlotillaError, invalidArgument, LIMITS } from '../base/index.js';
-import type { FlotillaClient } from '../client/index.js';
-import { DEFAULT_STREAM } from '../event/index.js';
-import { type ConnectOptions, guestConfig, LocalClients, requireKnownKeys } from '../node/embedded/index.js';
-import { requireRealTimers, withTimerCheck } from './fake-timers.js';
-import { MemoryHost } from './memory-host.js';
-import { MemoryNetwork } from './memory-network.js';
-import { hasMajority } from './stability.js';
-import { Timeline } from './timeline.js';
+import { SerialQueue } from '../async/index.ts';
+import { FlotillaError, invalidArgument, LIMITS } from '../base/index.ts';
+import type { FlotillaClient } from '../client/index.ts';
+import { DEFAULT_STREAM } from '../event/index.ts';
+import { type ConnectOptions, guestConfig, LocalClients, requireKnownKeys } from '../node/embedded/index.ts';
+import { requireRealTimers, withTimerCheck } from './fake-timers.ts';
+import { MemoryHost } from './memory-host.ts';
+import { MemoryNetwork } from './memory-network.ts';
+import { hasMajority } from './stability.ts';
+import { Timeline } from './timeline.ts';
 
 const NODES_MAX = 9;
 

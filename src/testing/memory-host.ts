@@ -1,11 +1,11 @@
-import { type ActorId, seededRandom } from '../base/index.js';
-import type { ChannelSecurity } from '../grpc-transport/index.js';
-import { formatAddress } from '../node/config/index.js';
-import { GuestNode, type ServerConfig, type Volume } from '../node/embedded/index.js';
-import type { Clock } from '../raft-group/index.js';
-import { EventQueue, SimulatedDisk } from '../sim/index.js';
-import { type Ballast, openPrivateDirectory } from '../storage/index.js';
-import type { Stream } from '../stream/index.js';
+import { type ActorId, seededRandom } from '../base/index.ts';
+import type { ChannelSecurity } from '../grpc-transport/index.ts';
+import { formatAddress } from '../node/config/index.ts';
+import { GuestNode, type ServerConfig, type Volume } from '../node/embedded/index.ts';
+import type { Clock } from '../raft-group/index.ts';
+import { EventQueue, SimulatedDisk } from '../sim/index.ts';
+import { type Ballast, openPrivateDirectory } from '../storage/index.ts';
+import type { Stream } from '../stream/index.ts';
 
 /** An in-memory disk is never full, so it needs no ballast. */
 const NO_BALLAST: Ballast = {

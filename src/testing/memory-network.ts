@@ -1,7 +1,7 @@
-import { FlotillaError } from '../base/index.js';
-import { type ChannelSecurity, connectionError } from '../grpc-transport/index.js';
-import { type LocalServer, localChannel } from '../grpc-transport/server.js';
-import type { MemoryHost } from './memory-host.js';
+import { FlotillaError } from '../base/index.ts';
+import { type ChannelSecurity, connectionError } from '../grpc-transport/index.ts';
+import { type LocalServer, localChannel } from '../grpc-transport/server.ts';
+import type { MemoryHost } from './memory-host.ts';
 
 /** Routes the calls of a test cluster's nodes and clients, and cuts those that cross a partition. */
 export class MemoryNetwork {

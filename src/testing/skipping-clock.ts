@@ -1,5 +1,5 @@
 import TinyQueue from 'tinyqueue';
-import { type Clock, systemClock, type Timer } from '../raft-group/index.js';
+import { type Clock, systemClock, type Timer } from '../raft-group/index.ts';
 
 interface Alarm {
   readonly dueMs: number;

@@ -1,6 +1,6 @@
-import type { Stream } from '../stream/index.js';
-import type { MemoryHost } from './memory-host.js';
-import type { MemoryNetwork } from './memory-network.js';
+import type { Stream } from '../stream/index.ts';
+import type { MemoryHost } from './memory-host.ts';
+import type { MemoryNetwork } from './memory-network.ts';
 
 type Replica = Pick<
   Stream['group'],

@@ -1,9 +1,9 @@
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError, LIMITS } from '../base/index.js';
-import { JobTimers } from './job-timers.js';
-import type { MemoryNetwork } from './memory-network.js';
-import { SkippingClock } from './skipping-clock.js';
-import { isStable } from './stability.js';
+import { FlotillaError, LIMITS } from '../base/index.ts';
+import { JobTimers } from './job-timers.ts';
+import type { MemoryNetwork } from './memory-network.ts';
+import { SkippingClock } from './skipping-clock.ts';
+import { isStable } from './stability.ts';
 
 /** The cluster is idle after this many event loop iterations without disk or network activity. */
 const QUIET_ITERATIONS = 8;

@@ -1,10 +1,10 @@
-import { logIndex, type Member, term } from '../base/index.js';
-import { CLUSTER_GROUP_NAME } from '../cluster/index.js';
-import { type Checkpoint, EMPTY_LOG_TAIL, type Membership } from '../codecs/index.js';
-import { DEFAULT_STREAM } from '../event/index.js';
-import { ClusterMachine, UNPINNED } from '../state-machines/cluster/index.js';
-import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
-import { legacyMembersOf } from './legacy-members.js';
+import { logIndex, type Member, term } from '../base/index.ts';
+import { CLUSTER_GROUP_NAME } from '../cluster/index.ts';
+import { type Checkpoint, EMPTY_LOG_TAIL, type Membership } from '../codecs/index.ts';
+import { DEFAULT_STREAM } from '../event/index.ts';
+import { ClusterMachine, UNPINNED } from '../state-machines/cluster/index.ts';
+import { DEFAULT_GROUP, incarnationOf } from '../stream/index.ts';
+import { legacyMembersOf } from './legacy-members.ts';
 
 /** The term of the entry that the checkpoint represents. Group 0 of a migrated node starts in it, without a leader. */
 export const BOOTSTRAP_TERM = term(1);

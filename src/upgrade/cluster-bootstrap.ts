@@ -1,15 +1,15 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError } from '../base/index.js';
-import type { Cluster } from '../cluster/index.js';
-import { NodeKey } from '../codecs/index.js';
-import { MigratedKeys } from '../peer/index.js';
-import type { Logger, RecoveredGroup } from '../raft-group/index.js';
-import { UNPINNED } from '../state-machines/cluster/index.js';
-import { LEGACY_RULES_END } from '../state-machines/stream/index.js';
-import type { NodeDirectory } from '../storage/index.js';
-import type { StreamGroup } from '../stream/index.js';
-import { bootstrapCheckpoint } from './bootstrap-checkpoint.js';
-import { legacyMembersOf } from './legacy-members.js';
+import { FlotillaError } from '../base/index.ts';
+import type { Cluster } from '../cluster/index.ts';
+import { NodeKey } from '../codecs/index.ts';
+import { MigratedKeys } from '../peer/index.ts';
+import type { Logger, RecoveredGroup } from '../raft-group/index.ts';
+import { UNPINNED } from '../state-machines/cluster/index.ts';
+import { LEGACY_RULES_END } from '../state-machines/stream/index.ts';
+import type { NodeDirectory } from '../storage/index.ts';
+import type { StreamGroup } from '../stream/index.ts';
+import { bootstrapCheckpoint } from './bootstrap-checkpoint.ts';
+import { legacyMembersOf } from './legacy-members.ts';
 
 const RETRY_MS = 50;
 

@@ -6,10 +6,10 @@ import {
   type NodeIdentity,
   readKnownMembers,
   writeIdentity,
-} from '../storage/directory/index.js';
-import { type Disk, readSlots, unlessDataLoss } from '../storage/disk/index.js';
-import type { StoredHardState } from '../storage/log/index.js';
-import { DEFAULT_GROUP } from '../stream/index.js';
+} from '../storage/directory/index.ts';
+import { type Disk, readSlots, unlessDataLoss } from '../storage/disk/index.ts';
+import type { StoredHardState } from '../storage/log/index.ts';
+import { DEFAULT_GROUP } from '../stream/index.ts';
 
 /**
  * Release 0.1.0b mistook the data of 0.1.0a for corruption, quarantined it and waited to rejoin its cluster. This

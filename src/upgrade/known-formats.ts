@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { Semaphore } from '../async/index.js';
-import { FlotillaError, LIMITS } from '../base/index.js';
+import { Semaphore } from '../async/index.ts';
+import { FlotillaError, LIMITS } from '../base/index.ts';
 import {
   groupIdsAmong,
   groupsPathOf,
@@ -9,11 +9,11 @@ import {
   readIdentity,
   readKnownMembers,
   readPlan,
-} from '../storage/directory/index.js';
-import { readCheckedFile, readCheckedFileAndRest, readSlots, requireKnownFormat } from '../storage/disk/index.js';
-import { nodeDisk } from '../storage/index.js';
-import { journalMarkerPath, markerPath, Tombstones } from '../storage/log/index.js';
-import { checkpointPath, footerPath, headerPath } from '../storage/segment/index.js';
+} from '../storage/directory/index.ts';
+import { readCheckedFile, readCheckedFileAndRest, readSlots, requireKnownFormat } from '../storage/disk/index.ts';
+import { nodeDisk } from '../storage/index.ts';
+import { journalMarkerPath, markerPath, Tombstones } from '../storage/log/index.ts';
+import { checkpointPath, footerPath, headerPath } from '../storage/segment/index.ts';
 
 /**
  * A release that has run leaves its formats at the end of the log, or at its start after a snapshot. Checking the

@@ -1,5 +1,5 @@
-import type { Member, NodeInstance } from '../base/index.js';
-import type { Membership } from '../codecs/index.js';
+import type { Member, NodeInstance } from '../base/index.ts';
+import type { Membership } from '../codecs/index.ts';
 
 /**
  * Returns the members in a configuration of release 0.1.0a, which included addresses. Returns an empty array for a

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
-import { type ActorId, FlotillaError, messageOf, VERSION_4 } from '../base/index.js';
-import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, MACHINES } from '../cluster/index.js';
-import { NodeKey } from '../codecs/index.js';
-import { type Logger, type RecoveredGroup, systemClock } from '../raft-group/index.js';
-import { CLUSTER_KIND } from '../state-machines/cluster/index.js';
+import { type ActorId, FlotillaError, messageOf, VERSION_4 } from '../base/index.ts';
+import { CLUSTER_GROUP, CLUSTER_GROUP_NAME, MACHINES } from '../cluster/index.ts';
+import { NodeKey } from '../codecs/index.ts';
+import { type Logger, type RecoveredGroup, systemClock } from '../raft-group/index.ts';
+import { CLUSTER_KIND } from '../state-machines/cluster/index.ts';
 import {
   groupsPathOf,
   KnownMembers,
@@ -12,15 +12,15 @@ import {
   type Predecessor,
   readIdentity,
   writeIdentity,
-} from '../storage/directory/index.js';
-import { guardFormatOf, unlessDataLoss } from '../storage/disk/index.js';
-import { type Disk, type LevelStorage, nodeDisk, openStorage } from '../storage/index.js';
-import { withMirror } from '../storage/level/index.js';
-import { DEFAULT_GROUP, incarnationOf } from '../stream/index.js';
-import { BOOTSTRAP_TERM } from './bootstrap-checkpoint.js';
-import { undoFalseQuarantine } from './false-quarantine.js';
-import { legacyMembersOf } from './legacy-members.js';
-import type { StoredCluster } from './running-peers.js';
+} from '../storage/directory/index.ts';
+import { guardFormatOf, unlessDataLoss } from '../storage/disk/index.ts';
+import { type Disk, type LevelStorage, nodeDisk, openStorage } from '../storage/index.ts';
+import { withMirror } from '../storage/level/index.ts';
+import { DEFAULT_GROUP, incarnationOf } from '../stream/index.ts';
+import { BOOTSTRAP_TERM } from './bootstrap-checkpoint.ts';
+import { undoFalseQuarantine } from './false-quarantine.ts';
+import { legacyMembersOf } from './legacy-members.ts';
+import type { StoredCluster } from './running-peers.ts';
 
 /*
  * Migrates a node directory from release 0.1.0a. No record, segment header or checkpoint is rewritten.

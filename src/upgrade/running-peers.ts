@@ -1,10 +1,10 @@
-import { FlotillaError, type Member } from '../base/index.js';
-import type { ChannelSecurity } from '../grpc-transport/index.js';
-import { BASELINE, versionHas } from '../operations/index.js';
-import { fetchIntroduction, RpcDiscoveryClient, unsupportedRelease } from '../peer/index.js';
-import { readIdentity, readKnownMembers } from '../storage/directory/index.js';
-import { guardedVersionOf, unlessDataLoss } from '../storage/disk/index.js';
-import { nodeDisk } from '../storage/index.js';
+import { FlotillaError, type Member } from '../base/index.ts';
+import type { ChannelSecurity } from '../grpc-transport/index.ts';
+import { BASELINE, versionHas } from '../operations/index.ts';
+import { fetchIntroduction, RpcDiscoveryClient, unsupportedRelease } from '../peer/index.ts';
+import { readIdentity, readKnownMembers } from '../storage/directory/index.ts';
+import { guardedVersionOf, unlessDataLoss } from '../storage/disk/index.ts';
+import { nodeDisk } from '../storage/index.ts';
 
 /** A cluster as a node's directory records it. */
 export interface StoredCluster {

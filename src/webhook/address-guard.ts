@@ -1,5 +1,5 @@
 import { BlockList, isIP, type LookupFunction } from 'node:net';
-import { type NameLookups, nameLookups, socketLookup } from '../blocking-io/index.js';
+import { type NameLookups, nameLookups, socketLookup } from '../blocking-io/index.ts';
 
 /** A network, such as 10.0.0.0/8. */
 export interface Network {

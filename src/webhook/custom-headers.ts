@@ -1,5 +1,5 @@
-import { invalidArgument, LIMITS } from '../base/index.js';
-import { excerpt } from '../event/index.js';
+import { invalidArgument, LIMITS } from '../base/index.ts';
+import { excerpt } from '../event/index.ts';
 
 type Headers = Readonly<Record<string, string>>;
 

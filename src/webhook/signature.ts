@@ -1,5 +1,5 @@
 import { createHmac, randomBytes } from 'node:crypto';
-import { invalidArgument } from '../base/index.js';
+import { invalidArgument } from '../base/index.ts';
 
 /* https://github.com/standard-webhooks/standard-webhooks/blob/main/spec/standard-webhooks.md */
 

@@ -1,8 +1,8 @@
 import http from 'node:http';
 import https from 'node:https';
-import { Semaphore } from '../async/index.js';
-import { LIMITS } from '../base/index.js';
-import { RequestSlots } from './request-slots.js';
+import { Semaphore } from '../async/index.ts';
+import { LIMITS } from '../base/index.ts';
+import { RequestSlots } from './request-slots.ts';
 
 /**
  * Limits the sockets of a node's webhooks. Half are shared, a quarter is reserved for the first request of each

@@ -2,15 +2,15 @@ import { setMaxListeners } from 'node:events';
 import http, { type ClientRequest, type IncomingMessage } from 'node:http';
 import https from 'node:https';
 import { isIP } from 'node:net';
-import { LIMITS, messageOf } from '../base/index.js';
-import { cloudEventToJson } from '../codecs/index.js';
-import { excerpt, shorten } from '../event/index.js';
-import type { WebhookRequest, WebhookResponse, WebhookTransport } from '../stream/index.js';
-import type { AddressGuard } from './address-guard.js';
-import { redact } from './custom-headers.js';
-import { signatures } from './signature.js';
-import { traceHeaders } from './trace-headers.js';
-import { WebhookConnections } from './webhook-connections.js';
+import { LIMITS, messageOf } from '../base/index.ts';
+import { cloudEventToJson } from '../codecs/index.ts';
+import { excerpt, shorten } from '../event/index.ts';
+import type { WebhookRequest, WebhookResponse, WebhookTransport } from '../stream/index.ts';
+import type { AddressGuard } from './address-guard.ts';
+import { redact } from './custom-headers.ts';
+import { signatures } from './signature.ts';
+import { traceHeaders } from './trace-headers.ts';
+import { WebhookConnections } from './webhook-connections.ts';
 
 export interface WebhookSenderOptions {
   readonly guard: AddressGuard;

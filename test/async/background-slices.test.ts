@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { BackgroundSlices, runSliced, TimeSlicer } from '../../src/async/index.js';
-import { ManualClock } from '../support/fakes/manual-clock.js';
+import { BackgroundSlices, runSliced, TimeSlicer } from '../../src/async/index.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
 
 const STEP_MS = 0.25;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CoalescedTask } from '../../src/async/index.js';
+import { CoalescedTask } from '../../src/async/index.ts';
 
 test('runs once for many requests, and again if it is scheduled while running', () => {
   const due: (() => void)[] = [];

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { systemLoop } from '../../src/async/index.js';
+import { systemLoop } from '../../src/async/index.ts';
 
 test('a timer can wait longer than one of Node.js, and can be cancelled at any time', ({ mock }) => {
   mock.timers.enable({ apis: ['setTimeout'] });

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Semaphore } from '../../src/async/index.js';
+import { Semaphore } from '../../src/async/index.ts';
 
 const settled = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 

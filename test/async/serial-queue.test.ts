@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { SerialQueue } from '../../src/async/index.js';
+import { SerialQueue } from '../../src/async/index.ts';
 
 test('runs tasks one at a time, and reports a failure only to its caller', async () => {
   const queue = new SerialQueue();

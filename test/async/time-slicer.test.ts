@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runSliced, TimeSlicer } from '../../src/async/index.js';
+import { runSliced, TimeSlicer } from '../../src/async/index.ts';
 
 /** A fake event loop. Time advances only while a reader works, and the test runs each iteration. */
 class Loop {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { WeightedSemaphore } from '../../src/async/index.js';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
+import { WeightedSemaphore } from '../../src/async/index.ts';
+import { FlotillaError, LIMITS } from '../../src/base/index.ts';
 
 const allowance = (amount: number): WeightedSemaphore =>
   new WeightedSemaphore({ amount, refusal: 'the semaphore is exhausted' });

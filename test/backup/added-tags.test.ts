@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { compileErasureSelector } from '../../src/codecs/index.js';
-import { eraseInBucket } from '../../src/offline/backup/backup-erasure.js';
-import { DAY_MS, Site } from './fixture.js';
+import { compileErasureSelector } from '../../src/codecs/index.ts';
+import { eraseInBucket } from '../../src/offline/backup/backup-erasure.ts';
+import { DAY_MS, Site } from './fixture.ts';
 
 test('an event and its added tags leave a bucket together, although they are in different objects', async () => {
   const site = new Site();

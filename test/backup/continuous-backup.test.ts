@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { chooseHistory } from '../../src/backup/index.js';
-import { FlotillaError } from '../../src/base/index.js';
-import { DAY_MS, HOUR_MS, MINUTE_MS, Site, textsOf } from './fixture.js';
+import { chooseHistory } from '../../src/backup/index.ts';
+import { FlotillaError } from '../../src/base/index.ts';
+import { DAY_MS, HOUR_MS, MINUTE_MS, Site, textsOf } from './fixture.ts';
 
 const numbered = (count: number): string[] => Array.from({ length: count }, (_, at) => `event ${at + 1}`);
 

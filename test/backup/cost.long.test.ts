@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { chooseHistory } from '../../src/backup/index.js';
-import { scaled } from '../support/scale.js';
-import { Site } from './fixture.js';
+import { chooseHistory } from '../../src/backup/index.ts';
+import { scaled } from '../support/scale.ts';
+import { Site } from './fixture.ts';
 
 const ROUNDS = 360 * scaled(2, 7 * 24);
 const EVENTS_PER_ROUND = 100;

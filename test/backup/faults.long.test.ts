@@ -1,6 +1,6 @@
 import { test } from 'node:test';
-import { scaled } from '../support/scale.js';
-import { Simulation } from './simulation.js';
+import { scaled } from '../support/scale.ts';
+import { Simulation } from './simulation.ts';
 
 const { BACKUP_SEED, BACKUP_SEEDS } = process.env;
 const FIRST_SEED = Number(BACKUP_SEED ?? scaled(1, Date.now() % 1_000_000_000));

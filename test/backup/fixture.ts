@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import type { ContinuousBackupOptions } from '../../src/backup/bucket/continuous-backup.js';
-import { decodeObject } from '../../src/backup/bucket/object-format.js';
-import { type BucketStream, ContinuousBackup, chooseHistory, recordSuccessor } from '../../src/backup/index.js';
-import { batchesOf, eventsOf, type LogRecord } from '../../src/codecs/index.js';
-import { ERASED_NAMESPACE } from '../../src/event/index.js';
-import { MemoryObjects } from '../support/memory-objects.js';
-import { ModelCluster } from './model-cluster.js';
+import type { ContinuousBackupOptions } from '../../src/backup/bucket/continuous-backup.ts';
+import { decodeObject } from '../../src/backup/bucket/object-format.ts';
+import { type BucketStream, ContinuousBackup, chooseHistory, recordSuccessor } from '../../src/backup/index.ts';
+import { batchesOf, eventsOf, type LogRecord } from '../../src/codecs/index.ts';
+import { ERASED_NAMESPACE } from '../../src/event/index.ts';
+import { MemoryObjects } from '../support/memory-objects.ts';
+import { ModelCluster } from './model-cluster.ts';
 
 export const MINUTE_MS = 60_000;
 export const HOUR_MS = 60 * MINUTE_MS;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { chooseHistory, listHistories } from '../../src/backup/index.js';
-import { compileErasureSelector } from '../../src/codecs/index.js';
-import { withEncryption } from '../../src/object-store/encryption.js';
-import { eraseInBucket } from '../../src/offline/backup/backup-erasure.js';
-import { DAY_MS, Site } from './fixture.js';
+import { chooseHistory, listHistories } from '../../src/backup/index.ts';
+import { compileErasureSelector } from '../../src/codecs/index.ts';
+import { withEncryption } from '../../src/object-store/encryption.ts';
+import { eraseInBucket } from '../../src/offline/backup/backup-erasure.ts';
+import { DAY_MS, Site } from './fixture.ts';
 
 const AMBIGUOUS = { code: 'INVALID_ARGUMENT', message: /several histories; choose one with --history/ };
 const PEOPLE = ['ann secret', 'bob secret', 'eve secret'];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { chooseHistory, eraseInHistory } from '../../src/backup/index.js';
-import { CounterSet, FlotillaError } from '../../src/base/index.js';
-import { DAY_MS, HOUR_MS, MINUTE_MS, Site } from './fixture.js';
+import { chooseHistory, eraseInHistory } from '../../src/backup/index.ts';
+import { CounterSet, FlotillaError } from '../../src/base/index.ts';
+import { DAY_MS, HOUR_MS, MINUTE_MS, Site } from './fixture.ts';
 
 const ORDERS = Array.from({ length: 10 }, (_, at) => `order ${at + 1}`);
 const verify = async (site: Site) => (await chooseHistory(site.store)).verify();

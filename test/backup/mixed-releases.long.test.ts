@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { chooseHistory } from '../../src/backup/index.js';
-import { LAST_RELEASE, releaseBuild } from '../cluster/compat/release-build.js';
-import { DAY_MS, MINUTE_MS, Site } from './fixture.js';
+import { chooseHistory } from '../../src/backup/index.ts';
+import { LAST_RELEASE, releaseBuild } from '../cluster/compat/release-build.ts';
+import { DAY_MS, MINUTE_MS, Site } from './fixture.ts';
 
 const released = await import(pathToFileURL(join(await releaseBuild(LAST_RELEASE), 'dist/src/backup/index.js')).href);
 

@@ -1,5 +1,5 @@
-import type { BackupSource, SourcePart } from '../../src/backup/bucket/backup-source.js';
-import { actorId, CounterSet, counter, FlotillaError, logIndex, term } from '../../src/base/index.js';
+import type { BackupSource, SourcePart } from '../../src/backup/bucket/backup-source.ts';
+import { actorId, CounterSet, counter, FlotillaError, logIndex, term } from '../../src/base/index.ts';
 import {
   EMPTY_LOG_TAIL,
   encodeCheckpoint,
@@ -10,19 +10,19 @@ import {
   sealRecord,
   sha256Hex,
   tailAfter,
-} from '../../src/codecs/index.js';
-import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from '../../src/event/index.js';
-import type { RecordKind } from '../../src/state-machines/index.js';
+} from '../../src/codecs/index.ts';
+import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from '../../src/event/index.ts';
+import type { RecordKind } from '../../src/state-machines/index.ts';
 import {
   type Erased,
   encodeAncestry,
   erasureCommand,
   logBeginCommand,
   Removal,
-} from '../../src/state-machines/stream/index.js';
-import { encodeLinks } from '../../src/stream/event-index/links/links.js';
-import { purgeRecord } from '../../src/stream/index.js';
-import { membershipOf, stateAfter } from '../storage/fixture.js';
+} from '../../src/state-machines/stream/index.ts';
+import { encodeLinks } from '../../src/stream/event-index/links/links.ts';
+import { purgeRecord } from '../../src/stream/index.ts';
+import { membershipOf, stateAfter } from '../storage/fixture.ts';
 
 const ACTOR = actorId(1);
 

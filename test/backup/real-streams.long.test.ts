@@ -5,15 +5,15 @@ import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
-import { decodeObject } from '../../src/backup/bucket/object-format.js';
-import { listHistories } from '../../src/backup/index.js';
-import { generateBackupKey, type ObjectStore, openObjectStore, readBackupKey } from '../../src/object-store/index.js';
-import { backUp, backUpAll, backupsIn, listForBackup, verifyBackup } from '../../src/offline/index.js';
-import { versionIsActive } from '../features/erasure/fixture.js';
-import { linesOf, runNode } from '../offline/rescue-fixture.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { runCli } from '../support/processes/cli.js';
-import { until } from '../support/until.js';
+import { decodeObject } from '../../src/backup/bucket/object-format.ts';
+import { listHistories } from '../../src/backup/index.ts';
+import { generateBackupKey, type ObjectStore, openObjectStore, readBackupKey } from '../../src/object-store/index.ts';
+import { backUp, backUpAll, backupsIn, listForBackup, verifyBackup } from '../../src/offline/index.ts';
+import { versionIsActive } from '../features/erasure/fixture.ts';
+import { linesOf, runNode } from '../offline/rescue-fixture.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { runCli } from '../support/processes/cli.ts';
+import { until } from '../support/until.ts';
 
 /** An object that disappears meanwhile counts, because its replacement may not be listed. */
 async function mayHold(store: ObjectStore, text: string): Promise<boolean> {

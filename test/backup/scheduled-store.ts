@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { setImmediate } from 'node:timers/promises';
-import { FlotillaError, type Random } from '../../src/base/index.js';
-import type { ObjectInfo, ObjectStore } from '../../src/object-store/index.js';
+import { FlotillaError, type Random } from '../../src/base/index.ts';
+import type { ObjectInfo, ObjectStore } from '../../src/object-store/index.ts';
 
 interface Request {
   /** Undefined if nobody waits for the response any more. */

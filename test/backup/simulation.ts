@@ -1,12 +1,12 @@
 /** Two writers and a reader share a faulty bucket, which must restore correctly after every request. */
 import assert from 'node:assert/strict';
-import type { BackupSource } from '../../src/backup/bucket/backup-source.js';
-import { type BucketStream, type ContinuousBackup, listHistories } from '../../src/backup/index.js';
-import { FlotillaError, type Random, seededRandom } from '../../src/base/index.js';
-import type { ObjectStore } from '../../src/object-store/index.js';
-import { DAY_MS, HOUR_MS, MINUTE_MS, Site, textsOf } from './fixture.js';
-import type { ModelStream } from './model-cluster.js';
-import { ScheduledStore, type Task } from './scheduled-store.js';
+import type { BackupSource } from '../../src/backup/bucket/backup-source.ts';
+import { type BucketStream, type ContinuousBackup, listHistories } from '../../src/backup/index.ts';
+import { FlotillaError, type Random, seededRandom } from '../../src/base/index.ts';
+import type { ObjectStore } from '../../src/object-store/index.ts';
+import { DAY_MS, HOUR_MS, MINUTE_MS, Site, textsOf } from './fixture.ts';
+import type { ModelStream } from './model-cluster.ts';
+import { ScheduledStore, type Task } from './scheduled-store.ts';
 
 const STEPS = 3000;
 const KEEP_MS = 6 * HOUR_MS;

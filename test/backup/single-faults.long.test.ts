@@ -1,11 +1,11 @@
 /** On one small history, makes each request fail or answer wrongly in turn, and damages each object in turn. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { chooseHistory } from '../../src/backup/index.js';
-import { FlotillaError } from '../../src/base/index.js';
-import { previewRestore, verifyBackupHistory } from '../../src/offline/index.js';
-import { serveObjects } from '../support/served-objects.js';
-import { DAY_MS, MINUTE_MS, Site } from './fixture.js';
+import { chooseHistory } from '../../src/backup/index.ts';
+import { FlotillaError } from '../../src/base/index.ts';
+import { previewRestore, verifyBackupHistory } from '../../src/offline/index.ts';
+import { serveObjects } from '../support/served-objects.ts';
+import { DAY_MS, MINUTE_MS, Site } from './fixture.ts';
 
 const LARGE = 'large '.padEnd(1500, '.');
 const EVENTS = { default: ['a', LARGE, 'b', 'c', 'd'], orders: ['order 1', 'order 2', 'order 3'], jobs: ['job'] };

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { HistoryObjects } from '../../src/backup/bucket/history-objects.js';
-import { EMPTY_STATE } from '../../src/backup/bucket/history-state.js';
-import { loadView } from '../../src/backup/bucket/history-view.js';
-import { sweep } from '../../src/backup/bucket/sweep.js';
-import { MemoryObjects } from '../support/memory-objects.js';
+import { HistoryObjects } from '../../src/backup/bucket/history-objects.ts';
+import { EMPTY_STATE } from '../../src/backup/bucket/history-state.ts';
+import { loadView } from '../../src/backup/bucket/history-view.ts';
+import { sweep } from '../../src/backup/bucket/sweep.ts';
+import { MemoryObjects } from '../support/memory-objects.ts';
 
 test("a sweep keeps the unused objects of its own generation, which a stalled writer's manifest may need", async () => {
   const objects = new HistoryObjects({ store: new MemoryObjects() }, 'a'.repeat(32));

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decodeObject, encodeObject } from '../../src/backup/bucket/object-format.js';
-import { chooseHistory } from '../../src/backup/index.js';
-import { withEncryption } from '../../src/object-store/encryption.js';
-import { DAY_MS, Site } from './fixture.js';
+import { decodeObject, encodeObject } from '../../src/backup/bucket/object-format.ts';
+import { chooseHistory } from '../../src/backup/index.ts';
+import { withEncryption } from '../../src/object-store/encryption.ts';
+import { DAY_MS, Site } from './fixture.ts';
 
 async function uploaded() {
   const site = new Site();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ByteBudget, type Evictable } from '../../src/base/index.js';
+import { ByteBudget, type Evictable } from '../../src/base/index.ts';
 
 /** Holds bytes until it is evicted. */
 class Holder implements Evictable {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ByteSink, ByteSource } from '../../src/base/index.js';
-import { fc } from '../support/fast-check.js';
+import { ByteSink, ByteSource } from '../../src/base/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 test('values round-trip, and varints use the minimum number of bytes', async () => {
   const bits = fc.integer({ min: 0, max: 53 });

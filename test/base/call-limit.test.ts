@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CallLimit } from '../../src/base/index.js';
+import { CallLimit } from '../../src/base/index.ts';
 
 class Connection {
   isOpen = true;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConnectionLimit } from '../../src/base/index.js';
+import { ConnectionLimit } from '../../src/base/index.ts';
 
 class Connection {
   gone = false;

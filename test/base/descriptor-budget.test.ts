@@ -5,7 +5,7 @@ import {
   DESCRIPTORS_PER_THREAD,
   descriptorBudget,
   RESERVED_DESCRIPTORS,
-} from '../../src/base/index.js';
+} from '../../src/base/index.ts';
 
 test('each category of file descriptors gets a nonzero share, and the shares fit within the limit', () => {
   for (const wanted of [256, 257, 512, 1024, 4096, 20_000, 2 ** 20]) {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { DroppingQueue } from '../../src/base/index.js';
+import { DroppingQueue } from '../../src/base/index.ts';
 
 test('drops and returns the oldest items on overflow', () => {
   const queue = new DroppingQueue<string>(10);

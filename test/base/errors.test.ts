@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
+import { FlotillaError } from '../../src/base/index.ts';
 
 test('instanceof works across separately loaded copies of an error class, and only for that class', async () => {
-  const copy = await import(`${import.meta.resolve('../../src/base/errors.js')}?copy`);
+  const copy = await import(`${import.meta.resolve('../../src/base/errors.ts')}?copy`);
   const [own, others] = [new FlotillaError('NOT_FOUND', 'gone'), new copy.FlotillaError('NOT_FOUND', 'gone')];
   assert.notEqual(copy.FlotillaError, FlotillaError);
   class Special extends FlotillaError {}

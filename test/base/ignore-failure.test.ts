@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { AssertionFailure, FlotillaError, ignoreFailure } from '../../src/base/index.js';
+import { AssertionFailure, FlotillaError, ignoreFailure } from '../../src/base/index.ts';
 
 test('ignoreFailure discards every error except a failed assertion', async () => {
   for (const error of [new FlotillaError('NOT_READY', 'later'), new Error('EIO'), undefined])

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { COUNT_UNITS, DURATION_UNITS, parseQuantity, parseRateLimits, SIZE_UNITS } from '../../src/base/index.js';
-import { fc } from '../support/fast-check.js';
+import { COUNT_UNITS, DURATION_UNITS, parseQuantity, parseRateLimits, SIZE_UNITS } from '../../src/base/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 test('parses common notations and rejects ambiguous ones', () => {
   const cases = [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { formatRateLimit, LIMITS, parseRateLimits, present, RateMeter } from '../../src/base/index.js';
+import { formatRateLimit, LIMITS, parseRateLimits, present, RateMeter } from '../../src/base/index.ts';
 
 /** Returns a function that charges one caller against these limits at a given time and returns the wait in ms. */
 function caller(...texts: readonly string[]): (cost: number, atMs: number) => number {

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
-import { withStorage } from '../../bench/aged/history.js';
-import { MAIL_GROUP, REFUNDS, REVENUE_PROJECTION, Shop } from '../../bench/aged/shop.js';
-import { writeAgedStore } from '../../bench/aged/store.js';
-import { FlotillaClient } from '../../src/client/index.js';
-import { eventsOf, type LogRecord, partsOf } from '../../src/codecs/index.js';
-import { PROGRESS_FLAG } from '../../src/event/index.js';
-import { open } from '../../src/node/index.js';
-import { verifyNode } from '../../src/offline/index.js';
-import { StreamMachine } from '../../src/state-machines/stream/index.js';
-import { readAll, scratchDirectory, segmentsPath } from '../storage/fixture.js';
-import { until } from '../support/until.js';
+import { withStorage } from '../../bench/aged/history.ts';
+import { MAIL_GROUP, REFUNDS, REVENUE_PROJECTION, Shop } from '../../bench/aged/shop.ts';
+import { writeAgedStore } from '../../bench/aged/store.ts';
+import { FlotillaClient } from '../../src/client/index.ts';
+import { eventsOf, type LogRecord, partsOf } from '../../src/codecs/index.ts';
+import { PROGRESS_FLAG } from '../../src/event/index.ts';
+import { open } from '../../src/node/index.ts';
+import { verifyNode } from '../../src/offline/index.ts';
+import { StreamMachine } from '../../src/state-machines/stream/index.ts';
+import { readAll, scratchDirectory, segmentsPath } from '../storage/fixture.ts';
+import { until } from '../support/until.ts';
 
 const SEGMENT_BYTES = 1024 * 1024;
 const shop = new Shop(120);

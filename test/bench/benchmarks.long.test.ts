@@ -15,11 +15,11 @@ import {
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
-import { COMMAND, CommandProcess, NO_EXTRA_CERTIFICATES, ROOT } from '../support/processes/command-process.js';
-import { freePortRange } from '../support/processes/free-ports.js';
-import { programFolder } from '../support/processes/postgres.js';
-import { scratchRoot } from '../support/scratch-root.js';
-import { until } from '../support/until.js';
+import { COMMAND, CommandProcess, NO_EXTRA_CERTIFICATES, ROOT } from '../support/processes/command-process.ts';
+import { freePortRange } from '../support/processes/free-ports.ts';
+import { programFolder } from '../support/processes/postgres.ts';
+import { scratchRoot } from '../support/scratch-root.ts';
+import { until } from '../support/until.ts';
 
 type Row = Record<string, unknown>;
 

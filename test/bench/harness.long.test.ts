@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { median, quantile, quartiles } from '../../bench/harness/figures.js';
-import { afterCalls, alternate, repeat, takeTurns } from '../../bench/harness/load.js';
-import { choices, count, counts, defineBenchmark, seconds, UsageError } from '../../bench/harness/options.js';
-import { printRatios } from '../../bench/service/ratios.js';
+import { median, quantile, quartiles } from '../../bench/harness/figures.ts';
+import { afterCalls, alternate, repeat, takeTurns } from '../../bench/harness/load.ts';
+import { choices, count, counts, defineBenchmark, seconds, UsageError } from '../../bench/harness/options.ts';
+import { printRatios } from '../../bench/service/ratios.ts';
 
 const OPTIONS = {
   events: count('', 1000, 500),

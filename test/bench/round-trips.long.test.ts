@@ -6,13 +6,13 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import * as v from 'valibot';
-import { times } from '../../bench/harness/load.js';
-import { LIMITS } from '../../src/base/index.js';
-import { defineEvents, FlotillaClient } from '../../src/client/index.js';
-import { ROUTED_CHANNEL } from '../../src/grpc-transport/index.js';
-import { createTestCluster } from '../../src/testing/index.js';
-import { simulateDistance } from '../support/fakes/distance.js';
-import { inSimulatedTime } from '../support/fakes/simulated-time.js';
+import { times } from '../../bench/harness/load.ts';
+import { LIMITS } from '../../src/base/index.ts';
+import { defineEvents, FlotillaClient } from '../../src/client/index.ts';
+import { ROUTED_CHANNEL } from '../../src/grpc-transport/index.ts';
+import { createTestCluster } from '../../src/testing/index.ts';
+import { simulateDistance } from '../support/fakes/distance.ts';
+import { inSimulatedTime } from '../support/fakes/simulated-time.ts';
 
 const TRIP_MS = 40;
 

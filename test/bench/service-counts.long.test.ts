@@ -5,16 +5,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { sum } from '../../bench/harness/figures.js';
-import { randomGapMs, times } from '../../bench/harness/load.js';
-import { AGGREGATE_EVENTS, accountAt, type Backend, deposit, SUBSCRIPTIONS } from '../../bench/service/backend.js';
-import { backendOf } from '../../bench/service/flotilla-backend.js';
-import { seededRandom } from '../../src/base/index.js';
-import { CallPipe } from '../../src/grpc-transport/local/call-pipe.js';
-import { SimulatedDisk } from '../../src/sim/index.js';
-import { SimulatedDatabase } from '../../src/sim/runtime/disk-database.js';
-import { createTestCluster, type TestCluster } from '../../src/testing/index.js';
-import { inSimulatedTime } from '../support/fakes/simulated-time.js';
+import { sum } from '../../bench/harness/figures.ts';
+import { randomGapMs, times } from '../../bench/harness/load.ts';
+import { AGGREGATE_EVENTS, accountAt, type Backend, deposit, SUBSCRIPTIONS } from '../../bench/service/backend.ts';
+import { backendOf } from '../../bench/service/flotilla-backend.ts';
+import { seededRandom } from '../../src/base/index.ts';
+import { CallPipe } from '../../src/grpc-transport/local/call-pipe.ts';
+import { SimulatedDisk } from '../../src/sim/index.ts';
+import { SimulatedDatabase } from '../../src/sim/runtime/disk-database.ts';
+import { createTestCluster, type TestCluster } from '../../src/testing/index.ts';
+import { inSimulatedTime } from '../support/fakes/simulated-time.ts';
 
 /**
  * Messages and new calls are totals of all nodes and clients. The synced writes to the log, and all fsyncs including

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import dns from 'node:dns/promises';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { LIMITS } from '../../src/base/index.js';
-import { NameLookups } from '../../src/blocking-io/index.js';
-import { exchange } from '../../src/object-store/s3/http-exchange.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { NameLookups } from '../../src/blocking-io/index.ts';
+import { exchange } from '../../src/object-store/s3/http-exchange.ts';
 
 const ADDRESSES = [{ address: '127.0.0.1', family: 4 }];
 

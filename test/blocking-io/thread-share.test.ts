@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { ThreadShare } from '../../src/blocking-io/thread-share.js';
+import { ThreadShare } from '../../src/blocking-io/thread-share.ts';
 
 /** Starts a call to the directory `held`, which lasts until it is released. */
 function fixture(context: TestContext, threads: number) {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { Cluster } from '../support/processes/cluster.js';
-import { callCli } from '../support/processes/in-process-cli.js';
+import { Cluster } from '../support/processes/cluster.ts';
+import { callCli } from '../support/processes/in-process-cli.ts';
 
 after(() => cluster.close());
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1 });

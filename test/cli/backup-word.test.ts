@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { withEmbeddedCluster } from '../support/processes/cluster.js';
-import { callCli } from '../support/processes/in-process-cli.js';
+import { withEmbeddedCluster } from '../support/processes/cluster.ts';
+import { callCli } from '../support/processes/in-process-cli.ts';
 
 test('"backup" with a subcommand of "backups" and a URL names the right command', async () => {
   for (const word of ['list', 'verify'])

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { findCommandWord, type KnownOption, similarName } from '../../cli/command-word.js';
+import { findCommandWord, type KnownOption, similarName } from '../../cli/command-word.ts';
 
 const OPTIONS: KnownOption[] = [
   { short: '-H', long: '--host', required: true },

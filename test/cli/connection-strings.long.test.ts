@@ -5,10 +5,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { inspect } from 'node:util';
-import { FlotillaClient } from '../../src/client/index.js';
-import { fingerprintsOf } from '../../src/grpc-transport/index.js';
-import { runCli } from '../support/processes/cli.js';
-import { Cluster } from '../support/processes/cluster.js';
+import { FlotillaClient } from '../../src/client/index.ts';
+import { fingerprintsOf } from '../../src/grpc-transport/index.ts';
+import { runCli } from '../support/processes/cli.ts';
+import { Cluster } from '../support/processes/cluster.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'flotilla-urls-'));
 const [certificate, key] = [join(folder, 'own.pem'), join(folder, 'own.key')];

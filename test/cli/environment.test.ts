@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import type { Command } from 'commander';
-import { findSubcommand } from '../../cli/aliases.js';
-import { COMMANDS } from '../../cli/command-line.js';
-import { addFlagChecks } from '../../cli/flag-checks.js';
-import { OPTED_IN } from '../../cli/io/environment.js';
-import { Settings } from '../../cli/io/options.js';
+import { findSubcommand } from '../../cli/aliases.ts';
+import { COMMANDS } from '../../cli/command-line.ts';
+import { addFlagChecks } from '../../cli/flag-checks.ts';
+import { OPTED_IN } from '../../cli/io/environment.ts';
+import { Settings } from '../../cli/io/options.ts';
 
 async function commandNamed(name: string): Promise<Command> {
   const [family = '', ...verbs] = name.split(' ');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { COMMAND, CommandProcess, NO_EXTRA_CERTIFICATES, ROOT } from '../support/processes/command-process.js';
+import { COMMAND, CommandProcess, NO_EXTRA_CERTIFICATES, ROOT } from '../support/processes/command-process.ts';
 
 const BUSY_COMPILER = [
   '--allow-natives-syntax',

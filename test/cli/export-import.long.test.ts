@@ -16,13 +16,13 @@ import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, beforeEach, test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { type EventJson, eventsOf, packBody } from '../../src/codecs/index.js';
-import { anyMetadata } from '../support/event-attributes.js';
-import { FakeLog } from '../support/fakes/fake-log.js';
-import { FakeNode } from '../support/fakes/fake-node.js';
-import { fc } from '../support/fast-check.js';
-import { callCli } from '../support/processes/in-process-cli.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { type EventJson, eventsOf, packBody } from '../../src/codecs/index.ts';
+import { anyMetadata } from '../support/event-attributes.ts';
+import { FakeLog } from '../support/fakes/fake-log.ts';
+import { FakeNode } from '../support/fakes/fake-node.ts';
+import { fc } from '../support/fast-check.ts';
+import { callCli } from '../support/processes/in-process-cli.ts';
 
 const ONLY_DROPPED_TIMES = /^warning: the timestamps of \d+ events are dropped.*\n$/;
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FilePosition } from '../../cli/import/file-cursor.js';
-import { type NewEvent, parseEventId } from '../../src/event/index.js';
+import { FilePosition } from '../../cli/import/file-cursor.ts';
+import { type NewEvent, parseEventId } from '../../src/event/index.ts';
 
 test('the digest of an imported file equals the one that release 0.4.0 stored', () => {
   const data = Buffer.from('{"total":40}');

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { packBody } from '../../src/codecs/index.js';
-import type { NewEvent } from '../../src/event/index.js';
-import { FakeLog } from '../support/fakes/fake-log.js';
-import { FakeNode } from '../support/fakes/fake-node.js';
-import { callCli } from '../support/processes/in-process-cli.js';
+import { packBody } from '../../src/codecs/index.ts';
+import type { NewEvent } from '../../src/event/index.ts';
+import { FakeLog } from '../support/fakes/fake-log.ts';
+import { FakeNode } from '../support/fakes/fake-node.ts';
+import { callCli } from '../support/processes/in-process-cli.ts';
 
 test('consume and export print only the events that match every part of the filter', async (context) => {
   const placed = (total: number): NewEvent => ({

@@ -3,13 +3,12 @@ import { execFile } from 'node:child_process';
 import { it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { BurstDetector } from '../../cli/server/heap.js';
-import { programArguments } from '../support/processes/program.js';
+import { BurstDetector } from '../../cli/server/heap.ts';
 
 const FIXTURE = fileURLToPath(new URL('../support/processes/young-generation-fixture.ts', import.meta.url));
 
 async function youngMiB(mode: 'bounded' | 'unbounded', ...nodeOptions: readonly string[]): Promise<number> {
-  const { stdout } = await promisify(execFile)(process.execPath, [...nodeOptions, ...programArguments(FIXTURE), mode]);
+  const { stdout } = await promisify(execFile)(process.execPath, [...nodeOptions, FIXTURE, mode]);
   return Number(stdout) / 2 ** 20;
 }
 
@@ -28,7 +27,7 @@ for (const halfMiB of [4, 16]) {
   it(`releases the memory of a burst once the process is idle, with ${halfMiB} MiB semi-spaces`, async () => {
     const fixture = fileURLToPath(new URL('../support/processes/burst-fixture.ts', import.meta.url));
     const options = ['--no-memory-reducer', `--max-semi-space-size=${halfMiB}`];
-    const { stdout } = await promisify(execFile)(process.execPath, [...options, ...programArguments(fixture)]);
+    const { stdout } = await promisify(execFile)(process.execPath, [...options, fixture]);
     assert.equal(stdout, '1000');
   });
 }
@@ -39,7 +38,7 @@ for (const [what, bytes, count] of [
 ] as const) {
   it(`releases the memory of freed ${what}`, { skip: process.platform !== 'linux' }, async () => {
     const fixture = fileURLToPath(new URL('../support/processes/native-memory-fixture.ts', import.meta.url));
-    const options = ['--no-concurrent-array-buffer-sweeping', ...programArguments(fixture), `${bytes}`, `${count}`];
+    const options = ['--no-concurrent-array-buffer-sweeping', fixture, `${bytes}`, `${count}`];
     const { stdout } = await promisify(execFile)(process.execPath, options);
     assert.equal(Number(stdout), count / 8);
   });

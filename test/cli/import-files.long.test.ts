@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { idAt } from '../support/ids.js';
-import { textsOf } from '../support/in-memory.js';
-import { runCli, startCli } from '../support/processes/cli.js';
-import { withEmbeddedCluster } from '../support/processes/cluster.js';
-import { callCli } from '../support/processes/in-process-cli.js';
+import { idAt } from '../support/ids.ts';
+import { textsOf } from '../support/in-memory.ts';
+import { runCli, startCli } from '../support/processes/cli.ts';
+import { withEmbeddedCluster } from '../support/processes/cluster.ts';
+import { callCli } from '../support/processes/in-process-cli.ts';
 
 const GUIDE = readFileSync(new URL('../../docs/guides/importing-files.md', import.meta.url), 'utf8');
 

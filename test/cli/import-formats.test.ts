@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { cellsOf, parsedCells } from '../../cli/import/csv-cells.js';
-import { mapRulesOf } from '../../cli/import/map-rules.js';
-import { Omissions } from '../../cli/import/omissions.js';
-import { timeOf } from '../../cli/import/times.js';
-import { TimeZone } from '../../src/codecs/index.js';
-import { fc } from '../support/fast-check.js';
-import { entriesOf, outcomeOf } from '../support/import-files.js';
+import { cellsOf, parsedCells } from '../../cli/import/csv-cells.ts';
+import { mapRulesOf } from '../../cli/import/map-rules.ts';
+import { Omissions } from '../../cli/import/omissions.ts';
+import { timeOf } from '../../cli/import/times.ts';
+import { TimeZone } from '../../src/codecs/index.ts';
+import { fc } from '../support/fast-check.ts';
+import { entriesOf, outcomeOf } from '../support/import-files.ts';
 
 async function eventsOf(...args: Parameters<typeof entriesOf>) {
   const events = [];

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
-import { mapRulesOf } from '../../cli/import/map-rules.js';
-import { Omissions } from '../../cli/import/omissions.js';
-import { LIMITS } from '../../src/base/index.js';
-import { defineEvents } from '../../src/client/index.js';
-import { entriesOf } from '../support/import-files.js';
-import { needsPosix } from '../support/needs.js';
+import { mapRulesOf } from '../../cli/import/map-rules.ts';
+import { Omissions } from '../../cli/import/omissions.ts';
+import { LIMITS } from '../../src/base/index.ts';
+import { defineEvents } from '../../src/client/index.ts';
+import { entriesOf } from '../support/import-files.ts';
+import { needsPosix } from '../support/needs.ts';
 
 async function read(content: string, ...map: string[]) {
   const warnings: string[] = [];

@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { InputFile } from '../../cli/import/input-file.js';
-import { NamedImport } from '../../cli/import/named-import.js';
-import { Omissions } from '../../cli/import/omissions.js';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { entriesOf } from '../support/import-files.js';
-import { textsOf, withTestCluster } from '../support/in-memory.js';
+import { InputFile } from '../../cli/import/input-file.ts';
+import { NamedImport } from '../../cli/import/named-import.ts';
+import { Omissions } from '../../cli/import/omissions.ts';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { entriesOf } from '../support/import-files.ts';
+import { textsOf, withTestCluster } from '../support/in-memory.ts';
 
 const MAP = ['namespace=/{id}', 'data={note}'];
 const ignore = (): void => undefined;

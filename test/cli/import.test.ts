@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ImportedIds } from '../../cli/import/imported-ids.js';
-import { actorId, counter, LIMITS } from '../../src/base/index.js';
-import { type EventId, formatEventId } from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
+import { ImportedIds } from '../../cli/import/imported-ids.ts';
+import { actorId, counter, LIMITS } from '../../src/base/index.ts';
+import { type EventId, formatEventId } from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 const idOf = (count: number, actor: number): EventId => ({ counter: counter(count), actor: actorId(actor) });
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { linesOf } from '../../cli/events/lines.js';
-import { FlotillaError } from '../../src/base/index.js';
-import { fc } from '../support/fast-check.js';
+import { linesOf } from '../../cli/events/lines.ts';
+import { FlotillaError } from '../../src/base/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 async function collect(chunks: readonly Uint8Array[], maxBytes = 1000): Promise<string[]> {
   async function* source(): AsyncGenerator<Uint8Array> {

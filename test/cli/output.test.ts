@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { tableOf } from '../../cli/cluster/cluster.js';
-import { escapeControls, escapeControlsInJson } from '../../src/base/index.js';
-import type { NodeStatus } from '../../src/client/index.js';
+import { tableOf } from '../../cli/cluster/cluster.ts';
+import { escapeControls, escapeControlsInJson } from '../../src/base/index.ts';
+import type { NodeStatus } from '../../src/client/index.ts';
 
 test('escapes terminal control characters except newlines and tabs', () => {
   assert.equal(escapeControls('a\x1b[31mb\x07\r\x7f\x9b\u202e\n\tö✓'), 'a\\x1b[31mb\\x07\\x0d\\x7f\\x9b\\u202e\n\tö✓');

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { findSubcommand } from '../../cli/aliases.js';
-import { COMMANDS } from '../../cli/command-line.js';
-import { addFlagChecks } from '../../cli/flag-checks.js';
-import { Settings } from '../../cli/io/options.js';
+import { findSubcommand } from '../../cli/aliases.ts';
+import { COMMANDS } from '../../cli/command-line.ts';
+import { addFlagChecks } from '../../cli/flag-checks.ts';
+import { Settings } from '../../cli/io/options.ts';
 
 /** Parses a command line without running the command. */
 async function parse(context: TestContext, name: string, args: string) {

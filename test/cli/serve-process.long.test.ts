@@ -8,7 +8,6 @@ import type { Readable } from 'node:stream';
 import { finished } from 'node:stream/promises';
 import { after, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { programArguments } from '../support/processes/program.js';
 
 const FIXTURE = fileURLToPath(new URL('../support/processes/serve-fixture.ts', import.meta.url));
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-serve-'));
@@ -25,7 +24,7 @@ function environment(extra: Record<string, string>): NodeJS.ProcessEnv {
 }
 
 function serve(args: readonly string[], options: { env?: Record<string, string>; ipc?: boolean } = {}) {
-  const child = spawn(process.execPath, [...programArguments(FIXTURE), ...args], {
+  const child = spawn(process.execPath, [FIXTURE, ...args], {
     env: environment(options.env ?? {}),
     stdio: ['ignore', 'pipe', 'pipe', ...(options.ipc ? (['ipc'] as const) : [])],
   });
@@ -109,7 +108,7 @@ describe('a server process', { concurrency: 4 }, () => {
   }
 
   it('shuts down when its npm parent exits', async () => {
-    const fixture = JSON.stringify([...programArguments(FIXTURE), 'runs']);
+    const fixture = JSON.stringify([FIXTURE, 'runs']);
     const launcher = `require('node:child_process').spawn(process.execPath, ${fixture}, { stdio: 'inherit' })`;
     const child = spawn(process.execPath, ['-e', launcher], {
       env: environment({ npm_execpath: '/npm' }),
@@ -174,7 +173,7 @@ describe('a server process', { concurrency: 4 }, () => {
   }
 
   it('keeps running and shuts down cleanly even if its output is never read', async () => {
-    const child = spawn(process.execPath, [...programArguments(FIXTURE), 'talks'], {
+    const child = spawn(process.execPath, [FIXTURE, 'talks'], {
       env: environment({}),
       stdio: ['ignore', 'pipe', 'inherit', 'ipc'],
     });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { simulate } from '../../cli/server/sim.js';
-import { type RunOptions, runSeed } from '../../src/sim/index.js';
+import { simulate } from '../../cli/server/sim.ts';
+import { type RunOptions, runSeed } from '../../src/sim/index.ts';
 
 /** Returns the command's output and its count of failed seeds. Odd seeds get a bug that loses every write. */
 async function run(json: boolean): Promise<{ failures: number; text: string }> {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StopCheck } from '../../cli/cluster/stop-check.js';
-import { type ErrorCode, FlotillaError } from '../../src/base/index.js';
+import { StopCheck } from '../../cli/cluster/stop-check.ts';
+import { type ErrorCode, FlotillaError } from '../../src/base/index.ts';
 
 /** A cluster of three with one stream, whose leader is actor 1. The check is for stopping that actor. */
 function fakeCluster() {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { firstBatchId } from '../support/ids.js';
-import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.js';
-import { flotilla } from '../support/processes/command-process.js';
+import { firstBatchId } from '../support/ids.ts';
+import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.ts';
+import { flotilla } from '../support/processes/command-process.ts';
 
 const QUERY = '[{"tags":["b"]},{"glob":"/3"}]';
 

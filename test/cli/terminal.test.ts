@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { Writable } from 'node:stream';
 import { test } from 'node:test';
-import { Output } from '../../cli/io/output.js';
-import { withTestCluster } from '../support/in-memory.js';
+import { Output } from '../../cli/io/output.ts';
+import { withTestCluster } from '../support/in-memory.ts';
 
 const MARK = 'mark\u009b31m\u202eRLO\u061c\x7f\x1b[0m\r\\\u009b';
 const RAW = /[^\P{Cc}\n\t]|\p{Bidi_Control}/u;

@@ -6,7 +6,7 @@ import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { runCli } from '../support/processes/cli.js';
+import { runCli } from '../support/processes/cli.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'flotilla-unreachable-'));
 after(() => rmSync(folder, { recursive: true }));

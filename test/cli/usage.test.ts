@@ -4,9 +4,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import type { Command } from 'commander';
-import { COMMANDS, runCommandLine } from '../../cli/command-line.js';
-import { Settings } from '../../cli/io/options.js';
-import { runCli } from '../support/processes/cli.js';
+import { COMMANDS, runCommandLine } from '../../cli/command-line.ts';
+import { Settings } from '../../cli/io/options.ts';
+import { runCli } from '../support/processes/cli.ts';
 
 const HOSTS = Array.from({ length: 65 }, (_, host) => `host${host}`).join(',');
 

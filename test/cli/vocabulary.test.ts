@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { Command } from 'commander';
-import { findSubcommand } from '../../cli/aliases.js';
-import { COMMANDS } from '../../cli/command-line.js';
-import { candidatesFor } from '../../cli/completion.js';
-import { Settings } from '../../cli/io/options.js';
-import { runCli } from '../support/processes/cli.js';
-import { callCli } from '../support/processes/in-process-cli.js';
+import { findSubcommand } from '../../cli/aliases.ts';
+import { COMMANDS } from '../../cli/command-line.ts';
+import { candidatesFor } from '../../cli/completion.ts';
+import { Settings } from '../../cli/io/options.ts';
+import { runCli } from '../support/processes/cli.ts';
+import { callCli } from '../support/processes/in-process-cli.ts';
 
 async function program(): Promise<Command> {
   const root = new Command('flotilla');

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClientOptions } from '../../src/client/index.js';
-import { packBody, proto } from '../../src/codecs/index.js';
-import { clientOf, cluster, code, only } from '../support/fakes/fake-cluster.js';
-import { FakeLog } from '../support/fakes/fake-log.js';
+import type { ClientOptions } from '../../src/client/index.ts';
+import { packBody, proto } from '../../src/codecs/index.ts';
+import { clientOf, cluster, code, only } from '../support/fakes/fake-cluster.ts';
+import { FakeLog } from '../support/fakes/fake-log.ts';
 
 const { LOCAL, CONFIRMED } = proto.Consistency;
 const EVENT = { namespace: '/counter/added', data: Buffer.alloc(0) };

@@ -1,8 +1,8 @@
 /** Tests the errors for invalid arguments from untyped callers and for calls on a closed client. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaClient, type FlotillaError } from '../../src/client/index.js';
-import { clientOf, cluster, only } from '../support/fakes/fake-cluster.js';
+import { FlotillaClient, type FlotillaError } from '../../src/client/index.ts';
+import { clientOf, cluster, only } from '../support/fakes/fake-cluster.ts';
 
 /** The client's request methods. A new method causes a compile error until it is added to the tables below. */
 type Call = Exclude<

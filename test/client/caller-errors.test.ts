@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { defineEvents, FlotillaClient } from '../../src/client/index.js';
-import { withTestCluster } from '../support/in-memory.js';
+import { defineEvents, FlotillaClient } from '../../src/client/index.ts';
+import { withTestCluster } from '../support/in-memory.ts';
 
 test(
   'the stack of a failed append names its caller',

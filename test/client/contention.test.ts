@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
-import { Contender } from '../../src/client/aggregates/contention.js';
-import { Scope } from '../../src/client/aggregates/scope.js';
-import { SharedAggregateState } from '../../src/client/aggregates/shared-state.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { Contender } from '../../src/client/aggregates/contention.ts';
+import { Scope } from '../../src/client/aggregates/scope.ts';
+import { SharedAggregateState } from '../../src/client/aggregates/shared-state.ts';
 
 const COUNTER = [{ scope: { name: '/counter' } }];
 const CONFLICT = new FlotillaError('CONDITION_FAILED', 'the aggregate has changed');

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { FlotillaClient } from '../../src/client/index.js';
+import { FlotillaClient } from '../../src/client/index.ts';
 
 const hosts = '127.0.0.1:1';
 

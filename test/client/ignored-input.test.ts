@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { test } from 'node:test';
 import * as v from 'valibot';
-import { defineEvents, FlotillaClient, type StandardSchema } from '../../src/client/index.js';
-import { toNewEvent } from '../../src/client/produce/event-input.js';
+import { defineEvents, FlotillaClient, type StandardSchema } from '../../src/client/index.ts';
+import { toNewEvent } from '../../src/client/produce/event-input.ts';
 
 const EVENT = { namespace: '/a' };
 

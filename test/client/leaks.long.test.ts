@@ -3,14 +3,14 @@ import assert from 'node:assert/strict';
 import { getEventListeners } from 'node:events';
 import { afterEach, test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { LIMITS } from '../../src/base/index.js';
-import { type Event, FlotillaClient, type FlotillaError } from '../../src/client/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import { collectGarbage } from '../../src/platform/index.js';
-import { FakeLog } from '../support/fakes/fake-log.js';
-import { FakeNode } from '../support/fakes/fake-node.js';
-import { openResources, untilReleased } from '../support/open-resources.js';
-import { until } from '../support/until.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { type Event, FlotillaClient, type FlotillaError } from '../../src/client/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import { collectGarbage } from '../../src/platform/index.ts';
+import { FakeLog } from '../support/fakes/fake-log.ts';
+import { FakeNode } from '../support/fakes/fake-node.ts';
+import { openResources, untilReleased } from '../support/open-resources.ts';
+import { until } from '../support/until.ts';
 
 const cleanups: (() => Promise<void>)[] = [];
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clientOf, cluster, code } from '../support/fakes/fake-cluster.js';
+import { clientOf, cluster, code } from '../support/fakes/fake-cluster.ts';
 
 test('a client whose hosts belong to two clusters uses only the first cluster it contacts', async () => {
   const [ours, theirs] = [await cluster(1), await cluster(1)];

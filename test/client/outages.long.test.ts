@@ -1,6 +1,6 @@
 import { test } from 'node:test';
-import { surviveOutages } from '../support/faults/outages.js';
-import { scaled } from '../support/scale.js';
+import { surviveOutages } from '../support/faults/outages.ts';
+import { scaled } from '../support/scale.ts';
 
 /** Two in five outages are unresponsive nodes, which take more than a second each. */
 const OUTAGES = Number(process.env['OUTAGES'] ?? scaled(20, 100));

@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { createServer as createHttp2Server } from 'node:http2';
 import { createServer, type Server } from 'node:net';
 import { type TestContext, test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { FlotillaClient } from '../../src/client/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import { cluster, code, only } from '../support/fakes/fake-cluster.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { FlotillaClient } from '../../src/client/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import { cluster, code, only } from '../support/fakes/fake-cluster.ts';
 
 async function addressOf(context: TestContext, server: Server | ReturnType<typeof createHttp2Server>): Promise<string> {
   server.listen(0, '127.0.0.1');

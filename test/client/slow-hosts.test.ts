@@ -1,10 +1,10 @@
 /** Tests a client's first call to nodes that respond more slowly than the failover timeout. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaClient } from '../../src/client/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import { cluster, only } from '../support/fakes/fake-cluster.js';
-import { LinkProxy } from '../support/faults/link-proxy.js';
+import { FlotillaClient } from '../../src/client/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import { cluster, only } from '../support/fakes/fake-cluster.ts';
+import { LinkProxy } from '../support/faults/link-proxy.ts';
 
 type Call = (client: FlotillaClient) => Promise<unknown>;
 

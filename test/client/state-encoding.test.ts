@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { encodeState } from '../../src/client/aggregates/state-encoding.js';
-import { unpackState } from '../../src/codecs/index.js';
+import { encodeState } from '../../src/client/aggregates/state-encoding.ts';
+import { unpackState } from '../../src/codecs/index.ts';
 
 const restored = <State>(state: State): State => unpackState(encodeState(state)) as State;
 

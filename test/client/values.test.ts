@@ -1,7 +1,7 @@
 /** Tests the client's encoding and decoding of values other than strings and bytes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clientOf, cluster, code } from '../support/fakes/fake-cluster.js';
+import { clientOf, cluster, code } from '../support/fakes/fake-cluster.ts';
 
 test('a value round-trips as JSON or in the encoding of its content type', async () => {
   const client = clientOf((await cluster(1)).nodes);

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { EmittedWarnings } from '../../src/client/options/warnings.js';
+import { EmittedWarnings } from '../../src/client/options/warnings.ts';
 
 test('a warning for each of many tenants is limited, and hides no warning of another code', () => {
   const emitted = new EmittedWarnings();

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { unpack } from 'msgpackr';
-import { AssertionFailure, actorId, counter, FlotillaError } from '../../src/base/index.js';
-import { type BodyReader, openBody, packBody } from '../../src/codecs/index.js';
-import type { NewEvent } from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
-import { anyBatch, normalised } from './event-arbitrary.js';
+import { AssertionFailure, actorId, counter, FlotillaError } from '../../src/base/index.ts';
+import { type BodyReader, openBody, packBody } from '../../src/codecs/index.ts';
+import type { NewEvent } from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
+import { anyBatch, normalised } from './event-arbitrary.ts';
 
 function readAll(reader: BodyReader): NewEvent[] {
   return Array.from({ length: reader.count }, (_, position) => ({

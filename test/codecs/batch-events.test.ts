@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { finish } from '../../src/base/index.js';
+import { finish } from '../../src/base/index.ts';
 import {
   eventsOf,
   openingStoredBatch,
@@ -8,10 +8,10 @@ import {
   selectByNamespaces,
   selectEvents,
   selectingEvents,
-} from '../../src/codecs/index.js';
-import { compileGlob, formatEventId, type NewEvent } from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
-import { anyBatch, normalised, storedBatch } from './event-arbitrary.js';
+} from '../../src/codecs/index.ts';
+import { compileGlob, formatEventId, type NewEvent } from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
+import { anyBatch, normalised, storedBatch } from './event-arbitrary.ts';
 
 const event = (namespace: string): NewEvent => ({ namespace, data: Buffer.from(namespace) });
 const batch = storedBatch(packBody(['/a', '/b', '/a', '/$s', '/c/d'].map(event)), {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { initialCheckpoint } from '../../src/backup/index.js';
-import { decodeCheckpoint, encodeCheckpoint } from '../../src/codecs/index.js';
+import { initialCheckpoint } from '../../src/backup/index.ts';
+import { decodeCheckpoint, encodeCheckpoint } from '../../src/codecs/index.ts';
 
 const { state: _, ...ORIGIN } = initialCheckpoint('a'.repeat(32));
 const state = Buffer.from('the state');

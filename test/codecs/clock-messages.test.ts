@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
+import { FlotillaError } from '../../src/base/index.ts';
 import {
   type ClockMessage,
   clockMessageFromProto,
@@ -11,7 +11,7 @@ import {
   nodeHeartbeat,
   peerMessageFromProto,
   proto,
-} from '../../src/codecs/index.js';
+} from '../../src/codecs/index.ts';
 
 const QUESTION: ClockMessage = { type: 'clock-request', requestId: 1_700_000_000_001 };
 const ANSWER: ClockMessage = { type: 'clock-answer', requestId: 7, utcMs: 1_700_000_000_000 };

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { actorId, counter } from '../../src/base/index.js';
+import { actorId, counter } from '../../src/base/index.ts';
 import {
   cloudEventSource,
   cloudEventToJson,
@@ -8,9 +8,9 @@ import {
   isCloudEvent,
   newEventFromCloudEvent,
   newEventFromHeaders,
-} from '../../src/codecs/index.js';
-import type { Event, NewEvent } from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
+} from '../../src/codecs/index.ts';
+import type { Event, NewEvent } from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 const REQUIRED = { specversion: '1.0', id: 'a1', source: 'https://shop.example', type: 'placed' };
 const SOURCE = cloudEventSource('i');

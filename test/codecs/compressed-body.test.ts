@@ -4,9 +4,9 @@ import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import * as fc from 'fast-check';
 import { pack, unpack } from 'msgpackr';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { compressBlock } from '../../src/codecs/batch/block-codec.js';
-import { BLOCK_BYTES } from '../../src/codecs/batch/data-blocks.js';
+import { FlotillaError, LIMITS } from '../../src/base/index.ts';
+import { compressBlock } from '../../src/codecs/batch/block-codec.ts';
+import { BLOCK_BYTES } from '../../src/codecs/batch/data-blocks.ts';
 import {
   checkPackedBody,
   compressBody,
@@ -15,9 +15,9 @@ import {
   openBody,
   type PackedBody,
   packBody,
-} from '../../src/codecs/index.js';
-import { isCompressed, plainChecksumOf, plainLengthOf, savedBytesIn } from '../../src/event/index.js';
-import { anyNewEvent, storedBatch } from './event-arbitrary.js';
+} from '../../src/codecs/index.ts';
+import { isCompressed, plainChecksumOf, plainLengthOf, savedBytesIn } from '../../src/event/index.ts';
+import { anyNewEvent, storedBatch } from './event-arbitrary.ts';
 
 const bodyOf = (...data: Uint8Array[]): PackedBody => packBody(data.map((each) => ({ namespace: '/a', data: each })));
 const text = (length: number, seed = 0): Buffer => Buffer.alloc(length, `event ${seed} of the test, `);

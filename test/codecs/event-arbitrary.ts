@@ -1,5 +1,5 @@
-import { actorId, counter } from '../../src/base/index.js';
-import type { PackedBody } from '../../src/codecs/index.js';
+import { actorId, counter } from '../../src/base/index.ts';
+import type { PackedBody } from '../../src/codecs/index.ts';
 import {
   BATCH_HEADER_BYTES,
   type NewEvent,
@@ -8,8 +8,8 @@ import {
   type StoredBatch,
   tagProblem,
   writeBatchHeader,
-} from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
+} from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 /** Any code point except a surrogate. The equivalent unit in fast-check takes a second to initialize. */
 const character = fc

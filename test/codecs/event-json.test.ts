@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { actorId, counter } from '../../src/base/index.js';
-import { eventsOf, eventToJson, newEventFromJson, packBody } from '../../src/codecs/index.js';
-import type { Event } from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
-import { anyBatch, normalised, storedBatch } from './event-arbitrary.js';
+import { actorId, counter } from '../../src/base/index.ts';
+import { eventsOf, eventToJson, newEventFromJson, packBody } from '../../src/codecs/index.ts';
+import type { Event } from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
+import { anyBatch, normalised, storedBatch } from './event-arbitrary.ts';
 
 const event: Event = {
   id: { counter: counter(2), actor: actorId(3) },

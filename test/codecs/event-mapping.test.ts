@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { eventFromProto, eventsOf, eventToProto, newEventFromProto, packBody, proto } from '../../src/codecs/index.js';
-import { fc } from '../support/fast-check.js';
-import { anyBatch, normalised, storedBatch } from './event-arbitrary.js';
+import { eventFromProto, eventsOf, eventToProto, newEventFromProto, packBody, proto } from '../../src/codecs/index.ts';
+import { fc } from '../support/fast-check.ts';
+import { anyBatch, normalised, storedBatch } from './event-arbitrary.ts';
 
 const message: proto.NewEvent = {
   namespace: '/a',

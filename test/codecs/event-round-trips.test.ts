@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter } from '../../src/base/index.js';
+import { actorId, counter } from '../../src/base/index.ts';
 import {
   cloudEventToJson,
   type EventJson,
@@ -8,11 +8,11 @@ import {
   exportedEventFromJson,
   newEventFromCloudEvent,
   newEventFromHeaders,
-} from '../../src/codecs/index.js';
-import type { NewEvent } from '../../src/event/index.js';
-import { anyMetadata, anyTags } from '../support/event-attributes.js';
-import { fc } from '../support/fast-check.js';
-import { scaled } from '../support/scale.js';
+} from '../../src/codecs/index.ts';
+import type { NewEvent } from '../../src/event/index.ts';
+import { anyMetadata, anyTags } from '../support/event-attributes.ts';
+import { fc } from '../support/fast-check.ts';
+import { scaled } from '../support/scale.ts';
 
 const REQUIRED = { specversion: '1.0', id: '1', source: '/s', type: 't' };
 const data = new Uint8Array();

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, finish } from '../../src/base/index.js';
-import { matchesLike, parseLike } from '../../src/codecs/filter/like.js';
-import { compileFilter, type FilterTerms } from '../../src/codecs/index.js';
-import { compileNamespaces, type Event } from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
+import { actorId, counter, finish } from '../../src/base/index.ts';
+import { matchesLike, parseLike } from '../../src/codecs/filter/like.ts';
+import { compileFilter, type FilterTerms } from '../../src/codecs/index.ts';
+import { compileNamespaces, type Event } from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 const EVENT: Event = {
   id: { counter: counter(7), actor: actorId(1) },

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter } from '../../src/base/index.js';
-import { GatheredEvents, packGathered } from '../../src/codecs/index.js';
-import type { Event } from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
-import { anyNewEvent, normalised } from './event-arbitrary.js';
+import { actorId, counter } from '../../src/base/index.ts';
+import { GatheredEvents, packGathered } from '../../src/codecs/index.ts';
+import type { Event } from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
+import { anyNewEvent, normalised } from './event-arbitrary.ts';
 
 const anyEvents: fc.Arbitrary<Event[]> = fc
   .array(

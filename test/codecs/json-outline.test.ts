@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { JsonOutline } from '../../src/codecs/index.js';
-import { isJsonText } from '../../src/codecs/json/json-value.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { JsonOutline } from '../../src/codecs/index.ts';
+import { isJsonText } from '../../src/codecs/json/json-value.ts';
 
 function parses(text: string): boolean {
   try {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { finish } from '../../src/base/index.js';
-import { jsonScalarAt } from '../../src/codecs/json/json-value.js';
-import { fc } from '../support/fast-check.js';
+import { finish } from '../../src/base/index.ts';
+import { jsonScalarAt } from '../../src/codecs/json/json-value.ts';
+import { fc } from '../support/fast-check.ts';
 
 function valueAt(text: string, ...path: string[]): unknown {
   const scalar = finish(jsonScalarAt(text, path));

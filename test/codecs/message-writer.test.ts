@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
-import { MessageReader } from '../../src/codecs/protobuf/message-reader.js';
-import { MessageWriter } from '../../src/codecs/protobuf/message-writer.js';
-import { fc } from '../support/fast-check.js';
+import { MessageReader } from '../../src/codecs/protobuf/message-reader.ts';
+import { MessageWriter } from '../../src/codecs/protobuf/message-writer.ts';
+import { fc } from '../support/fast-check.ts';
 
 type Field = number | string | Uint8Array | Field[];
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
-import { decodeMessage, encodeMessage, proto } from '../../src/codecs/index.js';
+import { decodeMessage, encodeMessage, proto } from '../../src/codecs/index.ts';
 
 const batches = (...sizes: readonly number[]): proto.BatchList => ({
   batches: sizes.map((size) => Buffer.alloc(size, size % 251)),

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, ByteSink, counter } from '../../src/base/index.js';
-import * as wire from '../../src/codecs/index.js';
-import { type Event, givenOccurrenceOf, hasOccurrences } from '../../src/event/index.js';
+import { actorId, ByteSink, counter } from '../../src/base/index.ts';
+import * as wire from '../../src/codecs/index.ts';
+import { type Event, givenOccurrenceOf, hasOccurrences } from '../../src/event/index.ts';
 
 const ID = { counter: counter(1), actor: actorId(1) };
 const NONE = { parentId: undefined, type: undefined, contentType: undefined, metadata: undefined };

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { Packr } from 'msgpackr';
-import { FlotillaError } from '../../src/base/index.js';
-import { checkPackedBody, eventsOf, type PackedBody, packBody } from '../../src/codecs/index.js';
-import { checkNewEvent, type NewEvent } from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
-import { anyBatch, storedBatch } from './event-arbitrary.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { checkPackedBody, eventsOf, type PackedBody, packBody } from '../../src/codecs/index.ts';
+import { checkNewEvent, type NewEvent } from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
+import { anyBatch, storedBatch } from './event-arbitrary.ts';
 
 const limits = { eventDataBytes: 1000 };
 const packr = new Packr({ useRecords: false });

@@ -1,7 +1,7 @@
 /** Tests encoding values as event data by MIME type, and decoding them again. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decodePayload, encodePayload } from '../../src/codecs/index.js';
+import { decodePayload, encodePayload } from '../../src/codecs/index.ts';
 
 const VALUE = { id: 7, tags: ['a', 'ü'], none: null, nested: { pi: 3.14, yes: true } };
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import { actorId, FlotillaError, groupId, logIndex, term } from '../../src/base/index.js';
+import { actorId, FlotillaError, groupId, logIndex, term } from '../../src/base/index.ts';
 import {
   decodeMessage,
   EMPTY_LOG_TAIL,
@@ -18,8 +18,8 @@ import {
   requestsOf,
   sealRecord,
   tailAfter,
-} from '../../src/codecs/index.js';
-import type { Message } from '../../src/raft/index.js';
+} from '../../src/codecs/index.ts';
+import type { Message } from '../../src/raft/index.ts';
 
 const GROUP = groupId(3);
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { decodePlainData, encodePlainData } from '../../src/codecs/index.js';
-import { fc } from '../support/fast-check.js';
+import { decodePlainData, encodePlainData } from '../../src/codecs/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 const roundTrip = (value: unknown): unknown => decodePlainData(encodePlainData(value));
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');

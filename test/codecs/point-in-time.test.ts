@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parsePointInTime } from '../../src/codecs/index.js';
+import { parsePointInTime } from '../../src/codecs/index.ts';
 
 const NOW_MS = Date.UTC(2026, 2, 1, 12);
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { BinaryReader, BinaryWriter, WireType } from '@bufbuild/protobuf/wire';
-import { FlotillaError, LIMITS, present } from '../../src/base/index.js';
+import { FlotillaError, LIMITS, present } from '../../src/base/index.ts';
 import {
   decodeScanned,
   encodeMessage,
@@ -10,8 +10,8 @@ import {
   proto,
   requestSchemas,
   scanMessage,
-} from '../../src/codecs/index.js';
-import { fc } from '../support/fast-check.js';
+} from '../../src/codecs/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 const schemas = requestSchemas(readFileSync(new URL('../../proto/flotilla.binpb', import.meta.url)));
 const schemaOf = (method: string): MessageSchema => present(schemas.get(`/flotilla.v1.${method}`), method);

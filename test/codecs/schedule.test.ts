@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import { checkPackedBody, openBody, packBody, scheduleFrom } from '../../src/codecs/index.js';
-import { dueTimesIn, hasSchedules } from '../../src/event/index.js';
+import { checkPackedBody, openBody, packBody, scheduleFrom } from '../../src/codecs/index.ts';
+import { dueTimesIn, hasSchedules } from '../../src/event/index.ts';
 
 const TIME = Date.UTC(2040, 0, 31, 12);
 const EVENT = { namespace: '/a', data: Buffer.from('x') };

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { Packr } from 'msgpackr';
-import { checkPackedBody, openBody, packBody } from '../../src/codecs/index.js';
-import type { NewEvent } from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
-import { anyBatch } from './event-arbitrary.js';
+import { checkPackedBody, openBody, packBody } from '../../src/codecs/index.ts';
+import type { NewEvent } from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
+import { anyBatch } from './event-arbitrary.ts';
 
 const limits = { eventDataBytes: 1000 };
 const EVENT: NewEvent = { namespace: '/a', data: new Uint8Array(0) };

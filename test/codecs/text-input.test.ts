@@ -4,12 +4,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { test } from 'node:test';
-import { jsonText, linesOf, readLines } from '../../cli/events/lines.js';
-import { readTextFile } from '../../cli/io/text-file.js';
-import { asUtf8, decodeText, elementTexts, newEventFromJson } from '../../src/codecs/index.js';
-import { LineSplitter } from '../../src/http/events/json-texts.js';
-import { resolveConfig } from '../../src/node/config/index.js';
-import { fc } from '../support/fast-check.js';
+import { jsonText, linesOf, readLines } from '../../cli/events/lines.ts';
+import { readTextFile } from '../../cli/io/text-file.ts';
+import { asUtf8, decodeText, elementTexts, newEventFromJson } from '../../src/codecs/index.ts';
+import { LineSplitter } from '../../src/http/events/json-texts.ts';
+import { resolveConfig } from '../../src/node/config/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 const ENCODINGS = [
   (text: string) => Buffer.from(text),

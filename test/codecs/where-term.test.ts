@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, FlotillaError, finish } from '../../src/base/index.js';
-import { parseTerm } from '../../src/codecs/filter/where-term.js';
-import { compileFilter, compileStoredFilter, portableTerm } from '../../src/codecs/index.js';
-import { storedFilter } from '../../src/service/auth/stored-filter.js';
-import { fc } from '../support/fast-check.js';
+import { actorId, counter, FlotillaError, finish } from '../../src/base/index.ts';
+import { parseTerm } from '../../src/codecs/filter/where-term.ts';
+import { compileFilter, compileStoredFilter, portableTerm } from '../../src/codecs/index.ts';
+import { storedFilter } from '../../src/service/auth/stored-filter.ts';
+import { fc } from '../support/fast-check.ts';
 
 function holds(term: string, json: string, compile = compileFilter): boolean {
   const { condition } = compile({ where: [term] });

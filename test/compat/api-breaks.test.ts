@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { apiBreaks } from '../../scripts/compat/api-breaks.js';
-import type { ApiReport, Members } from '../../scripts/compat/api-report.js';
+import { apiBreaks } from '../../scripts/compat/api-breaks.ts';
+import type { ApiReport, Members } from '../../scripts/compat/api-report.ts';
 
 const reportOf = (signature: Members): ApiReport => ({
   exports: { 'm value f': '$F' },

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { unaccepted } from '../../scripts/compat/known-differences.js';
+import { unaccepted } from '../../scripts/compat/known-differences.ts';
 
 test('an entry accepts its difference, and a star matches any text', () => {
   const known = '# Replaced by open().\nstart(): removed\nNode.*: removed\n\n# Unused.\nlist: items[].id\n';

@@ -3,11 +3,11 @@ import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { releaseBuild } from '../cluster/compat/release-build.js';
-import { killAll, start, versionActive } from '../cluster/upgrade/releases.js';
-import { textsOf } from '../support/in-memory.js';
-import { withCluster } from '../support/processes/cluster.js';
-import { callCli } from '../support/processes/in-process-cli.js';
+import { releaseBuild } from '../cluster/compat/release-build.ts';
+import { killAll, start, versionActive } from '../cluster/upgrade/releases.ts';
+import { textsOf } from '../support/in-memory.ts';
+import { withCluster } from '../support/processes/cluster.ts';
+import { callCli } from '../support/processes/in-process-cli.ts';
 
 const RELEASE = 'd3fca2f';
 

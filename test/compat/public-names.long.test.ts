@@ -3,9 +3,9 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import { apiBreaks } from '../../scripts/compat/api-breaks.js';
-import { apiReport, ENTRIES, type Members } from '../../scripts/compat/api-report.js';
-import { cliFlags } from '../../scripts/compat/cli-flags.js';
+import { apiBreaks } from '../../scripts/compat/api-breaks.ts';
+import { apiReport, ENTRIES, type Members } from '../../scripts/compat/api-report.ts';
+import { cliFlags } from '../../scripts/compat/cli-flags.ts';
 import {
   CURRENT_API_PATH,
   missingFrom,
@@ -14,7 +14,7 @@ import {
   recordPath,
   releases,
   unexplained,
-} from '../../scripts/compat/records.js';
+} from '../../scripts/compat/records.ts';
 
 const current = apiReport(ROOT);
 

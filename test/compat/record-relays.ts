@@ -1,13 +1,13 @@
 /**
  * Records the relayed calls of this checkout, or of a built release:
  *
- *     node --import tsx test/compat/record-relays.ts [CHECKOUT COMMIT]
+ *     node test/compat/record-relays.ts [CHECKOUT COMMIT]
  */
 import { writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { ROOT, recordPath } from '../../scripts/compat/records.js';
-import { recordRelayedCalls } from './relay-scenario.js';
+import { ROOT, recordPath } from '../../scripts/compat/records.ts';
+import { recordRelayedCalls } from './relay-scenario.ts';
 
 const [checkout, release = ''] = process.argv.slice(2);
 const source = checkout === undefined ? join(ROOT, 'src') : resolve(checkout, 'dist/src');

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { serialize } from 'node:v8';
-import { until } from '../support/until.js';
+import { until } from '../support/until.ts';
 
 /** One relayed call. Each message is V8's serialization in Base64. */
 export interface RecordedCall {

@@ -6,12 +6,12 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ROOT, recordPath, releases } from '../../scripts/compat/records.js';
-import * as wire from '../../src/codecs/index.js';
-import * as rpc from '../../src/grpc-transport/index.js';
-import { OPERATIONS, type Operation } from '../../src/operations/index.js';
-import * as memoryCluster from '../../src/testing/memory-cluster.js';
-import { type RecordedCall, recordRelayedCalls } from './relay-scenario.js';
+import { ROOT, recordPath, releases } from '../../scripts/compat/records.ts';
+import * as wire from '../../src/codecs/index.ts';
+import * as rpc from '../../src/grpc-transport/index.ts';
+import { OPERATIONS, type Operation } from '../../src/operations/index.ts';
+import * as memoryCluster from '../../src/testing/memory-cluster.ts';
+import { type RecordedCall, recordRelayedCalls } from './relay-scenario.ts';
 
 const MODULES = { 'grpc-transport/index.js': rpc, 'testing/memory-cluster.js': memoryCluster, 'codecs/index.js': wire };
 const current = await recordRelayedCalls(async (path) => MODULES[path]);

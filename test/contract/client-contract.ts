@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import * as v from 'valibot';
-import { defineEvents, type FlotillaClient, FlotillaError } from '../../src/client/index.js';
-import type { Store } from '../../src/node/index.js';
-import { Receiver } from '../support/clients/receiver.js';
-import { FUTURE_ID } from '../support/ids.js';
-import { textsOf } from '../support/in-memory.js';
-import { until } from '../support/until.js';
+import { defineEvents, type FlotillaClient, FlotillaError } from '../../src/client/index.ts';
+import type { Store } from '../../src/node/index.ts';
+import { Receiver } from '../support/clients/receiver.ts';
+import { FUTURE_ID } from '../support/ids.ts';
+import { textsOf } from '../support/in-memory.ts';
+import { until } from '../support/until.ts';
 
 type Body = (client: FlotillaClient, connect: Store['connect']) => Promise<void>;
 

@@ -3,10 +3,10 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, test } from 'node:test';
-import { open, type Store } from '../../src/node/index.js';
-import { createTestCluster } from '../../src/testing/index.js';
-import { Cluster } from '../support/processes/cluster.js';
-import { CLIENT_CONTRACT } from './client-contract.js';
+import { open, type Store } from '../../src/node/index.ts';
+import { createTestCluster } from '../../src/testing/index.ts';
+import { Cluster } from '../support/processes/cluster.ts';
+import { CLIENT_CONTRACT } from './client-contract.ts';
 
 type Target = Pick<Store, 'connect' | 'close'>;
 

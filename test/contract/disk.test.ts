@@ -5,8 +5,8 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { describe, test } from 'node:test';
-import type { DatabaseEntry, DiskDatabase } from '../../src/storage/index.js';
-import { DISKS } from './implementations.js';
+import type { DatabaseEntry, DiskDatabase } from '../../src/storage/index.ts';
+import { DISKS } from './implementations.ts';
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 const text = (content: Uint8Array | undefined): string | undefined =>

@@ -2,16 +2,16 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { type TestContext, test } from 'node:test';
-import type { EventInput, FlotillaClient, FlotillaError, ReadOptions } from '../../src/client/index.js';
-import { CONDITION_TERMS } from '../../src/client/produce/append-options.js';
-import { fetchTagSamples } from '../../src/client/typed/migration/tag-samples.js';
-import { Purger } from '../../src/stream/erasure/purger.js';
-import { EventIndex } from '../../src/stream/event-index/index.js';
-import { IndexView } from '../../src/stream/event-index/query/index-view.js';
-import { versionIsActive } from '../features/erasure/fixture.js';
-import { firstBatchId } from '../support/ids.js';
-import { withEmbeddedCluster } from '../support/processes/cluster.js';
-import { until } from '../support/until.js';
+import type { EventInput, FlotillaClient, FlotillaError, ReadOptions } from '../../src/client/index.ts';
+import { CONDITION_TERMS } from '../../src/client/produce/append-options.ts';
+import { fetchTagSamples } from '../../src/client/typed/migration/tag-samples.ts';
+import { Purger } from '../../src/stream/erasure/purger.ts';
+import { EventIndex } from '../../src/stream/event-index/index.ts';
+import { IndexView } from '../../src/stream/event-index/query/index-view.ts';
+import { versionIsActive } from '../features/erasure/fixture.ts';
+import { firstBatchId } from '../support/ids.ts';
+import { withEmbeddedCluster } from '../support/processes/cluster.ts';
+import { until } from '../support/until.ts';
 
 const ROOT = firstBatchId(1);
 const glob = '/people/*';

@@ -1,18 +1,18 @@
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { actorId, type GroupId, groupId, seededRandom } from '../../src/base/index.js';
-import { MACHINES } from '../../src/cluster/index.js';
-import type { Storage } from '../../src/raft-group/index.js';
-import { systemClock } from '../../src/raft-group/time/system-clock.js';
-import { SimulatedDisk } from '../../src/sim/runtime/disk.js';
-import { EventQueue } from '../../src/sim/runtime/time.js';
-import { STREAM_KIND } from '../../src/state-machines/stream/index.js';
-import { type Disk, type LevelStorage, openStorage } from '../../src/storage/index.js';
-import { nodeDisk } from '../../src/storage/level/node-disk.js';
-import { FailingDisk } from '../storage/failing-disk.js';
-import { afterwards, CLUSTER, INCARNATION, membershipOf, scratchDirectory } from '../storage/fixture.js';
-import { emptyGroupDisk, type GroupDisk, MemoryStorage } from '../support/fakes/memory-storage.js';
-import { followMacRules, followWindowsRules } from '../support/faults/platform-rules.js';
+import { actorId, type GroupId, groupId, seededRandom } from '../../src/base/index.ts';
+import { MACHINES } from '../../src/cluster/index.ts';
+import type { Storage } from '../../src/raft-group/index.ts';
+import { systemClock } from '../../src/raft-group/time/system-clock.ts';
+import { SimulatedDisk } from '../../src/sim/runtime/disk.ts';
+import { EventQueue } from '../../src/sim/runtime/time.ts';
+import { STREAM_KIND } from '../../src/state-machines/stream/index.ts';
+import { type Disk, type LevelStorage, openStorage } from '../../src/storage/index.ts';
+import { nodeDisk } from '../../src/storage/level/node-disk.ts';
+import { FailingDisk } from '../storage/failing-disk.ts';
+import { afterwards, CLUSTER, INCARNATION, membershipOf, scratchDirectory } from '../storage/fixture.ts';
+import { emptyGroupDisk, type GroupDisk, MemoryStorage } from '../support/fakes/memory-storage.ts';
+import { followMacRules, followWindowsRules } from '../support/faults/platform-rules.ts';
 
 /** The Raft groups in each storage under test. They start empty, with actor 1 as the only member. */
 export const GROUPS: readonly GroupId[] = [groupId(1), groupId(2)];

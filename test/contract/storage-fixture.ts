@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { FlotillaError, type LogIndex, logIndex, term } from '../../src/base/index.js';
-import { type Checkpoint, type LogRecord, tailAfter } from '../../src/codecs/index.js';
-import type { GroupLog, PersistRequest, Storage } from '../../src/raft-group/index.js';
-import { append, GROUP, INCARNATION, membershipOf, RecordChain, stateAfter } from '../storage/fixture.js';
-import type { StorageUnderTest } from './implementations.js';
+import { FlotillaError, type LogIndex, logIndex, term } from '../../src/base/index.ts';
+import { type Checkpoint, type LogRecord, tailAfter } from '../../src/codecs/index.ts';
+import type { GroupLog, PersistRequest, Storage } from '../../src/raft-group/index.ts';
+import { append, GROUP, INCARNATION, membershipOf, RecordChain, stateAfter } from '../storage/fixture.ts';
+import type { StorageUnderTest } from './implementations.ts';
 
 export const END = logIndex(Number.MAX_SAFE_INTEGER);
 

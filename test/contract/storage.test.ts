@@ -1,12 +1,12 @@
 /** Checks every implementation against the `Storage` and `GroupLog` contracts in src/raft-group/ports.ts. */
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { actorId, counter, logIndex, term } from '../../src/base/index.js';
-import { RECORD_HEADER_BYTES } from '../../src/codecs/index.js';
-import type { PersistRequest } from '../../src/raft-group/index.js';
-import { timeBound } from '../../src/state-machines/stream/index.js';
-import { append, checksums, GROUP, INCARNATION, membershipOf, RecordChain } from '../storage/fixture.js';
-import { GROUPS, STORAGES } from './implementations.js';
+import { actorId, counter, logIndex, term } from '../../src/base/index.ts';
+import { RECORD_HEADER_BYTES } from '../../src/codecs/index.ts';
+import type { PersistRequest } from '../../src/raft-group/index.ts';
+import { timeBound } from '../../src/state-machines/stream/index.ts';
+import { append, checksums, GROUP, INCARNATION, membershipOf, RecordChain } from '../storage/fixture.ts';
+import { GROUPS, STORAGES } from './implementations.ts';
 import {
   assertCheckpoint,
   assertRemoved,
@@ -16,7 +16,7 @@ import {
   laterLog,
   readAll,
   tailAt,
-} from './storage-fixture.js';
+} from './storage-fixture.ts';
 
 for (const implementation of STORAGES) {
   describe(implementation.name, () => {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { actorId, counter, FlotillaError } from '../../src/base/index.js';
-import { formatEventId, parseEventId } from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
+import { actorId, counter, FlotillaError } from '../../src/base/index.ts';
+import { formatEventId, parseEventId } from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 const anyId = fc.record(
   {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { actorId, counter } from '../../src/base/index.js';
-import { checkNewEvent, type NewEvent } from '../../src/event/index.js';
+import { actorId, counter } from '../../src/base/index.ts';
+import { checkNewEvent, type NewEvent } from '../../src/event/index.ts';
 
 const limits = { eventDataBytes: 1000 };
 const event = (parts: Partial<NewEvent>): NewEvent => ({ namespace: '/a', data: new Uint8Array(), ...parts });

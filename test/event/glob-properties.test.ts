@@ -1,9 +1,9 @@
 /** Compares the glob matcher with a simple reference implementation on generated patterns and names. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { compileGlob } from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
-import { referenceGlob } from '../support/selection/reference-glob.js';
+import { compileGlob } from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
+import { referenceGlob } from '../support/selection/reference-glob.ts';
 
 const patternText = fc.string({
   unit: fc.constantFrom('/', '/', '.', 'a', 'b', '*', '**', '?', '[', ']', '!', '-', '$', '😀', '[a]', '[!a]', '/**/'),

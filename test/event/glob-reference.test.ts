@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { compileGlob } from '../../src/event/index.js';
+import { compileGlob } from '../../src/event/index.ts';
 
 test('the example globs in docs/reference/filters.md match as documented', () => {
   const page = readFileSync(new URL('../../docs/reference/filters.md', import.meta.url), 'utf8');

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
-import { compileGlob, DEFAULT_GLOB } from '../../src/event/index.js';
-import { scaled } from '../support/scale.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { compileGlob, DEFAULT_GLOB } from '../../src/event/index.ts';
+import { scaled } from '../support/scale.ts';
 
 /** Each row has a pattern, names that match it and names that do not. */
 const TABLE: readonly (readonly [pattern: string, matching: readonly string[], other: readonly string[]])[] = [

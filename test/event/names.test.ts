@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
-import { checkNamespace, checkStreamName, isSystemNamespace, namespaceProblem } from '../../src/event/index.js';
-import { utf8Length } from '../../src/event/text.js';
-import { fc } from '../support/fast-check.js';
+import { checkNamespace, checkStreamName, isSystemNamespace, namespaceProblem } from '../../src/event/index.ts';
+import { utf8Length } from '../../src/event/text.ts';
+import { fc } from '../support/fast-check.ts';
 
 describe('namespace', () => {
   const taken = [

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { areSameRules, checkedOrderRules, findRegroupedKey, Ordering, tagOfKey } from '../../src/event/index.js';
+import { areSameRules, checkedOrderRules, findRegroupedKey, Ordering, tagOfKey } from '../../src/event/index.ts';
 
 const rules = (...templates: string[]) => templates.map((namespace) => ({ namespace }));
 

@@ -8,9 +8,9 @@ import {
   type QueriedFields,
   type QueryItem,
   type QueryTerms,
-} from '../../src/event/index.js';
-import { fc } from '../support/fast-check.js';
-import { referenceFilter } from '../support/selection/reference-filter.js';
+} from '../../src/event/index.ts';
+import { fc } from '../support/fast-check.ts';
+import { referenceFilter } from '../support/selection/reference-filter.ts';
 
 const NAMESPACES = ['/a', '/a/1', '/a/10', '/a/.x', '/a/1/b', '/ab', '/b/1', '/b/*', '/$dead', '/$dead/1'];
 const EVENTS: QueriedFields[] = NAMESPACES.flatMap((namespace) =>

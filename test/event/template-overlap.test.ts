@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { mayMatchTemplate } from '../../src/event/index.js';
+import { mayMatchTemplate } from '../../src/event/index.ts';
 
 test('a glob is ruled out only if it matches no namespace of a template', () => {
   const mayMatch = (glob: string): boolean => mayMatchTemplate(glob, '/orders/{id}/placed');

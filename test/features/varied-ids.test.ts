@@ -1,11 +1,11 @@
 /** Tests that the shared test clusters vary their ids, and that the public test kit does not. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { createTestCluster } from '../../src/testing/index.js';
-import { withTestCluster } from '../support/in-memory.js';
-import { withEmbeddedCluster } from '../support/processes/cluster.js';
-import { backupFixture } from './backup/fixture.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { createTestCluster } from '../../src/testing/index.ts';
+import { withTestCluster } from '../support/in-memory.ts';
+import { withEmbeddedCluster } from '../support/processes/cluster.ts';
+import { backupFixture } from './backup/fixture.ts';
 
 const PLAIN = ['1.1', '2.1', '3.1'];
 const VARIED = ['1.702', '1000000000000002.703', '1000000000000003.701'];

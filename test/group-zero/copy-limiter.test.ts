@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CopyLimiter } from '../../src/cluster/copy-limiter.js';
+import { CopyLimiter } from '../../src/cluster/copy-limiter.ts';
 
 test('a free slot goes to the oldest waiting stream, unless that has stopped asking', () => {
   const limiter = new CopyLimiter();

@@ -1,13 +1,13 @@
 /** Tests members, addresses and versions in group 0, and how all Raft configurations are reconciled with them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, groupId, type Member, present } from '../../src/base/index.js';
-import { CLUSTER_GROUP, type Cluster, type MemberReport } from '../../src/cluster/index.js';
-import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
-import type { HostedGroup } from '../../src/raft-group/index.js';
-import type { ClusterState } from '../../src/state-machines/cluster/index.js';
-import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
-import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, groupId, type Member, present } from '../../src/base/index.ts';
+import { CLUSTER_GROUP, type Cluster, type MemberReport } from '../../src/cluster/index.ts';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.ts';
+import type { HostedGroup } from '../../src/raft-group/index.ts';
+import type { ClusterState } from '../../src/state-machines/cluster/index.ts';
+import { memberOf, trackPromise } from '../support/fakes/group-parts.ts';
+import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.ts';
 
 const STREAM = groupId(1);
 const elsewhere = (actor: number): Member => ({ ...memberOf(actorId(actor)), address: `elsewhere${actor}:3000` });

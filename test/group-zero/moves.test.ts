@@ -1,13 +1,13 @@
 /** Tests stream moves in interleavings that a random search is unlikely to hit. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, FlotillaError, type GroupId, groupId, LIMITS, logIndex, present } from '../../src/base/index.js';
-import { CLUSTER_GROUP, type Cluster } from '../../src/cluster/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import type { NodeMessage } from '../../src/sim/runtime/process.js';
-import { clusterCommand, type NewStream } from '../../src/state-machines/cluster/index.js';
-import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
-import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, FlotillaError, type GroupId, groupId, LIMITS, logIndex, present } from '../../src/base/index.ts';
+import { CLUSTER_GROUP, type Cluster } from '../../src/cluster/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import type { NodeMessage } from '../../src/sim/runtime/process.ts';
+import { clusterCommand, type NewStream } from '../../src/state-machines/cluster/index.ts';
+import { memberOf, trackPromise } from '../support/fakes/group-parts.ts';
+import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.ts';
 
 const STREAM = groupId(2);
 const WITHIN_MS = 20_000;

@@ -12,12 +12,12 @@ import {
   type Member,
   present,
   seededRandom,
-} from '../../src/base/index.js';
-import { CLUSTER_GROUP } from '../../src/cluster/index.js';
-import { addMember, type MembersView, removeMember } from '../../src/service/context/members.js';
-import { memberOf } from '../support/fakes/group-parts.js';
-import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
-import { scaled } from '../support/scale.js';
+} from '../../src/base/index.ts';
+import { CLUSTER_GROUP } from '../../src/cluster/index.ts';
+import { addMember, type MembersView, removeMember } from '../../src/service/context/members.ts';
+import { memberOf } from '../support/fakes/group-parts.ts';
+import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.ts';
+import { scaled } from '../support/scale.ts';
 
 const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? scaled(15, 90));
 const STEPS = 40;

@@ -1,10 +1,10 @@
 /** The reconcilers' decisions as pure functions of the state, without Raft groups, clocks or nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, groupId, type Member } from '../../src/base/index.js';
-import { changesOf, type MemberReport, nextCommand } from '../../src/cluster/index.js';
-import type { Membership } from '../../src/codecs/index.js';
-import type { ClusterMember, ClusterState } from '../../src/state-machines/cluster/index.js';
+import { actorId, groupId, type Member } from '../../src/base/index.ts';
+import { changesOf, type MemberReport, nextCommand } from '../../src/cluster/index.ts';
+import type { Membership } from '../../src/codecs/index.ts';
+import type { ClusterMember, ClusterState } from '../../src/state-machines/cluster/index.ts';
 
 const member = (actor: number, instance = String(actor).repeat(32).slice(0, 32)): Member => ({
   actor: actorId(actor),

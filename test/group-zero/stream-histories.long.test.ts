@@ -1,14 +1,14 @@
 /** Placement, moves and the life cycle of streams in simulated clusters, and planted bugs that the checks must find. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { type ActorId, LIMITS } from '../../src/base/index.js';
-import { Replication } from '../../src/cluster/index.js';
-import { MembershipReconciler } from '../../src/cluster/membership-reconciler.js';
-import { RaftGroup } from '../../src/raft-group/raft-group.js';
-import { ClusterAdmission } from '../../src/state-machines/cluster/cluster-kind.js';
-import type { ClusterState } from '../../src/state-machines/cluster/index.js';
-import { scaled } from '../support/scale.js';
-import { StreamHistory, smallHistory } from './stream-history.js';
+import { type ActorId, LIMITS } from '../../src/base/index.ts';
+import { Replication } from '../../src/cluster/index.ts';
+import { MembershipReconciler } from '../../src/cluster/membership-reconciler.ts';
+import { RaftGroup } from '../../src/raft-group/raft-group.ts';
+import { ClusterAdmission } from '../../src/state-machines/cluster/cluster-kind.ts';
+import type { ClusterState } from '../../src/state-machines/cluster/index.ts';
+import { scaled } from '../support/scale.ts';
+import { StreamHistory, smallHistory } from './stream-history.ts';
 
 const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? scaled(8, 60));
 const SEEDS_FOR_A_BUG = 100;

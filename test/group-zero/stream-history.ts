@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { actorId, FlotillaError, logIndex, present, seededRandom } from '../../src/base/index.js';
-import { CLUSTER_GROUP, type Cluster } from '../../src/cluster/index.js';
-import type { ClusterState } from '../../src/state-machines/cluster/index.js';
-import { memberOf } from '../support/fakes/group-parts.js';
-import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
-import { REPLICAS, StreamInvariants } from './stream-invariants.js';
+import { actorId, FlotillaError, logIndex, present, seededRandom } from '../../src/base/index.ts';
+import { CLUSTER_GROUP, type Cluster } from '../../src/cluster/index.ts';
+import type { ClusterState } from '../../src/state-machines/cluster/index.ts';
+import { memberOf } from '../support/fakes/group-parts.ts';
+import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.ts';
+import { REPLICAS, StreamInvariants } from './stream-invariants.ts';
 
 const CHECKED_EVERY_MS = 20;
 const ACTS_EVERY_MS = 100;

@@ -1,7 +1,7 @@
-import type { ActorId, GroupId } from '../../src/base/index.js';
-import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../../src/state-machines/cluster/index.js';
-import type { StreamGroup } from '../../src/stream/index.js';
-import { GROUP, type TestCluster, type TestNode } from '../support/fakes/test-cluster.js';
+import type { ActorId, GroupId } from '../../src/base/index.ts';
+import { type CatalogueEntry, type ClusterState, isHeldBy, streamOf } from '../../src/state-machines/cluster/index.ts';
+import type { StreamGroup } from '../../src/stream/index.ts';
+import { GROUP, type TestCluster, type TestNode } from '../support/fakes/test-cluster.ts';
 
 export const REPLICAS = 3;
 

@@ -4,13 +4,13 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, FlotillaError, groupId, LIMITS, seededRandom } from '../../src/base/index.js';
-import type { Cluster } from '../../src/cluster/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import type { Proposed } from '../../src/state-machines/index.js';
-import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
-import { scaled } from '../support/scale.js';
+import { actorId, FlotillaError, groupId, LIMITS, seededRandom } from '../../src/base/index.ts';
+import type { Cluster } from '../../src/cluster/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import type { Proposed } from '../../src/state-machines/index.ts';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
+import { scaled } from '../support/scale.ts';
 
 const SEEDS = Number(process.env['GROUP_ZERO_SEEDS'] ?? scaled(10, 60));
 const STEPS = 40;

@@ -1,11 +1,11 @@
 /** Tests what happens to the replicas and leaderships of drained members and of members that stay unreachable. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, groupId } from '../../src/base/index.js';
-import type { Cluster } from '../../src/cluster/index.js';
-import { type CatalogueEntry, clusterCommand } from '../../src/state-machines/cluster/index.js';
-import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
-import { batch, TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, groupId } from '../../src/base/index.ts';
+import type { Cluster } from '../../src/cluster/index.ts';
+import { type CatalogueEntry, clusterCommand } from '../../src/state-machines/cluster/index.ts';
+import { memberOf, trackPromise } from '../support/fakes/group-parts.ts';
+import { batch, TestCluster } from '../support/fakes/test-cluster.ts';
 
 const REPLACE_AFTER_MS = 20_000;
 const STREAMS = 4;

@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { RawConnection, readCall } from '../../scripts/hostile/frames.js';
-import { CallScheduler } from '../../src/async/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { until } from '../support/until.js';
-import { framed, produceRequest, readResponse, startFixture } from './rpc-fixture.js';
+import { RawConnection, readCall } from '../../scripts/hostile/frames.ts';
+import { CallScheduler } from '../../src/async/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { until } from '../support/until.ts';
+import { framed, produceRequest, readResponse, startFixture } from './rpc-fixture.ts';
 
 /** Exceeds the time budget for calls in one event loop iteration. */
 const LONG_MS = 8;

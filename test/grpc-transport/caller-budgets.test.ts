@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Caller, LIMITS, UNAUTHENTICATED_CALLER, unrestricted } from '../../src/base/index.js';
-import { CallerBudgets, type ConnectionBudgets } from '../../src/grpc-transport/caller-budgets.js';
+import { type Caller, LIMITS, UNAUTHENTICATED_CALLER, unrestricted } from '../../src/base/index.ts';
+import { CallerBudgets, type ConnectionBudgets } from '../../src/grpc-transport/caller-budgets.ts';
 
 const MiB = 1024 * 1024;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { RpcClient } from '../../src/grpc-transport/index.js';
-import { readRequest } from '../support/fakes/read-request.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { RpcClient } from '../../src/grpc-transport/index.ts';
+import { readRequest } from '../support/fakes/read-request.ts';
 import {
   appendRequest,
   appendResponse,
@@ -12,7 +12,7 @@ import {
   produceResponse,
   readResponse,
   startFixture,
-} from './rpc-fixture.js';
+} from './rpc-fixture.ts';
 
 test('a unary call delivers its request and returns the response', async (context) => {
   const { client } = await startFixture(context, {

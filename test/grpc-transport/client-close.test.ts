@@ -5,14 +5,14 @@ import { type AddressInfo, createServer, type Server, type Socket } from 'node:n
 import { afterEach, beforeEach, test } from 'node:test';
 import { setTimeout as pause, setImmediate as turn } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
-import { proto } from '../../src/codecs/index.js';
-import { RpcClient } from '../../src/grpc-transport/index.js';
-import { failLookups } from '../support/fakes/failing-dns.js';
-import { LinkProxy } from '../support/faults/link-proxy.js';
-import { openResources, untilReleased } from '../support/open-resources.js';
-import { freePort } from '../support/processes/free-ports.js';
-import { until } from '../support/until.js';
-import { startFixture } from './rpc-fixture.js';
+import { proto } from '../../src/codecs/index.ts';
+import { RpcClient } from '../../src/grpc-transport/index.ts';
+import { failLookups } from '../support/fakes/failing-dns.ts';
+import { LinkProxy } from '../support/faults/link-proxy.ts';
+import { openResources, untilReleased } from '../support/open-resources.ts';
+import { freePort } from '../support/processes/free-ports.ts';
+import { until } from '../support/until.ts';
+import { startFixture } from './rpc-fixture.ts';
 
 const SERVICE = proto.EventServiceDefinition;
 const GET = { stream: 'default', id: '', incarnation: '' };

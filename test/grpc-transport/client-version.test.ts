@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proto } from '../../src/codecs/index.js';
-import { RpcClient } from '../../src/grpc-transport/index.js';
-import { appendRequest, appendResponse, startFixture } from './rpc-fixture.js';
+import { proto } from '../../src/codecs/index.ts';
+import { RpcClient } from '../../src/grpc-transport/index.ts';
+import { appendRequest, appendResponse, startFixture } from './rpc-fixture.ts';
 
 const stating = (version: string) => ({ metadata: { 'flotilla-client-version': version } });
 

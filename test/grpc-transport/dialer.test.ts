@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type TcpSocketConnectOpts } from 'node:net';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { Dialer } from '../../src/grpc-transport/grpc-internals/dialer.js';
-import { collectGarbage } from '../../src/platform/index.js';
-import { freePort } from '../support/processes/free-ports.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { Dialer } from '../../src/grpc-transport/grpc-internals/dialer.ts';
+import { collectGarbage } from '../../src/platform/index.ts';
+import { freePort } from '../support/processes/free-ports.ts';
 
 test('a channel that keeps reconnecting to a closed port retains only its newest sockets', async () => {
   const port = await freePort();

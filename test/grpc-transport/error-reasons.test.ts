@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ErrorReason, errorFromRecord, FlotillaError } from '../../src/base/index.js';
-import { decodeMessage, encodeMessage, failureFromProto, failureToProto, proto } from '../../src/codecs/index.js';
-import { budgetExhausted } from '../../src/grpc-transport/port-connections.js';
-import { errorFromStatus, statusFromError } from '../../src/grpc-transport/status.js';
-import { problemOf } from '../../src/http/server/problem.js';
-import type { TokenKeys } from '../../src/security/index.js';
-import { authenticate } from '../../src/service/auth/authenticate.js';
-import { requireIncarnation } from '../../src/service/context/streams.js';
-import { AppendWindow } from '../../src/service/produce/append-window.js';
+import { type ErrorReason, errorFromRecord, FlotillaError } from '../../src/base/index.ts';
+import { decodeMessage, encodeMessage, failureFromProto, failureToProto, proto } from '../../src/codecs/index.ts';
+import { budgetExhausted } from '../../src/grpc-transport/port-connections.ts';
+import { errorFromStatus, statusFromError } from '../../src/grpc-transport/status.ts';
+import { problemOf } from '../../src/http/server/problem.ts';
+import type { TokenKeys } from '../../src/security/index.ts';
+import { authenticate } from '../../src/service/auth/authenticate.ts';
+import { requireIncarnation } from '../../src/service/context/streams.ts';
+import { AppendWindow } from '../../src/service/produce/append-window.ts';
 
 test('trailers, Failure messages and HTTP problems carry the reason, whatever the wording', () => {
   const error = new FlotillaError('TOO_MANY_REQUESTS', 'any wording', { reason: 'APPEND_OVERLOAD' });

@@ -3,13 +3,13 @@ import { connect } from 'node:http2';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
 import { Client, credentials, type ServiceError } from '@grpc/grpc-js';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { MESSAGE_BYTES_MAX, RpcClient } from '../../src/grpc-transport/index.js';
-import { RpcServer } from '../../src/grpc-transport/server.js';
-import { failLookups } from '../support/fakes/failing-dns.js';
-import { readRequest } from '../support/fakes/read-request.js';
-import { appendRequest, appendResponse, produceRequest, readResponse, startFixture } from './rpc-fixture.js';
+import { FlotillaError, LIMITS } from '../../src/base/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { MESSAGE_BYTES_MAX, RpcClient } from '../../src/grpc-transport/index.ts';
+import { RpcServer } from '../../src/grpc-transport/server.ts';
+import { failLookups } from '../support/fakes/failing-dns.ts';
+import { readRequest } from '../support/fakes/read-request.ts';
+import { appendRequest, appendResponse, produceRequest, readResponse, startFixture } from './rpc-fixture.ts';
 
 /** Makes a unary call with raw request bytes. */
 function rawUnary(address: string, path: string, bytes: Uint8Array): Promise<ServiceError | Buffer> {

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Client, credentials, status as GrpcStatus, type ServiceError } from '@grpc/grpc-js';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { ResponseSender, UnsentResponses } from '../../src/grpc-transport/flow-control.js';
-import { RpcClient } from '../../src/grpc-transport/index.js';
-import { readRequest } from '../support/fakes/read-request.js';
-import { until } from '../support/until.js';
-import { readResponse, startFixture } from './rpc-fixture.js';
+import { FlotillaError, LIMITS } from '../../src/base/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { ResponseSender, UnsentResponses } from '../../src/grpc-transport/flow-control.ts';
+import { RpcClient } from '../../src/grpc-transport/index.ts';
+import { readRequest } from '../support/fakes/read-request.ts';
+import { until } from '../support/until.ts';
+import { readResponse, startFixture } from './rpc-fixture.ts';
 
 /** A fake call whose writes complete only when the test calls `take`. */
 class Call {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { Socket } from 'node:net';
 import { test } from 'node:test';
-import { type Caller, descriptorBudget, unrestricted } from '../../src/base/index.js';
-import { GrpcConnections } from '../../src/grpc-transport/grpc-connections.js';
+import { type Caller, descriptorBudget, unrestricted } from '../../src/base/index.ts';
+import { GrpcConnections } from '../../src/grpc-transport/grpc-connections.ts';
 
 const budget = { ...descriptorBudget(1024), grpcConnections: 4 };
 const account = (name: string): Caller => ({ ...unrestricted(name), account: { kind: 'key', name, fingerprint: '' } });

@@ -7,16 +7,16 @@ import { createRequire } from 'node:module';
 import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
 import { Client, credentials, Server, ServerCredentials } from '@grpc/grpc-js';
-import { LIMITS } from '../../src/base/index.js';
+import { LIMITS } from '../../src/base/index.ts';
 import {
   Dialer,
   gateReads,
   http2ServersOf,
   takeStreamListener,
-} from '../../src/grpc-transport/grpc-internals/index.js';
-import { InboundStream } from '../../src/grpc-transport/inbound-stream.js';
-import { until } from '../support/until.js';
-import { produceRequest, readResponse, startFixture } from './rpc-fixture.js';
+} from '../../src/grpc-transport/grpc-internals/index.ts';
+import { InboundStream } from '../../src/grpc-transport/inbound-stream.ts';
+import { until } from '../support/until.ts';
+import { produceRequest, readResponse, startFixture } from './rpc-fixture.ts';
 
 function sourceOf(file: string): string {
   return readFileSync(createRequire(import.meta.url).resolve(`@grpc/grpc-js/build/src/${file}.js`), 'utf8');

@@ -3,12 +3,12 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, type ClientHttp2Stream, connect, type IncomingHttpHeaders } from 'node:http2';
 import { type TestContext, test } from 'node:test';
 import { deflateSync, gzipSync } from 'node:zlib';
-import { LIMITS, unrestricted } from '../../src/base/index.js';
-import { encodeMessage, proto } from '../../src/codecs/index.js';
-import { MESSAGE_BYTES_MAX } from '../../src/grpc-transport/index.js';
-import { ServerCertificates } from '../../src/grpc-transport/server.js';
-import { CertificateAuthority, ClusterKey } from '../../src/security/index.js';
-import { appendRequest, appendResponse, framed, produceRequest, startFixture } from './rpc-fixture.js';
+import { LIMITS, unrestricted } from '../../src/base/index.ts';
+import { encodeMessage, proto } from '../../src/codecs/index.ts';
+import { MESSAGE_BYTES_MAX } from '../../src/grpc-transport/index.ts';
+import { ServerCertificates } from '../../src/grpc-transport/server.ts';
+import { CertificateAuthority, ClusterKey } from '../../src/security/index.ts';
+import { appendRequest, appendResponse, framed, produceRequest, startFixture } from './rpc-fixture.ts';
 
 const APPEND = '/flotilla.v1.EventService/Append';
 const PRODUCE = '/flotilla.v1.EventService/Produce';

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { Client, credentials, type StatusObject, status } from '@grpc/grpc-js';
-import { until } from '../support/until.js';
-import { appendRequest, produceResponse, readResponse, startFixture } from './rpc-fixture.js';
+import { until } from '../support/until.ts';
+import { appendRequest, produceResponse, readResponse, startFixture } from './rpc-fixture.ts';
 
 const REASON = 'the disk of node 1 hangs';
 const never = () => new Promise<never>(() => undefined);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, present } from '../../src/base/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { FrameQueue, frameOf, MESSAGE_BYTES_MAX, Outbox } from '../../src/grpc-transport/index.js';
+import { LIMITS, present } from '../../src/base/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { FrameQueue, frameOf, MESSAGE_BYTES_MAX, Outbox } from '../../src/grpc-transport/index.ts';
 
 /** Starts one message per call, with these numbers of parts, under a limit of two parts. */
 function start(...sizes: number[]) {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { LIMITS } from '../../src/base/index.js';
-import { readRequest } from '../support/fakes/read-request.js';
-import { type Fixture, readResponse, startFixture } from './rpc-fixture.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { readRequest } from '../support/fakes/read-request.ts';
+import { type Fixture, readResponse, startFixture } from './rpc-fixture.ts';
 
 /** Starts a server that streams `messages` of size `bytes`. `sent` includes the few that are still in its buffer. */
 async function startSender(

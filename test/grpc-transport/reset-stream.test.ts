@@ -6,6 +6,6 @@ import { promisify } from 'node:util';
 const STALLED_CALLER = fileURLToPath(new URL('stalled-caller.ts', import.meta.url));
 
 test('the event loop does not hang if a stalled connection breaks after its calls were reset', async () => {
-  const command = ['--import', import.meta.resolve('tsx'), STALLED_CALLER];
+  const command = [STALLED_CALLER];
   await promisify(execFile)(process.execPath, command, { timeout: 20_000, killSignal: 'SIGKILL' });
 });

@@ -5,10 +5,10 @@
  */
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
-import { proto } from '../../src/codecs/index.js';
-import { RpcClient } from '../../src/grpc-transport/index.js';
-import { preventExitDeadlock } from '../../src/platform/index.js';
-import { produceRequest } from './rpc-fixture.js';
+import { proto } from '../../src/codecs/index.ts';
+import { RpcClient } from '../../src/grpc-transport/index.ts';
+import { preventExitDeadlock } from '../../src/platform/index.ts';
+import { produceRequest } from './rpc-fixture.ts';
 
 preventExitDeadlock();
 

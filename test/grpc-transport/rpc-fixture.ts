@@ -1,9 +1,9 @@
 import type { TestContext } from 'node:test';
-import { VERSION_9 } from '../../src/base/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { type Handlers, RpcClient } from '../../src/grpc-transport/index.js';
-import { RpcServer, type RpcServerOptions } from '../../src/grpc-transport/server.js';
-import { freePort } from '../support/processes/free-ports.js';
+import { VERSION_9 } from '../../src/base/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { type Handlers, RpcClient } from '../../src/grpc-transport/index.ts';
+import { RpcServer, type RpcServerOptions } from '../../src/grpc-transport/server.ts';
+import { freePort } from '../support/processes/free-ports.ts';
 
 type EventService = typeof proto.EventServiceDefinition;
 type EventHandlers = Handlers<EventService>;

@@ -4,19 +4,19 @@ import { connect } from 'node:http2';
 import { connect as connectPlain } from 'node:net';
 import { type TestContext, test } from 'node:test';
 import { connect as connectTls } from 'node:tls';
-import { LIMITS, unrestricted } from '../../src/base/index.js';
-import { proto } from '../../src/codecs/index.js';
+import { LIMITS, unrestricted } from '../../src/base/index.ts';
+import { proto } from '../../src/codecs/index.ts';
 import {
   channelSecurity,
   type Identity,
   NODE_NAME,
   RpcClient,
   renewChannelSecurity,
-} from '../../src/grpc-transport/index.js';
-import { ServerCertificates, type ServerSecurity, whenExpired } from '../../src/grpc-transport/server.js';
-import { CertificateAuthority, ClusterKey } from '../../src/security/index.js';
-import { until } from '../support/until.js';
-import { startFixture } from './rpc-fixture.js';
+} from '../../src/grpc-transport/index.ts';
+import { ServerCertificates, type ServerSecurity, whenExpired } from '../../src/grpc-transport/server.ts';
+import { CertificateAuthority, ClusterKey } from '../../src/security/index.ts';
+import { until } from '../support/until.ts';
+import { startFixture } from './rpc-fixture.ts';
 
 const newAuthority = (): CertificateAuthority => new CertificateAuthority(ClusterKey.generate().authorityKey);
 

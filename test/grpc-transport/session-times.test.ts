@@ -1,11 +1,11 @@
 /** Tests the server's lower bound on when a request was sent, which must account for delays in transit. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { proto } from '../../src/codecs/index.js';
-import { RpcClient } from '../../src/grpc-transport/index.js';
-import { LinkProxy } from '../support/faults/link-proxy.js';
-import { until } from '../support/until.js';
-import { appendRequest, appendResponse, startFixture } from './rpc-fixture.js';
+import { proto } from '../../src/codecs/index.ts';
+import { RpcClient } from '../../src/grpc-transport/index.ts';
+import { LinkProxy } from '../support/faults/link-proxy.ts';
+import { until } from '../support/until.ts';
+import { appendRequest, appendResponse, startFixture } from './rpc-fixture.ts';
 
 /** Returns a client that calls through a proxy, and the `sentAfterMs` that the server recorded for each call. */
 async function throughProxy(context: TestContext): Promise<{

@@ -6,10 +6,10 @@ import { once } from 'node:events';
 import { constants, createServer, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, connect } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
-import { END_HEADERS, END_STREAM, FRAME, frame, headerBlock } from '../../scripts/hostile/frames.js';
-import { resetStream } from '../../src/grpc-transport/status.js';
-import { preventExitDeadlock } from '../../src/platform/index.js';
-import { until } from '../support/until.js';
+import { END_HEADERS, END_STREAM, FRAME, frame, headerBlock } from '../../scripts/hostile/frames.ts';
+import { resetStream } from '../../src/grpc-transport/status.ts';
+import { preventExitDeadlock } from '../../src/platform/index.ts';
+import { until } from '../support/until.ts';
 
 preventExitDeadlock();
 

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import { Client, credentials } from '@grpc/grpc-js';
-import { appendResponse, startFixture } from './rpc-fixture.js';
+import { appendResponse, startFixture } from './rpc-fixture.ts';
 
 /** A reflection request with field 7 (list_services) set to "*". */
 const LIST_SERVICES = Buffer.from([0x3a, 0x01, 0x2a]);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Metadata, status } from '@grpc/grpc-js';
-import { Hosts } from '../../src/client/connection/hosts.js';
-import { unreachableError } from '../../src/client/connection/retry-state.js';
+import { Hosts } from '../../src/client/connection/hosts.ts';
+import { unreachableError } from '../../src/client/connection/retry-state.ts';
 import {
   connectionError,
   connectTimeoutError,
@@ -10,8 +10,8 @@ import {
   problemOfFailure,
   responseTimeoutError,
   summaryOfFailure,
-} from '../../src/grpc-transport/index.js';
-import { errorFromStatus, statusOfUnsent } from '../../src/grpc-transport/status.js';
+} from '../../src/grpc-transport/index.ts';
+import { errorFromStatus, statusOfUnsent } from '../../src/grpc-transport/status.ts';
 
 const NODE = { address: 'a:1' };
 const failure = (code: status, details: string) => errorFromStatus({ code, details, metadata: new Metadata() }, NODE);

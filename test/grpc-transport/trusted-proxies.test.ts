@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { TrustedProxies } from '../../src/grpc-transport/trusted-proxies.js';
+import { TrustedProxies } from '../../src/grpc-transport/trusted-proxies.ts';
 
 const NETWORKS = [{ address: '10.0.0.0', prefix: 8 }];
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
-import { packBody, proto } from '../../src/codecs/index.js';
-import { batchFromProto, numberedFromProto } from '../../src/grpc/batch-mapping.js';
-import { partToProto, readFromProto } from '../../src/grpc/event-handlers.js';
-import { readRequest } from '../support/fakes/read-request.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { packBody, proto } from '../../src/codecs/index.ts';
+import { batchFromProto, numberedFromProto } from '../../src/grpc/batch-mapping.ts';
+import { partToProto, readFromProto } from '../../src/grpc/event-handlers.ts';
+import { readRequest } from '../support/fakes/read-request.ts';
 
 const event = (parentId = ''): proto.NewEvent => ({
   namespace: '/a',

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { type TestContext, test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { decodeMessage, proto } from '../../src/codecs/index.js';
-import { type CarriedHandlers, sessionHandlers } from '../../src/grpc/session/server-session.js';
-import { CARRIED, frameOf, MESSAGE_BYTES_MAX, RpcClient, serialise } from '../../src/grpc-transport/index.js';
-import { produceRequest, startFixture } from '../grpc-transport/rpc-fixture.js';
-import { until } from '../support/until.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { decodeMessage, proto } from '../../src/codecs/index.ts';
+import { type CarriedHandlers, sessionHandlers } from '../../src/grpc/session/server-session.ts';
+import { CARRIED, frameOf, MESSAGE_BYTES_MAX, RpcClient, serialise } from '../../src/grpc-transport/index.ts';
+import { produceRequest, startFixture } from '../grpc-transport/rpc-fixture.ts';
+import { until } from '../support/until.ts';
 
 const { FrameKind } = proto;
 const MiB = 1024 * 1024;

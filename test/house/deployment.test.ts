@@ -8,7 +8,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import * as v from 'valibot';
 import { parse } from 'yaml';
-import { missingPages } from '../support/named-pages.js';
+import { missingPages } from '../support/named-pages.ts';
 
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
 const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');

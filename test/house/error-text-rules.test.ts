@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { errorTextUsesIn } from './error-text-rules.js';
+import { errorTextUsesIn } from './error-text-rules.ts';
 
 const countIn = (body: string): number => errorTextUsesIn('src/a.ts', `function f() { ${body} }`).length;
 

@@ -1,6 +1,6 @@
 import ts from 'typescript';
-import { findings } from './pure-rules.js';
-import { codeFiles, type Finding, read } from './tidy-rules.js';
+import { findings } from './pure-rules.ts';
+import { codeFiles, type Finding, read } from './tidy-rules.ts';
 
 /** The files that may inspect the text of an error, each with the source of that text or the purpose. */
 const ADAPTERS: Readonly<Record<string, string>> = {

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { ERROR_DOCS, errorDocs } from '../../scripts/error-docs.js';
-import { ERRORS } from '../../src/base/index.js';
-import { errorTextUses } from './error-text-rules.js';
+import { ERROR_DOCS, errorDocs } from '../../scripts/error-docs.ts';
+import { ERRORS } from '../../src/base/index.ts';
+import { errorTextUses } from './error-text-rules.ts';
 
 const GRPC_STATUSES = new Set([
   ...[

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { brokenLinks } from '../../scripts/site/broken-links.js';
+import { brokenLinks } from '../../scripts/site/broken-links.ts';
 
 const SCRIPT = fileURLToPath(new URL('../../scripts/check-links.mjs', import.meta.url));
 

@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import ts from 'typescript';
-import { ROOT } from '../support/processes/command-process.js';
+import { ROOT } from '../support/processes/command-process.ts';
 
 /** Names that an example may use without defining them. */
 const AMBIENT = `

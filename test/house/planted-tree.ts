@@ -9,24 +9,24 @@ const SETTINGS = ['package.json', 'tsconfig.json', 'tsconfig.pure.json', 'biome.
 
 /** A minimal source tree that passes all checks. */
 const CLEAN: Readonly<Record<string, string>> = {
-  'src/base/index.ts': "export * from './limits.js';\n",
+  'src/base/index.ts': "export * from './limits.ts';\n",
   'src/base/limits.ts': 'export const LIMITS = { queueLength: 10 };\n',
-  'src/event/index.ts': "import { LIMITS } from '../base/index.js';\n\nexport const capacity = LIMITS.queueLength;\n",
+  'src/event/index.ts': "import { LIMITS } from '../base/index.ts';\n\nexport const capacity = LIMITS.queueLength;\n",
   'src/raft/index.ts':
-    "export { capacity } from '../event/index.js';\nexport const birth = (timestampMs: number): Date => new " +
+    "export { capacity } from '../event/index.ts';\nexport const birth = (timestampMs: number): Date => new " +
     'Date(timestampMs);\n',
   'src/state-machines/index.ts': 'export const applied = 0;\n',
   'src/codecs/index.ts': "import { Packr } from 'msgpackr';\n\nexport const packr = new Packr();\n",
   'src/grpc-transport/index.ts': "export { Server } from '@grpc/grpc-js';\n",
-  'src/raft-group/index.ts': "export { capacity } from '../raft/index.js';\n",
+  'src/raft-group/index.ts': "export { capacity } from '../raft/index.ts';\n",
   'src/storage/index.ts':
-    "import { readFile } from 'node:fs/promises';\nimport { capacity } from '../raft-group/index.js';\n\n" +
+    "import { readFile } from 'node:fs/promises';\nimport { capacity } from '../raft-group/index.ts';\n\n" +
     'export async function load(path: string): Promise<number> {\n  return (await readFile(path)).byteLength ' +
     '+ capacity;\n}\n',
-  'src/client/index.ts': "export { packr } from '../codecs/index.js';\n",
-  'src/offline/index.ts': "export { load as inspect } from '../storage/index.js';\n",
-  'src/node/index.ts': "export { load } from '../storage/index.js';\n",
-  'cli/main.ts': "import { load } from '../src/node/index.js';\n\nexport const bytes = await load('/dev/null');\n",
+  'src/client/index.ts': "export { packr } from '../codecs/index.ts';\n",
+  'src/offline/index.ts': "export { load as inspect } from '../storage/index.ts';\n",
+  'src/node/index.ts': "export { load } from '../storage/index.ts';\n",
+  'cli/main.ts': "import { load } from '../src/node/index.ts';\n\nexport const bytes = await load('/dev/null');\n",
 };
 
 export interface PlantedTree {

@@ -1,8 +1,8 @@
 /** Plants a violation of each purity rule and checks that the rule detects it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { plantedTree } from './planted-tree.js';
-import { callbacksIntoDecisions, impurities } from './pure-rules.js';
+import { plantedTree } from './planted-tree.ts';
+import { callbacksIntoDecisions, impurities } from './pure-rules.ts';
 
 const { tree, plant, remove } = plantedTree();
 
@@ -58,7 +58,7 @@ test('allows the random source and function parameters in a pure folder', () => 
   plant('src/base/random.ts', 'export type Random = () => number;\n');
   plant(
     'src/raft/draws.ts',
-    "import type { Random } from '../base/random.js';\n\nexport interface Settings {\n  readonly random: Random;\n}\n" +
+    "import type { Random } from '../base/random.ts';\n\nexport interface Settings {\n  readonly random: Random;\n}\n" +
       'export const all = (held: (actor: number) => boolean): boolean => [1].every(held);\n',
   );
   assert.deepEqual(callbacksIntoDecisions(tree), []);

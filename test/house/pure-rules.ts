@@ -1,5 +1,5 @@
 import ts from 'typescript';
-import { codeFiles, type Finding, read } from './tidy-rules.js';
+import { codeFiles, type Finding, read } from './tidy-rules.ts';
 
 const PURE_FOLDERS = ['src/base', 'src/event', 'src/raft', 'src/state-machines'];
 /** Folders whose decisions must depend only on their inputs. src/base only provides building blocks for them. */

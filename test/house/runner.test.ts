@@ -110,7 +110,7 @@ test('the soak set runs only scalable tests, at their large size', async (contex
   const house = plant(context, {
     'test/support/scale.ts': readFileSync(join(ROOT, 'test/support/scale.ts'), 'utf8'),
     'test/base/random.test.ts': testFile(
-      "import { scaled } from '../support/scale.js';",
+      "import { scaled } from '../support/scale.ts';",
       "test('is large', () => { if (scaled(true, false)) throw new Error('small'); });",
     ),
     'test/base/bad.test.ts': FAILS,

@@ -7,8 +7,8 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { ALWAYS, BUDGET_MINUTES, changedTests, ciSet, defaultBase, minutesOf } from '../ci-set.mjs';
 import { batchesOf, isForRelease, SETS, secondsOf } from '../sets.mjs';
-import { scratchDirectory } from '../storage/fixture.js';
-import { houseFiles } from './tidy-rules.js';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { houseFiles } from './tidy-rules.ts';
 
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
 const ALL = houseFiles(ROOT).filter((path) => path.startsWith('test/') && /\.test\.[cm]?[jt]sx?$/.test(path));

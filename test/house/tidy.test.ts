@@ -5,7 +5,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import semver from 'semver';
 import * as v from 'valibot';
-import { callbacksIntoDecisions, impurities } from './pure-rules.js';
+import { callbacksIntoDecisions, impurities } from './pure-rules.ts';
 import {
   type Finding,
   foldersWithoutEntry,
@@ -17,8 +17,8 @@ import {
   unrunTests,
   vagueNames,
   wideLines,
-} from './tidy-rules.js';
-import { lateFields } from './wiring-rules.js';
+} from './tidy-rules.ts';
+import { lateFields } from './wiring-rules.ts';
 
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
 const versions = v.record(v.string(), v.string());

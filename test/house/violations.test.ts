@@ -9,9 +9,9 @@ import { createRequire } from 'node:module';
 import { dirname, join, relative } from 'node:path';
 import { test } from 'node:test';
 import * as v from 'valibot';
-import { plantedTree } from './planted-tree.js';
-import { callbacksIntoDecisions, impurities } from './pure-rules.js';
-import * as rules from './tidy-rules.js';
+import { plantedTree } from './planted-tree.ts';
+import { callbacksIntoDecisions, impurities } from './pure-rules.ts';
+import * as rules from './tidy-rules.ts';
 
 const { root: ROOT, tree, plant, remove } = plantedTree();
 
@@ -48,13 +48,13 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
     "import { readFileSync } from 'node:fs';\nexport const read = readFileSync;\n",
     'pure-imports-pure',
   ],
-  'src/event/looks-up.ts': ["export { birth } from '../raft/index.js';\n", 'no-upward-import-from-src-event'],
+  'src/event/looks-up.ts': ["export { birth } from '../raft/index.ts';\n", 'no-upward-import-from-src-event'],
   'src/raft-group/knows-storage.ts': [
-    "export { load } from '../storage/index.js';\n",
+    "export { load } from '../storage/index.ts';\n",
     'no-upward-import-from-src-raft-group',
   ],
   'src/storage/knows-node.ts': [
-    "import type { load } from '../node/index.js';\nexport type Load = typeof load;\n",
+    "import type { load } from '../node/index.ts';\nexport type Load = typeof load;\n",
     'no-upward-import-from-src-storage',
   ],
   'src/storage/dials.ts': [
@@ -62,62 +62,62 @@ const IMPORTS: Readonly<Record<string, readonly [content: string, rule: string]>
     'only-src-grpc-transport-imports--grpc-grpc-js',
   ],
   'src/storage/log/by-the-side-door.ts': [
-    "export { sealed } from '../segment/sealed.js';\n",
+    "export { sealed } from '../segment/sealed.ts';\n",
     'enter-storage-folders-through-index',
   ],
   'src/storage/knows-machine.ts': [
-    "export { applied } from '../state-machines/index.js';\n",
+    "export { applied } from '../state-machines/index.ts';\n",
     'storage-knows-no-machine',
   ],
-  'src/node/loads-tools.ts': ["export { inspect } from '../offline/index.js';\n", 'only-tools-load-offline'],
-  'cli/server/serve-with-tools.ts': ["export { inspect } from '../inspect.js';\n", 'only-tools-load-offline'],
+  'src/node/loads-tools.ts': ["export { inspect } from '../offline/index.ts';\n", 'only-tools-load-offline'],
+  'cli/server/serve-with-tools.ts': ["export { inspect } from '../inspect.ts';\n", 'only-tools-load-offline'],
   'src/grpc-transport/packs.ts': ["export { pack } from 'msgpackr';\n", 'only-src-codecs-imports-msgpackr'],
   'src/node/tests-itself.ts': ["export { check } from 'fast-check';\n", 'no-development-dependency-in-production'],
   'src/grpc-transport/by-luck.ts': ["export { Root } from 'protobufjs';\n", 'no-undeclared-package'],
-  'src/node/through-the-window.ts': ["export { LIMITS } from '../base/limits.js';\n", 'enter-through-index'],
-  'cli/through-the-window.ts': ["export { LIMITS } from '../src/base/limits.js';\n", 'enter-through-index'],
-  'src/service/knows-grpc.ts': ["export { Server } from '../grpc-transport/index.js';\n", 'service-without-transport'],
+  'src/node/through-the-window.ts': ["export { LIMITS } from '../base/limits.ts';\n", 'enter-through-index'],
+  'cli/through-the-window.ts': ["export { LIMITS } from '../src/base/limits.ts';\n", 'enter-through-index'],
+  'src/service/knows-grpc.ts': ["export { Server } from '../grpc-transport/index.ts';\n", 'service-without-transport'],
   'src/service/knows-http.ts': ["export { createServer } from 'node:http';\n", 'service-without-transport'],
-  'src/client/knows-raft.ts': ["export { birth } from '../raft/index.js';\n", 'client-imports'],
-  'src/client/serves.ts': ["export { serve } from '../grpc-transport/server.js';\n", 'client-loads-no-server'],
-  'src/node/uses-test-code.ts': ["export { fixture } from '../../test/fixture.js';\n", 'no-test-code-in-production'],
+  'src/client/knows-raft.ts': ["export { birth } from '../raft/index.ts';\n", 'client-imports'],
+  'src/client/serves.ts': ["export { serve } from '../grpc-transport/server.ts';\n", 'client-loads-no-server'],
+  'src/node/uses-test-code.ts': ["export { fixture } from '../../test/fixture.ts';\n", 'no-test-code-in-production'],
   'src/codecs/egg.ts': [
-    "import { hen } from './hen.js';\nexport const egg = (): unknown => hen;\n",
+    "import { hen } from './hen.ts';\nexport const egg = (): unknown => hen;\n",
     'no-circular-import',
   ],
   'src/codecs/tail.ts': [
-    "import type { Head } from './head.js';\nexport interface Tail {\n  readonly head: Head | undefined;\n}\n",
+    "import type { Head } from './head.ts';\nexport interface Tail {\n  readonly head: Head | undefined;\n}\n",
     'no-circular-import',
   ],
-  'src/raft-group/lagging.ts': ["export { lag } from './storage.js';\n", 'group-stands-alone'],
-  'test/raft-group/lag.test.ts': ["export { lag } from '../../src/raft-group/lagging.js';\n", 'group-stands-alone'],
+  'src/raft-group/lagging.ts': ["export { lag } from './storage.ts';\n", 'group-stands-alone'],
+  'test/raft-group/lag.test.ts': ["export { lag } from '../../src/raft-group/lagging.ts';\n", 'group-stands-alone'],
   'src/stream/reads-tree.ts': [
-    "export { parts } from './event-index/tree/index-tree.js';\n",
+    "export { parts } from './event-index/tree/index-tree.ts';\n",
     'index-tree-stays-inside',
   ],
   'src/client/read/looks-up.ts': [
-    "export { typed } from '../typed/typed.js';\n",
+    "export { typed } from '../typed/typed.ts';\n",
     'no-upward-import-in-src-client-from-read',
   ],
   'src/stream/base/knows-stream.ts': [
-    "import type { lag } from '../index.js';\nexport type Lag = typeof lag;\n",
+    "import type { lag } from '../index.ts';\nexport type Lag = typeof lag;\n",
     'no-upward-import-in-src-stream-from-base',
   ],
-  'src/client/uses-new-folder.ts': ["export { extra } from './extras/extra.js';\n", 'known-layers-in-src-client'],
-  'src/codecs/asks-nobody.ts': ["export { nothing } from './nowhere.js';\n", 'no-unresolvable-import'],
+  'src/client/uses-new-folder.ts': ["export { extra } from './extras/extra.ts';\n", 'known-layers-in-src-client'],
+  'src/codecs/asks-nobody.ts': ["export { nothing } from './nowhere.ts';\n", 'no-unresolvable-import'],
 };
 test('the import rules detect each deliberately added violation', async () => {
   const companions = {
     'src/stream/event-index/tree/index-tree.ts': 'export const parts = [];\n',
     'src/client/typed/typed.ts': 'export const typed = true;\n',
     'src/client/extras/extra.ts': 'export const extra = true;\n',
-    'src/codecs/hen.ts': "export { egg as hen } from './egg.js';\n",
+    'src/codecs/hen.ts': "export { egg as hen } from './egg.ts';\n",
     'src/storage/segment/sealed.ts': 'export const sealed = true;\n',
-    'cli/inspect.ts': "export { inspect } from '../src/offline/index.js';\n",
+    'cli/inspect.ts': "export { inspect } from '../src/offline/index.ts';\n",
     'src/codecs/head.ts':
-      "import type { Tail } from './tail.js';\nexport interface Head {\n  readonly tail: Tail;\n}\n",
-    'src/raft-group/storage.ts': "export { lag } from '../storage/lag.js';\n",
-    'src/storage/lag.ts': "export { lag } from '../stream/index.js';\n",
+      "import type { Tail } from './tail.ts';\nexport interface Head {\n  readonly tail: Tail;\n}\n",
+    'src/raft-group/storage.ts': "export { lag } from '../storage/lag.ts';\n",
+    'src/storage/lag.ts': "export { lag } from '../stream/index.ts';\n",
     'src/stream/index.ts': 'export const lag = 1;\n',
     'src/grpc-transport/server.ts': 'export const serve = 1;\n',
     'test/fixture.ts': 'export const fixture = 1;\n',
@@ -165,7 +165,7 @@ test('every upward or sideways import between layers is detected', async () => {
     others.map((other, number) => ({ name, path: `${floor}/${name}-${number}.ts`, other })),
   );
   for (const { path, other } of planted)
-    plant(path, `import '${relative(dirname(path), `${other}/index.js`).replace(/^(?=[^.])/, './')}';\n`);
+    plant(path, `import '${relative(dirname(path), `${other}/index.ts`).replace(/^(?=[^.])/, './')}';\n`);
   const output = await imports();
   for (const { name, path, other } of planted) {
     assert.ok(output.includes(`${name}: ${path}`), `${name} missed an import of ${other}:\n${output.slice(0, 2000)}`);
@@ -201,8 +201,8 @@ function foldersOf(path: string | readonly string[] | undefined): string[] {
 
 const LINT: Readonly<Record<string, string>> = {
   noFloatingPromises:
-    "import { load } from './index.js';\n\nexport function forget(): void {\n  load('/dev/null');\n}\n",
-  noMisusedPromises: "import { load } from './index.js';\n\nexport const loaded = load('/dev/null') ? 1 : 2;\n",
+    "import { load } from './index.ts';\n\nexport function forget(): void {\n  load('/dev/null');\n}\n",
+  noMisusedPromises: "import { load } from './index.ts';\n\nexport const loaded = load('/dev/null') ? 1 : 2;\n",
   noExplicitAny: 'export const anything: any = 1;\n',
   noNonNullAssertion: 'export const first = (list: string[]): string => list[0]!;\n',
   noConsole: "console.log('here');\n",

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { WARNING_DOCS, warningDocs } from '../../scripts/warning-docs.js';
-import { processWarning } from '../../src/base/index.js';
-import { WARNINGS } from '../../src/base/warning-codes.js';
-import { warnOnce } from '../../src/client/options/warnings.js';
-import { linesOf } from '../support/docs.js';
-import { CommandProcess, ROOT } from '../support/processes/command-process.js';
-import { assertNoWarnings } from '../support/warnings.js';
+import { WARNING_DOCS, warningDocs } from '../../scripts/warning-docs.ts';
+import { processWarning } from '../../src/base/index.ts';
+import { WARNINGS } from '../../src/base/warning-codes.ts';
+import { warnOnce } from '../../src/client/options/warnings.ts';
+import { linesOf } from '../support/docs.ts';
+import { CommandProcess, ROOT } from '../support/processes/command-process.ts';
+import { assertNoWarnings } from '../support/warnings.ts';
 
 const source = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8' })
   .filter((path) => path.endsWith('.ts'))

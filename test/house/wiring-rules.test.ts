@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { plantedTree } from './planted-tree.js';
-import { lateFields } from './wiring-rules.js';
+import { plantedTree } from './planted-tree.ts';
+import { lateFields } from './wiring-rules.ts';
 
 const { tree, plant, remove } = plantedTree();
 

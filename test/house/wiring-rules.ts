@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { relative } from 'node:path';
 import ts from 'typescript';
-import type { Finding } from './tidy-rules.js';
+import type { Finding } from './tidy-rules.ts';
 
 /**
  * Finds constructors that pass out a callback that reads a field that is not assigned yet. Such a callback only works

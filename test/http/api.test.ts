@@ -11,14 +11,14 @@ import {
   FlotillaError,
   LIMITS,
   unrestricted,
-} from '../../src/base/index.js';
-import type { Event } from '../../src/event/index.js';
-import type { Api } from '../../src/http/index.js';
-import type { Schema } from '../../src/http/openapi/schema.js';
-import type { EventUseCases, NewBatch, ReadPart, Receipt } from '../../src/service/index.js';
-import { HttpApis } from '../support/clients/http-api.js';
-import { minimalBody, samplePath } from '../support/clients/http-operations.js';
-import { until } from '../support/until.js';
+} from '../../src/base/index.ts';
+import type { Event } from '../../src/event/index.ts';
+import type { Api } from '../../src/http/index.ts';
+import type { Schema } from '../../src/http/openapi/schema.ts';
+import type { EventUseCases, NewBatch, ReadPart, Receipt } from '../../src/service/index.ts';
+import { HttpApis } from '../support/clients/http-api.ts';
+import { minimalBody, samplePath } from '../support/clients/http-operations.ts';
+import { until } from '../support/until.ts';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());

@@ -6,11 +6,11 @@ import { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, it } from 'node:test';
 import zlib, { gunzipSync, gzipSync } from 'node:zlib';
-import { actorId, counter, LIMITS } from '../../src/base/index.js';
-import type { Event, NewEvent } from '../../src/event/index.js';
-import { decoded, isEncodingError } from '../../src/http/server/compression.js';
-import type { EventUseCases, NewBatch, Receipt } from '../../src/service/index.js';
-import { HttpApis } from '../support/clients/http-api.js';
+import { actorId, counter, LIMITS } from '../../src/base/index.ts';
+import type { Event, NewEvent } from '../../src/event/index.ts';
+import { decoded, isEncodingError } from '../../src/http/server/compression.ts';
+import type { EventUseCases, NewBatch, Receipt } from '../../src/service/index.ts';
+import { HttpApis } from '../support/clients/http-api.ts';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());

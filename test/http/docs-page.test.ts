@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { afterEach, it } from 'node:test';
-import { HttpApis } from '../support/clients/http-api.js';
+import { HttpApis } from '../support/clients/http-api.ts';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());

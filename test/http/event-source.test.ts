@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { type ErrorCode, FlotillaError } from '../../src/base/index.js';
-import type { EventUseCases } from '../../src/service/index.js';
-import { HttpApis } from '../support/clients/http-api.js';
+import { type ErrorCode, FlotillaError } from '../../src/base/index.ts';
+import type { EventUseCases } from '../../src/service/index.ts';
+import { HttpApis } from '../support/clients/http-api.ts';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());

@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
-import { newEventFromHeaders } from '../../src/codecs/index.js';
-import { conditionsIn } from '../../src/http/events/append.js';
-import { routerOf } from '../../src/http/routes/router.js';
-import { forwardedPrefix, preferredType } from '../../src/http/server/headers.js';
-import { decodeTarget } from '../../src/http/server/request-target.js';
-import { credentialIn } from '../../src/http/websocket/json-socket.js';
-import { fc } from '../support/fast-check.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { newEventFromHeaders } from '../../src/codecs/index.ts';
+import { conditionsIn } from '../../src/http/events/append.ts';
+import { routerOf } from '../../src/http/routes/router.ts';
+import { forwardedPrefix, preferredType } from '../../src/http/server/headers.ts';
+import { decodeTarget } from '../../src/http/server/request-target.ts';
+import { credentialIn } from '../../src/http/websocket/json-socket.ts';
+import { fc } from '../support/fast-check.ts';
 
 const text = fc.oneof(fc.string(), fc.string({ unit: 'binary' }));
 const space = fc.constantFrom('', ' ', '\t ');

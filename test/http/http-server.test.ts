@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, Server, type Socket } from 'node:net';
 import { afterEach, describe, it } from 'node:test';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { HttpServer, type HttpServerOptions } from '../../src/http/index.js';
+import { FlotillaError, LIMITS } from '../../src/base/index.ts';
+import { HttpServer, type HttpServerOptions } from '../../src/http/index.ts';
 
 const open: HttpServer[] = [];
 const logged: string[] = [];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { type JsonSplitter, LineSplitter, ValueSplitter } from '../../src/http/events/json-texts.js';
-import { fc } from '../support/fast-check.js';
+import { FlotillaError, LIMITS } from '../../src/base/index.ts';
+import { type JsonSplitter, LineSplitter, ValueSplitter } from '../../src/http/events/json-texts.ts';
+import { fc } from '../support/fast-check.ts';
 
 /** Feeds a body to the splitter in chunks of `size` bytes and returns the JSON texts found. */
 function textsOf(cutter: JsonSplitter, body: string, size = Number.POSITIVE_INFINITY): string[] {

@@ -6,12 +6,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
-import { LIMITS, stringifyJson } from '../../src/base/index.js';
-import { json } from '../../src/http/routes/route.js';
-import { open } from '../../src/node/embedded/store.js';
-import { JsonSchema } from '../../src/schema/index.js';
-import { bodiesWith, documentedRoutes } from '../support/clients/http-operations.js';
-import { freePort } from '../support/processes/free-ports.js';
+import { LIMITS, stringifyJson } from '../../src/base/index.ts';
+import { json } from '../../src/http/routes/route.ts';
+import { open } from '../../src/node/embedded/store.ts';
+import { JsonSchema } from '../../src/schema/index.ts';
+import { bodiesWith, documentedRoutes } from '../support/clients/http-operations.ts';
+import { freePort } from '../support/processes/free-ports.ts';
 
 const arrays = (depth: number): string => '['.repeat(depth) + ']'.repeat(depth);
 const objects = (depth: number): string => `${'{"not":'.repeat(depth)}true${'}'.repeat(depth)}`;

@@ -4,11 +4,11 @@ import { once } from 'node:events';
 import { type IncomingMessage, type OutgoingHttpHeaders, request } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { afterEach, describe, it } from 'node:test';
-import { FlotillaError, unrestricted } from '../../src/base/index.js';
-import { apiRoutes } from '../../src/http/routes/api-routes.js';
-import { HttpApis } from '../support/clients/http-api.js';
-import { samplePath } from '../support/clients/http-operations.js';
-import { stubService } from '../support/fakes/untouchable.js';
+import { FlotillaError, unrestricted } from '../../src/base/index.ts';
+import { apiRoutes } from '../../src/http/routes/api-routes.ts';
+import { HttpApis } from '../support/clients/http-api.ts';
+import { samplePath } from '../support/clients/http-operations.ts';
+import { stubService } from '../support/fakes/untouchable.ts';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { connect, type Socket } from 'node:net';
 import { afterEach, test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import type { EventUseCases } from '../../src/service/index.js';
-import { HttpApis } from '../support/clients/http-api.js';
-import { until } from '../support/until.js';
+import { LIMITS } from '../../src/base/index.ts';
+import type { EventUseCases } from '../../src/service/index.ts';
+import { HttpApis } from '../support/clients/http-api.ts';
+import { until } from '../support/until.ts';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());

@@ -3,10 +3,10 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { PassThrough } from 'node:stream';
 import { it } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { TimeSlicer } from '../../src/async/index.js';
-import { LIMITS } from '../../src/base/index.js';
-import { BodyMemory } from '../../src/http/server/body-memory.js';
-import { RequestBody } from '../../src/http/server/request-body.js';
+import { TimeSlicer } from '../../src/async/index.ts';
+import { LIMITS } from '../../src/base/index.ts';
+import { BodyMemory } from '../../src/http/server/body-memory.ts';
+import { RequestBody } from '../../src/http/server/request-body.ts';
 
 const PIECE = Buffer.alloc(2 * LIMITS.httpSmallBodyBytes);
 

@@ -3,11 +3,11 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { afterEach, describe, it } from 'node:test';
 import { type ClientOptions, WebSocket } from 'ws';
-import { actorId, counter, FlotillaError, unrestricted } from '../../src/base/index.js';
-import type { Event } from '../../src/event/index.js';
-import type { EventUseCases, GroupUseCases, MemberRequest, Receipt } from '../../src/service/index.js';
-import { HttpApis } from '../support/clients/http-api.js';
-import { until } from '../support/until.js';
+import { actorId, counter, FlotillaError, unrestricted } from '../../src/base/index.ts';
+import type { Event } from '../../src/event/index.ts';
+import type { EventUseCases, GroupUseCases, MemberRequest, Receipt } from '../../src/service/index.ts';
+import { HttpApis } from '../support/clients/http-api.ts';
+import { until } from '../support/until.ts';
 
 const apis = new HttpApis();
 afterEach(() => apis.close());

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { runLoad } from '../../src/load-test/index.js';
+import { runLoad } from '../../src/load-test/index.ts';
 
 /** An operation that takes 10 ms on a fake clock. */
 function slowOperation(context) {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { unrestricted } from '../../src/base/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { AuditLog } from '../../src/node/audit-log.js';
-import { OPERATIONS, type Operation } from '../../src/operations/index.js';
+import { unrestricted } from '../../src/base/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { AuditLog } from '../../src/node/audit-log.ts';
+import { OPERATIONS, type Operation } from '../../src/operations/index.ts';
 
 /** Returns an audit log and the entries that it has logged. */
 function auditLog(): { readonly audit: AuditLog; readonly told: [level: string, Record<string, unknown>][] } {

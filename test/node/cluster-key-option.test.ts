@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Flags, resolveConfig } from '../../src/node/config/index.js';
-import { ClusterKey } from '../../src/security/index.js';
+import { type Flags, resolveConfig } from '../../src/node/config/index.ts';
+import { ClusterKey } from '../../src/security/index.ts';
 
 const KEYS: Readonly<Record<string, ClusterKey>> = {
   'one.key': ClusterKey.generate(),

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { formatAddress } from '../../src/node/config/index.js';
-import { fc } from '../support/fast-check.js';
-import { assertRejected, resolved } from '../support/processes/configuration.js';
+import { formatAddress } from '../../src/node/config/index.ts';
+import { fc } from '../support/fast-check.ts';
+import { assertRejected, resolved } from '../support/processes/configuration.ts';
 
 describe('configuration: addresses', () => {
   const peers = (...list: string[]) => ({ flags: { 'actor-id': '1', 'peer-addr': list } });

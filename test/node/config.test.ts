@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { describe, it } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { environmentName, OPTION_NAMES, optionOf } from '../../src/node/config/index.js';
-import { LOG_LEVELS, LOG_MODULES } from '../../src/telemetry/index.js';
-import { assertRejected, problems, resolved } from '../support/processes/configuration.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { environmentName, OPTION_NAMES, optionOf } from '../../src/node/config/index.ts';
+import { LOG_LEVELS, LOG_MODULES } from '../../src/telemetry/index.ts';
+import { assertRejected, problems, resolved } from '../support/processes/configuration.ts';
 
 describe('configuration: defaults', () => {
   it('every option has its documented default', async () => {

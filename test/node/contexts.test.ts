@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { parseContexts, withCurrentContext } from '../../src/node/config/contexts.js';
+import { parseContexts, withCurrentContext } from '../../src/node/config/contexts.ts';
 
 test('parses contexts and their options', () => {
   const { current, byName } = parseContexts(

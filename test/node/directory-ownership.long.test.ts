@@ -3,11 +3,11 @@ import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, renameSync, 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { open, type Store } from '../../src/node/index.js';
-import { textsOf } from '../support/in-memory.js';
-import { withCluster } from '../support/processes/cluster.js';
-import { CommandProcess, ROOT } from '../support/processes/command-process.js';
-import { until } from '../support/until.js';
+import { open, type Store } from '../../src/node/index.ts';
+import { textsOf } from '../support/in-memory.ts';
+import { withCluster } from '../support/processes/cluster.ts';
+import { CommandProcess, ROOT } from '../support/processes/command-process.ts';
+import { until } from '../support/until.ts';
 
 const scratch = mkdtempSync(join(tmpdir(), 'flotilla-ownership-'));
 after(() => rmSync(scratch, { recursive: true, force: true }));

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { FlotillaError } from '../../src/base/index.js';
-import { DiskFailover } from '../../src/node/disk-failover.js';
-import { DiskMonitor } from '../../src/storage/index.js';
-import { ManualClock } from '../support/fakes/manual-clock.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { DiskFailover } from '../../src/node/disk-failover.ts';
+import { DiskMonitor } from '../../src/storage/index.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { cpSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { groupId } from '../../src/base/index.js';
-import { FlotillaClient } from '../../src/client/index.js';
-import { resolveConfig } from '../../src/node/config/index.js';
-import { type RunningNode, startNode } from '../../src/node/node-supervisor.js';
-import { dumpNode } from '../../src/offline/index.js';
-import { createLogging, createMetrics, type Logging } from '../../src/telemetry/index.js';
-import { afterwards, copyOf, scratchDirectory } from '../storage/fixture.js';
-import { freePorts } from '../support/processes/free-ports.js';
-import { until } from '../support/until.js';
+import { groupId } from '../../src/base/index.ts';
+import { FlotillaClient } from '../../src/client/index.ts';
+import { resolveConfig } from '../../src/node/config/index.ts';
+import { type RunningNode, startNode } from '../../src/node/node-supervisor.ts';
+import { dumpNode } from '../../src/offline/index.ts';
+import { createLogging, createMetrics, type Logging } from '../../src/telemetry/index.ts';
+import { afterwards, copyOf, scratchDirectory } from '../storage/fixture.ts';
+import { freePorts } from '../support/processes/free-ports.ts';
+import { until } from '../support/until.ts';
 
 const ORDERS = groupId(2);
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { open } from '../../src/node/index.js';
-import { afterwards, scratchDirectory } from '../storage/fixture.js';
-import { Receiver } from '../support/clients/receiver.js';
-import { until } from '../support/until.js';
+import { open } from '../../src/node/index.ts';
+import { afterwards, scratchDirectory } from '../storage/fixture.ts';
+import { Receiver } from '../support/clients/receiver.ts';
+import { until } from '../support/until.ts';
 
 test('a store with no-webhooks sends nothing, reports that, and keeps the backlog', async (context) => {
   const dataDir = await scratchDirectory(context);

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { syncBuiltinESMExports } from 'node:module';
 import os from 'node:os';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { threadPoolOf } from '../../src/node/threads/node-threads.js';
-import { createMetrics } from '../../src/telemetry/index.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { threadPoolOf } from '../../src/node/threads/node-threads.ts';
+import { createMetrics } from '../../src/telemetry/index.ts';
 
 const MiB = 2 ** 20;
 

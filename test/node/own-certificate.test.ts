@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { resolveConfig } from '../../src/node/config/index.js';
-import { CertificateAuthority, ClusterKey } from '../../src/security/index.js';
+import { resolveConfig } from '../../src/node/config/index.ts';
+import { CertificateAuthority, ClusterKey } from '../../src/security/index.ts';
 
 test('rejects an unusable certificate at startup and names the option and the file', async () => {
   const key = ClusterKey.generate();

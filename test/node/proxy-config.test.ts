@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { type Flags, formatAddress, resolveConfig } from '../../src/node/config/index.js';
-import { ClusterKey } from '../../src/security/index.js';
+import { type Flags, formatAddress, resolveConfig } from '../../src/node/config/index.ts';
+import { ClusterKey } from '../../src/security/index.ts';
 
 const SECURED = { 'cluster-key': ClusterKey.generate().text };
 const PROXIED = { ...SECURED, 'behind-proxy': 'private' };

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError, type GroupId, groupId, LIMITS, logIndex } from '../../src/base/index.js';
-import { QuarantineMonitor } from '../../src/cluster/index.js';
-import { ClusterMachine } from '../../src/state-machines/cluster/index.js';
-import { SILENT_LOGGER } from '../support/fakes/group-parts.js';
-import { ManualClock } from '../support/fakes/manual-clock.js';
+import { FlotillaError, type GroupId, groupId, LIMITS, logIndex } from '../../src/base/index.ts';
+import { QuarantineMonitor } from '../../src/cluster/index.ts';
+import { ClusterMachine } from '../../src/state-machines/cluster/index.ts';
+import { SILENT_LOGGER } from '../support/fakes/group-parts.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
 
 const LOGS = { name: 'logs', group: groupId(2), incarnation: '' };
 

@@ -4,16 +4,16 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { groupId, unrestricted } from '../../src/base/index.js';
-import { FlotillaClient } from '../../src/client/index.js';
-import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
-import { resolveConfig } from '../../src/node/config/index.js';
-import { type RunningNode, startNode } from '../../src/node/node-supervisor.js';
-import { quarantinePolicy } from '../../src/node/quarantined-replicas.js';
-import type { LevelStorage } from '../../src/storage/index.js';
-import { createLogging, createMetrics } from '../../src/telemetry/index.js';
-import { freePorts } from '../support/processes/free-ports.js';
-import { until } from '../support/until.js';
+import { groupId, unrestricted } from '../../src/base/index.ts';
+import { FlotillaClient } from '../../src/client/index.ts';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.ts';
+import { resolveConfig } from '../../src/node/config/index.ts';
+import { type RunningNode, startNode } from '../../src/node/node-supervisor.ts';
+import { quarantinePolicy } from '../../src/node/quarantined-replicas.ts';
+import type { LevelStorage } from '../../src/storage/index.ts';
+import { createLogging, createMetrics } from '../../src/telemetry/index.ts';
+import { freePorts } from '../support/processes/free-ports.ts';
+import { until } from '../support/until.ts';
 
 const FAST_ELECTIONS = { 'election-timeout': '400ms', 'heartbeat-interval': '40ms' };
 

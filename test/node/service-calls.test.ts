@@ -3,10 +3,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { resolveConfig } from '../../src/node/config/index.js';
-import { type RunningNode, startNode } from '../../src/node/node-supervisor.js';
-import { unrestricted } from '../../src/service/index.js';
-import { createLogging, createMetrics } from '../../src/telemetry/index.js';
+import { resolveConfig } from '../../src/node/config/index.ts';
+import { type RunningNode, startNode } from '../../src/node/node-supervisor.ts';
+import { unrestricted } from '../../src/service/index.ts';
+import { createLogging, createMetrics } from '../../src/telemetry/index.ts';
 
 const PROGRAM = unrestricted('this program');
 

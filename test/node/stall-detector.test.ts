@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { StallDetector, type ThreadActivity } from '../../src/node/stall-detector.js';
+import { StallDetector, type ThreadActivity } from '../../src/node/stall-detector.ts';
 
 const TICK_MS = 1000;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, FlotillaError, LIMITS, unrestricted } from '../../src/base/index.js';
-import type { Cluster } from '../../src/cluster/index.js';
-import { StatusLog } from '../../src/node/status-log.js';
-import type { Service, StatusEvent } from '../../src/service/index.js';
-import { until } from '../support/until.js';
+import { actorId, FlotillaError, LIMITS, unrestricted } from '../../src/base/index.ts';
+import type { Cluster } from '../../src/cluster/index.ts';
+import { StatusLog } from '../../src/node/status-log.ts';
+import type { Service, StatusEvent } from '../../src/service/index.ts';
+import { until } from '../support/until.ts';
 
 const quiet = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { LIMITS } from '../../src/base/index.js';
-import type { ScanTask } from '../../src/codecs/index.js';
-import type { BatchTask } from '../../src/grpc/decode-batch.js';
-import { ThreadPool, type ThreadPoolOptions } from '../../src/node/threads/thread-pool.js';
-import { createMetrics } from '../../src/telemetry/index.js';
-import { until } from '../support/until.js';
+import { LIMITS } from '../../src/base/index.ts';
+import type { ScanTask } from '../../src/codecs/index.ts';
+import type { BatchTask } from '../../src/grpc/decode-batch.ts';
+import { ThreadPool, type ThreadPoolOptions } from '../../src/node/threads/thread-pool.ts';
+import { createMetrics } from '../../src/telemetry/index.ts';
+import { until } from '../support/until.ts';
 
 type Action = 'wait' | 'crash' | 'exhaust';
 

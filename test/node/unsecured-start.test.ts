@@ -3,9 +3,9 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'no
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { type OpenOptions, open } from '../../src/node/index.js';
-import { ClusterKey } from '../../src/security/index.js';
-import { until } from '../support/until.js';
+import { type OpenOptions, open } from '../../src/node/index.ts';
+import { ClusterKey } from '../../src/security/index.ts';
+import { until } from '../support/until.ts';
 
 test('a secured directory is never served silently without its key', async (context) => {
   const dataDir = mkdtempSync(join(tmpdir(), 'flotilla-unsecured-'));

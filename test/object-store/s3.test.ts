@@ -7,8 +7,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { openObjectStore } from '../../src/object-store/index.js';
-import { loopbackVariables, variableSetter } from '../support/s3-servers.js';
+import { openObjectStore } from '../../src/object-store/index.ts';
+import { loopbackVariables, variableSetter } from '../support/s3-servers.ts';
 
 const NO_KEY = { AWS_ACCESS_KEY_ID: '', AWS_SECRET_ACCESS_KEY: '' };
 const UNAVAILABLE = { code: 'BACKUP_UNAVAILABLE' };

@@ -5,13 +5,13 @@ import { writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { openObjectStore } from '../../src/object-store/index.js';
-import { restoreFrom } from '../../src/offline/index.js';
-import { runNode } from '../offline/rescue-fixture.js';
-import { textsOf, untilUploaded, write } from '../offline/restore-fixture.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { S3_SERVERS, startS3, variableSetter } from '../support/s3-servers.js';
-import { checkStore } from './store-contract.js';
+import { openObjectStore } from '../../src/object-store/index.ts';
+import { restoreFrom } from '../../src/offline/index.ts';
+import { runNode } from '../offline/rescue-fixture.ts';
+import { textsOf, untilUploaded, write } from '../offline/restore-fixture.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { S3_SERVERS, startS3, variableSetter } from '../support/s3-servers.ts';
+import { checkStore } from './store-contract.ts';
 
 for (const kind of S3_SERVERS)
   test(`${kind} is an object store, pages its listings and reports mistakes`, async (context) => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
-import type { ObjectStore } from '../../src/object-store/index.js';
+import type { ObjectStore } from '../../src/object-store/index.ts';
 
 /** Checks what every store must do. The store must be empty. */
 export async function checkStore(store: ObjectStore): Promise<void> {

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
 import { inspect } from 'node:util';
-import { withEncryption } from '../../src/object-store/encryption.js';
-import { generateBackupKey, openObjectStore, parseLocation, readBackupKey } from '../../src/object-store/index.js';
-import { MemoryObjects } from '../support/memory-objects.js';
-import { scratchRoot } from '../support/scratch-root.js';
-import { checkStore } from './store-contract.js';
+import { withEncryption } from '../../src/object-store/encryption.ts';
+import { generateBackupKey, openObjectStore, parseLocation, readBackupKey } from '../../src/object-store/index.ts';
+import { MemoryObjects } from '../support/memory-objects.ts';
+import { scratchRoot } from '../support/scratch-root.ts';
+import { checkStore } from './store-contract.ts';
 
 const KEY = readBackupKey(generateBackupKey());
 const BODY = Buffer.from('personal data');

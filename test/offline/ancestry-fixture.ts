@@ -1,10 +1,10 @@
 import { cpSync } from 'node:fs';
-import { actorId } from '../../src/base/index.js';
-import type { CheckpointStore, FlotillaClient } from '../../src/client/index.js';
-import { encodeMembership, sealRecord } from '../../src/codecs/index.js';
-import { latestOf, openFolder } from '../../src/offline/new-cluster-membership.js';
-import { memberFolder } from '../../src/offline/repair/rebuild/plan.js';
-import { DEFAULT_GROUP } from '../../src/stream/index.js';
+import { actorId } from '../../src/base/index.ts';
+import type { CheckpointStore, FlotillaClient } from '../../src/client/index.ts';
+import { encodeMembership, sealRecord } from '../../src/codecs/index.ts';
+import { latestOf, openFolder } from '../../src/offline/new-cluster-membership.ts';
+import { memberFolder } from '../../src/offline/repair/rebuild/plan.ts';
+import { DEFAULT_GROUP } from '../../src/stream/index.ts';
 
 /** Copies a stopped single node, and gives the copy a second voter that is lost. That is cheaper than a cluster. */
 export async function copyAsSurvivor(from: string, dataDir: string, actor = 1): Promise<void> {

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { backUp, repairNode, restoreFrom, restoreInto, salvageStream } from '../../src/offline/index.js';
-import { assertGone, Person, versionIsActive } from '../features/erasure/fixture.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { withEmbeddedCluster } from '../support/processes/cluster.js';
-import { flotilla } from '../support/processes/command-process.js';
-import { until } from '../support/until.js';
-import { catchUp, counterOf, Database, idsOf } from './ancestry-fixture.js';
-import { flipNear, runNode, textOf } from './rescue-fixture.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { backUp, repairNode, restoreFrom, restoreInto, salvageStream } from '../../src/offline/index.ts';
+import { assertGone, Person, versionIsActive } from '../features/erasure/fixture.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { withEmbeddedCluster } from '../support/processes/cluster.ts';
+import { flotilla } from '../support/processes/command-process.ts';
+import { until } from '../support/until.ts';
+import { catchUp, counterOf, Database, idsOf } from './ancestry-fixture.ts';
+import { flipNear, runNode, textOf } from './rescue-fixture.ts';
 
 const MISMATCH = { code: 'POSITION_MISMATCH' };
 

@@ -1,6 +1,6 @@
-import { BackupFolder, type BackupManifest } from '../../src/backup/directory/backup-folder.js';
-import { BackupWriter } from '../../src/backup/directory/backup-writer.js';
-import { actorId, counter, logIndex, term } from '../../src/base/index.js';
+import { BackupFolder, type BackupManifest } from '../../src/backup/directory/backup-folder.ts';
+import { BackupWriter } from '../../src/backup/directory/backup-writer.ts';
+import { actorId, counter, logIndex, term } from '../../src/base/index.ts';
 import {
   type Checkpoint,
   EMPTY_LOG_TAIL,
@@ -11,10 +11,10 @@ import {
   packBody,
   sealRecord,
   tailAfter,
-} from '../../src/codecs/index.js';
-import { BATCH_HEADER_BYTES, writeBatchHeader } from '../../src/event/index.js';
-import type { Disk } from '../../src/storage/disk/disk.js';
-import { CLUSTER, INCARNATION, membershipOf, stateAfter } from '../storage/fixture.js';
+} from '../../src/codecs/index.ts';
+import { BATCH_HEADER_BYTES, writeBatchHeader } from '../../src/event/index.ts';
+import type { Disk } from '../../src/storage/disk/disk.ts';
+import { CLUSTER, INCARNATION, membershipOf, stateAfter } from '../storage/fixture.ts';
 
 export const SUBJECT = { stream: 'default', clusterId: CLUSTER, incarnation: INCARNATION };
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { readBackupList } from '../../src/backup/directory/backup-list.js';
-import { FlotillaError } from '../../src/base/index.js';
+import { readBackupList } from '../../src/backup/directory/backup-list.ts';
+import { FlotillaError } from '../../src/base/index.ts';
 import {
   type BackupOptions,
   backUp,
@@ -12,12 +12,12 @@ import {
   describeClusterBackup,
   eraseInBackup,
   verifyBackup,
-} from '../../src/offline/index.js';
-import { textsOf } from '../backup/fixture.js';
-import { ModelCluster, type ModelStream } from '../backup/model-cluster.js';
-import { copyOf, scratchDirectory } from '../storage/fixture.js';
-import { filesHolding } from '../support/stored-markers.js';
-import { recordsOf } from './backup-fixture.js';
+} from '../../src/offline/index.ts';
+import { textsOf } from '../backup/fixture.ts';
+import { ModelCluster, type ModelStream } from '../backup/model-cluster.ts';
+import { copyOf, scratchDirectory } from '../storage/fixture.ts';
+import { filesHolding } from '../support/stored-markers.ts';
+import { recordsOf } from './backup-fixture.ts';
 
 async function prepare(t: TestContext) {
   const directory = await scratchDirectory(t);

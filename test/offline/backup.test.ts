@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { BackupFolder, lockBackupFolder } from '../../src/backup/directory/backup-folder.js';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { backUp, verifyBackup } from '../../src/offline/backup/backup.js';
-import { backUpAll } from '../../src/offline/backup/backup-all.js';
-import { FailingDisk } from '../storage/failing-disk.js';
-import { checksums, copyOf, scratchDirectory } from '../storage/fixture.js';
-import { backUpRecords, recordsOf, StreamLog } from './backup-fixture.js';
+import { BackupFolder, lockBackupFolder } from '../../src/backup/directory/backup-folder.ts';
+import { FlotillaError, LIMITS } from '../../src/base/index.ts';
+import { backUp, verifyBackup } from '../../src/offline/backup/backup.ts';
+import { backUpAll } from '../../src/offline/backup/backup-all.ts';
+import { FailingDisk } from '../storage/failing-disk.ts';
+import { checksums, copyOf, scratchDirectory } from '../storage/fixture.ts';
+import { backUpRecords, recordsOf, StreamLog } from './backup-fixture.ts';
 
 test('a backup stores the records and the starting checkpoint in files of limited size', async (t) => {
   const path = await scratchDirectory(t);

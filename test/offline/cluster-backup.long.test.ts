@@ -2,19 +2,19 @@ import assert from 'node:assert/strict';
 import { readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
-import type { FlotillaClient } from '../../src/client/index.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import type { FlotillaClient } from '../../src/client/index.ts';
 import {
   type BackupAllOptions,
   backUpAll,
   backupsIn,
   describeClusterBackup,
   listForBackup,
-} from '../../src/offline/index.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { runCli } from '../support/processes/cli.js';
-import { TestKey } from '../support/processes/secure-cluster.js';
-import { filesIn, linesOf, runNode } from './rescue-fixture.js';
+} from '../../src/offline/index.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { runCli } from '../support/processes/cli.ts';
+import { TestKey } from '../support/processes/secure-cluster.ts';
+import { filesIn, linesOf, runNode } from './rescue-fixture.ts';
 
 const PASSWORD = 'correct horse battery';
 

@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { ClassicLevel } from 'classic-level';
-import { actorId, FlotillaError } from '../../src/base/index.js';
+import { actorId, FlotillaError } from '../../src/base/index.ts';
 import {
   dumpNode,
   inspectNode,
@@ -12,11 +12,11 @@ import {
   repairNode,
   salvageStream,
   verifyNode,
-} from '../../src/offline/index.js';
-import { migrateDirectory } from '../../src/upgrade/index.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { Unpacked } from '../upgrade/fixtures.js';
-import { filesIn, runNode } from './rescue-fixture.js';
+} from '../../src/offline/index.ts';
+import { migrateDirectory } from '../../src/upgrade/index.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { Unpacked } from '../upgrade/fixtures.ts';
+import { filesIn, runNode } from './rescue-fixture.ts';
 
 type Call = 'copyFile' | 'mkdir' | 'readdir' | 'readFile' | 'open';
 

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { actorId } from '../../src/base/index.js';
-import type { Membership } from '../../src/codecs/index.js';
-import { inspectSurvivor, recoverSurvivor } from '../../src/offline/repair/force-new-cluster.js';
-import type { Disk } from '../../src/storage/index.js';
-import { nodeDisk } from '../../src/storage/level/node-disk.js';
-import { incarnationOf } from '../../src/stream/index.js';
-import { FailingDisk } from '../storage/failing-disk.js';
+import { actorId } from '../../src/base/index.ts';
+import type { Membership } from '../../src/codecs/index.ts';
+import { inspectSurvivor, recoverSurvivor } from '../../src/offline/repair/force-new-cluster.ts';
+import type { Disk } from '../../src/storage/index.ts';
+import { nodeDisk } from '../../src/storage/level/node-disk.ts';
+import { incarnationOf } from '../../src/stream/index.ts';
+import { FailingDisk } from '../storage/failing-disk.ts';
 import {
   append,
   CLUSTER,
@@ -21,8 +21,8 @@ import {
   RecordChain,
   readAll,
   scratchDirectory,
-} from '../storage/fixture.js';
-import { scaled } from '../support/scale.js';
+} from '../storage/fixture.ts';
+import { scaled } from '../support/scale.ts';
 
 const NEW_CLUSTER = 'd'.repeat(32);
 const NEW_INCARNATION = incarnationOf(NEW_CLUSTER, 'default');

@@ -1,14 +1,14 @@
 /** Tests that through random backups, restores and recoveries, a stream and all reports about it equal a model. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { consecutive, LIMITS, seededRandom } from '../../src/base/index.js';
-import type { LogRecord, LogTail } from '../../src/codecs/index.js';
-import { InheritedErasures } from '../../src/offline/inherited-erasures.js';
-import { DescendantLog } from '../../src/offline/restore/inheritance.js';
-import { Ancestry } from '../../src/state-machines/stream/index.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { scaled } from '../support/scale.js';
-import { type Format, World } from './history-steps.js';
+import { consecutive, LIMITS, seededRandom } from '../../src/base/index.ts';
+import type { LogRecord, LogTail } from '../../src/codecs/index.ts';
+import { InheritedErasures } from '../../src/offline/inherited-erasures.ts';
+import { DescendantLog } from '../../src/offline/restore/inheritance.ts';
+import { Ancestry } from '../../src/state-machines/stream/index.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { scaled } from '../support/scale.ts';
+import { type Format, World } from './history-steps.ts';
 
 const STEPS = 70;
 const { HISTORY_SEED, HISTORY_SEEDS } = process.env;

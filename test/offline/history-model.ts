@@ -1,7 +1,7 @@
 /** What a stream should contain. It is a list of ids, and knows nothing of gaps, incarnations or log records. */
 import assert from 'node:assert/strict';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { counterOf, idsOf } from './ancestry-fixture.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { counterOf, idsOf } from './ancestry-fixture.ts';
 
 export interface Entry {
   readonly id: string;

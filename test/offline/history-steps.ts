@@ -5,7 +5,7 @@ import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import type { FlotillaClient } from '../../src/client/index.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
 import {
   type BackupSummary,
   backUp,
@@ -16,13 +16,13 @@ import {
   restoreFrom,
   salvageStream,
   verifyNode,
-} from '../../src/offline/index.js';
-import { FIRST_ACTOR } from '../support/ids.js';
-import { until } from '../support/until.js';
-import '../support/varied-ids.js';
-import { catchUp, copyAsSurvivor, counterOf, Database, idsOf } from './ancestry-fixture.js';
-import { assertEqualsModel, assertPosition, type Entry, EVERYTHING, History, ids } from './history-model.js';
-import { runNode } from './rescue-fixture.js';
+} from '../../src/offline/index.ts';
+import { FIRST_ACTOR } from '../support/ids.ts';
+import { until } from '../support/until.ts';
+import '../support/varied-ids.ts';
+import { catchUp, copyAsSurvivor, counterOf, Database, idsOf } from './ancestry-fixture.ts';
+import { assertEqualsModel, assertPosition, type Entry, EVERYTHING, History, ids } from './history-model.ts';
+import { runNode } from './rescue-fixture.ts';
 
 export type Format = 'directory' | 'bucket';
 

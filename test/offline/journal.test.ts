@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { readFileSync, statSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { actorId, groupId, term } from '../../src/base/index.js';
-import { withStoppedStream } from '../../src/offline/inspect/dump.js';
-import { inspectNode } from '../../src/offline/inspect/inspect-node.js';
-import { verifyNode } from '../../src/offline/inspect/verify-node.js';
-import { copyOf, INCARNATION, membershipOf, newNode, RecordChain, scratchDirectory } from '../storage/fixture.js';
+import { actorId, groupId, term } from '../../src/base/index.ts';
+import { withStoppedStream } from '../../src/offline/inspect/dump.ts';
+import { inspectNode } from '../../src/offline/inspect/inspect-node.ts';
+import { verifyNode } from '../../src/offline/inspect/verify-node.ts';
+import { copyOf, INCARNATION, membershipOf, newNode, RecordChain, scratchDirectory } from '../storage/fixture.ts';
 
 const GROUPS = [0, 1, 2].map(groupId);
 

@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { consecutive, seededRandom } from '../../src/base/index.js';
+import { consecutive, seededRandom } from '../../src/base/index.ts';
 import {
   type BackupAllOptions,
   backUpAll,
@@ -14,14 +14,14 @@ import {
   listForBackup,
   previewRestore,
   restoreInto,
-} from '../../src/offline/index.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { FIRST_ACTOR } from '../support/ids.js';
-import { scaled } from '../support/scale.js';
-import '../support/varied-ids.js';
-import { counterOf, idsOf } from './ancestry-fixture.js';
-import { runNode } from './rescue-fixture.js';
-import { momentBetween, untilUploaded } from './restore-fixture.js';
+} from '../../src/offline/index.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { FIRST_ACTOR } from '../support/ids.ts';
+import { scaled } from '../support/scale.ts';
+import '../support/varied-ids.ts';
+import { counterOf, idsOf } from './ancestry-fixture.ts';
+import { runNode } from './rescue-fixture.ts';
+import { momentBetween, untilUploaded } from './restore-fixture.ts';
 
 const STEPS = scaled(12, 30);
 const { HISTORY_SEED } = process.env;

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
-import { repairNode, salvageStream, verifyNode } from '../../src/offline/index.js';
-import { openReplicaFolder } from '../../src/offline/repair/salvage/replica-folder.js';
-import { copyOf, scratchDirectory } from '../storage/fixture.js';
-import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.js';
-import { until } from '../support/until.js';
-import { copyFirstNode, crashedNode, crashImage, eventsOf, removeGlob } from './lost-files.js';
-import { runNode } from './rescue-fixture.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { repairNode, salvageStream, verifyNode } from '../../src/offline/index.ts';
+import { openReplicaFolder } from '../../src/offline/repair/salvage/replica-folder.ts';
+import { copyOf, scratchDirectory } from '../storage/fixture.ts';
+import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.ts';
+import { until } from '../support/until.ts';
+import { copyFirstNode, crashedNode, crashImage, eventsOf, removeGlob } from './lost-files.ts';
+import { runNode } from './rescue-fixture.ts';
 
 type Outcome = 'harmless' | 'quarantined' | 'DATA_LOSS' | 'FOREIGN_NODE';
 

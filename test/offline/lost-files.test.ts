@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { repairNode, verifyNode } from '../../src/offline/index.js';
-import { crashedNode, removeGlob, STREAMS } from './lost-files.js';
-import { runNode } from './rescue-fixture.js';
+import { repairNode, verifyNode } from '../../src/offline/index.ts';
+import { crashedNode, removeGlob, STREAMS } from './lost-files.ts';
+import { runNode } from './rescue-fixture.ts';
 
 test('the node, verify and repair all notice that every file of the journal is gone', async (t) => {
   const { image: dataDir } = await crashedNode(t);

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { cpSync, readdirSync, rmSync, statSync } from 'node:fs';
 import { join, sep } from 'node:path';
 import type { TestContext } from 'node:test';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { systemCodeOf } from '../../src/storage/disk/index.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { until } from '../support/until.js';
-import { linesOf, runNode } from './rescue-fixture.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { systemCodeOf } from '../../src/storage/disk/index.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { until } from '../support/until.ts';
+import { linesOf, runNode } from './rescue-fixture.ts';
 
 /** The streams of Raft groups 2 to 7. */
 export const STREAMS = ['a', 'b', 'c', 'd', 'e', 'f'];

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { inspectSurvivor, verifyNode } from '../../src/offline/index.js';
-import { append, GROUP, newNode, openNode, RecordChain, scratchDirectory, segmentsPath } from '../storage/fixture.js';
+import { inspectSurvivor, verifyNode } from '../../src/offline/index.ts';
+import { append, GROUP, newNode, openNode, RecordChain, scratchDirectory, segmentsPath } from '../storage/fixture.ts';
 
 const SEGMENT_BYTES = 1024 * 1024;
 

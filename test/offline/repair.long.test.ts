@@ -2,17 +2,17 @@ import assert from 'node:assert/strict';
 import { readFileSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { consecutive } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import { BATCH_HEADER_BYTES, parseEventId } from '../../src/event/index.js';
-import { repairNode, verifyNode } from '../../src/offline/index.js';
-import { nodeDisk } from '../../src/storage/index.js';
-import { copyOf, scratchDirectory } from '../storage/fixture.js';
-import { assertAfterGap } from '../support/clients/after-gap.js';
-import { runCli } from '../support/processes/cli.js';
-import { until } from '../support/until.js';
-import { copyFirstNode } from './lost-files.js';
-import { filesIn, flipNear, linesOf, runNode, textOf } from './rescue-fixture.js';
+import { consecutive } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import { BATCH_HEADER_BYTES, parseEventId } from '../../src/event/index.ts';
+import { repairNode, verifyNode } from '../../src/offline/index.ts';
+import { nodeDisk } from '../../src/storage/index.ts';
+import { copyOf, scratchDirectory } from '../storage/fixture.ts';
+import { assertAfterGap } from '../support/clients/after-gap.ts';
+import { runCli } from '../support/processes/cli.ts';
+import { until } from '../support/until.ts';
+import { copyFirstNode } from './lost-files.ts';
+import { filesIn, flipNear, linesOf, runNode, textOf } from './rescue-fixture.ts';
 
 /** Writes to all streams at once. `crashed` is a copy of the running node's files; `dataDir` was stopped cleanly. */
 async function written(t: TestContext, names: readonly string[], count: number) {

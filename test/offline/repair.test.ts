@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { lossText } from '../../cli/data/loss-report.js';
-import { consecutive } from '../../src/base/index.js';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { repairNode, verifyNode } from '../../src/offline/index.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { flipNear, linesOf, runNode, textOf } from './rescue-fixture.js';
+import { lossText } from '../../cli/data/loss-report.ts';
+import { consecutive } from '../../src/base/index.ts';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { repairNode, verifyNode } from '../../src/offline/index.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { flipNear, linesOf, runNode, textOf } from './rescue-fixture.ts';
 
 test('repair drops only the corrupt event, and the stream keeps its ids', async (context) => {
   const dataDir = await scratchDirectory(context);

@@ -3,11 +3,11 @@ import { createHash } from 'node:crypto';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { type ClientOptions, FlotillaClient } from '../../src/client/index.js';
-import { resolveConfig } from '../../src/node/config/index.js';
-import { startNode } from '../../src/node/node-supervisor.js';
-import { createLogging, createMetrics } from '../../src/telemetry/index.js';
-import { afterwards } from '../storage/fixture.js';
+import { type ClientOptions, FlotillaClient } from '../../src/client/index.ts';
+import { resolveConfig } from '../../src/node/config/index.ts';
+import { startNode } from '../../src/node/node-supervisor.ts';
+import { createLogging, createMetrics } from '../../src/telemetry/index.ts';
+import { afterwards } from '../storage/fixture.ts';
 
 /** Starts a single node in this process. */
 export async function runNode(t: TestContext, dataDir: string, extra: Record<string, string | string[]> = {}) {

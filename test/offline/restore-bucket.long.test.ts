@@ -3,8 +3,8 @@ import { cpSync, readdirSync, renameSync, rmSync, truncateSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { generateBackupKey, openObjectStore } from '../../src/object-store/index.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { generateBackupKey, openObjectStore } from '../../src/object-store/index.ts';
 import {
   listBackupHistories,
   previewRestore,
@@ -12,14 +12,14 @@ import {
   restoreFrom,
   restoreInto,
   verifyBackupHistory,
-} from '../../src/offline/index.js';
-import { Site } from '../backup/fixture.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { freePorts } from '../support/processes/free-ports.js';
-import { until } from '../support/until.js';
-import { copyAsSurvivor } from './ancestry-fixture.js';
-import { filesIn, runNode } from './rescue-fixture.js';
-import { momentBetween, outputOf, textsOf, untilUploaded, write } from './restore-fixture.js';
+} from '../../src/offline/index.ts';
+import { Site } from '../backup/fixture.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { freePorts } from '../support/processes/free-ports.ts';
+import { until } from '../support/until.ts';
+import { copyAsSurvivor } from './ancestry-fixture.ts';
+import { filesIn, runNode } from './rescue-fixture.ts';
+import { momentBetween, outputOf, textsOf, untilUploaded, write } from './restore-fixture.ts';
 
 async function setUp(t: TestContext, flags: Record<string, string> = {}) {
   const root = await scratchDirectory(t);

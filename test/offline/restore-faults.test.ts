@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { previewRestore, restoreFrom } from '../../src/offline/index.js';
-import { Site } from '../backup/fixture.js';
-import { scratchRoot } from '../support/scratch-root.js';
-import { serveObjects } from '../support/served-objects.js';
+import { previewRestore, restoreFrom } from '../../src/offline/index.ts';
+import { Site } from '../backup/fixture.ts';
+import { scratchRoot } from '../support/scratch-root.ts';
+import { serveObjects } from '../support/served-objects.ts';
 
 async function setUp(t: TestContext) {
   const site = new Site();

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { listBackupHistories } from '../../src/offline/index.js';
-import { type CliOptions, runCli } from '../support/processes/cli.js';
-import { until } from '../support/until.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { listBackupHistories } from '../../src/offline/index.ts';
+import { type CliOptions, runCli } from '../support/processes/cli.ts';
+import { until } from '../support/until.ts';
 
 export async function textsOf(client: FlotillaClient): Promise<string[]> {
   const texts: string[] = [];

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import type { FlotillaClient } from '../../src/client/index.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
 import {
   type BackupAllOptions,
   backUpAll,
@@ -11,14 +11,14 @@ import {
   previewRestore,
   restoreFrom,
   restoreInto,
-} from '../../src/offline/index.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { idAt } from '../support/ids.js';
-import { filesHolding, newMarker } from '../support/stored-markers.js';
-import { until } from '../support/until.js';
-import { catchUp, copyAsSurvivor } from './ancestry-fixture.js';
-import { runNode } from './rescue-fixture.js';
-import { momentBetween, outputOf, textsOf, write } from './restore-fixture.js';
+} from '../../src/offline/index.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { idAt } from '../support/ids.ts';
+import { filesHolding, newMarker } from '../support/stored-markers.ts';
+import { until } from '../support/until.ts';
+import { catchUp, copyAsSurvivor } from './ancestry-fixture.ts';
+import { runNode } from './rescue-fixture.ts';
+import { momentBetween, outputOf, textsOf, write } from './restore-fixture.ts';
 
 type Node = Awaited<ReturnType<typeof runNode>>;
 

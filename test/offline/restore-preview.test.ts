@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { sealRecord, tailAfter } from '../../src/codecs/index.js';
-import { previewRestore, type RestoreSelection, restoreFrom } from '../../src/offline/index.js';
-import { LogCut } from '../../src/offline/restore/restore-point.js';
-import { encodeContent } from '../../src/state-machines/content.js';
-import type { RecordKind } from '../../src/state-machines/index.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { backUpRecords, StreamLog } from './backup-fixture.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { sealRecord, tailAfter } from '../../src/codecs/index.ts';
+import { previewRestore, type RestoreSelection, restoreFrom } from '../../src/offline/index.ts';
+import { LogCut } from '../../src/offline/restore/restore-point.ts';
+import { encodeContent } from '../../src/state-machines/content.ts';
+import type { RecordKind } from '../../src/state-machines/index.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { backUpRecords, StreamLog } from './backup-fixture.ts';
 
 /** Without `appendedMs`, the record is as release 0.3.0 wrote it. */
 function change(log: StreamLog, kind: RecordKind, content: object, appendedMs = 0): void {

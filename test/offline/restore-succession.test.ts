@@ -3,11 +3,11 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { openObjectStore } from '../../src/object-store/index.js';
-import { previewRestore, restoreFrom, verifyBackupHistory } from '../../src/offline/index.js';
-import type { RestoreOptions } from '../../src/offline/restore/restore.js';
-import { HOUR_MS, MINUTE_MS, Site } from '../backup/fixture.js';
-import { scratchDirectory } from '../storage/fixture.js';
+import { openObjectStore } from '../../src/object-store/index.ts';
+import { previewRestore, restoreFrom, verifyBackupHistory } from '../../src/offline/index.ts';
+import type { RestoreOptions } from '../../src/offline/restore/restore.ts';
+import { HOUR_MS, MINUTE_MS, Site } from '../backup/fixture.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
 
 const at = (utcMs: number) => ({ point: { kind: 'time', utcMs } }) as const;
 

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { mkdir, readdir, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { BackupFolder } from '../../src/backup/directory/backup-folder.js';
-import { batchesOf, type LogRecord, NodeKey } from '../../src/codecs/index.js';
-import { parseEventId } from '../../src/event/index.js';
-import { type RestoredLog, restoreFrom } from '../../src/offline/restore/restore.js';
-import type { RestorePoint } from '../../src/offline/restore/restore-point.js';
-import type { Disk } from '../../src/storage/disk/disk.js';
-import { incarnationOf } from '../../src/stream/index.js';
-import { FailingDisk } from '../storage/failing-disk.js';
+import { BackupFolder } from '../../src/backup/directory/backup-folder.ts';
+import { batchesOf, type LogRecord, NodeKey } from '../../src/codecs/index.ts';
+import { parseEventId } from '../../src/event/index.ts';
+import { type RestoredLog, restoreFrom } from '../../src/offline/restore/restore.ts';
+import type { RestorePoint } from '../../src/offline/restore/restore-point.ts';
+import type { Disk } from '../../src/storage/disk/disk.ts';
+import { incarnationOf } from '../../src/stream/index.ts';
+import { FailingDisk } from '../storage/failing-disk.ts';
 import {
   checksums,
   copyOf,
@@ -19,8 +19,8 @@ import {
   readAll,
   scratchDirectory,
   stateAfter,
-} from '../storage/fixture.js';
-import { backUpRecords, StreamLog } from './backup-fixture.js';
+} from '../storage/fixture.ts';
+import { backUpRecords, StreamLog } from './backup-fixture.ts';
 
 /** Backs up the log of a three-node cluster that includes a membership change. */
 async function backedUp(t: TestContext, earlier?: readonly LogRecord[]): Promise<{ log: StreamLog; backup: string }> {

@@ -3,13 +3,13 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { openObjectStore } from '../../src/object-store/index.js';
-import { openBucket } from '../../src/offline/restore/restore-bucket.js';
-import { planRestore } from '../../src/offline/restore/restore-plan.js';
-import { RestoreWarnings } from '../../src/offline/restore/restore-source.js';
-import { wasSecured } from '../../src/offline/restore/restore-steps.js';
-import { Site } from '../backup/fixture.js';
-import { scratchRoot } from '../support/scratch-root.js';
+import { openObjectStore } from '../../src/object-store/index.ts';
+import { openBucket } from '../../src/offline/restore/restore-bucket.ts';
+import { planRestore } from '../../src/offline/restore/restore-plan.ts';
+import { RestoreWarnings } from '../../src/offline/restore/restore-source.ts';
+import { wasSecured } from '../../src/offline/restore/restore-steps.ts';
+import { Site } from '../backup/fixture.ts';
+import { scratchRoot } from '../support/scratch-root.ts';
 
 test('a restore to a time has the accounts that were created by then, unless they were revoked', async (t) => {
   const folder = mkdtempSync(join(scratchRoot(), 'flotilla-accounts-'));

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { backUp, recoverSurvivor, restoreFrom, restoreInto } from '../../src/offline/index.js';
-import { LogPurge } from '../../src/storage/log/log-purge.js';
-import { IndexFault, IndexWriter } from '../../src/stream/event-index/index.js';
-import { IndexTree } from '../../src/stream/event-index/tree/index-tree.js';
-import { Indexer } from '../../src/stream/event-index/upkeep/indexer.js';
-import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.js';
-import { until } from '../support/until.js';
+import { LIMITS } from '../../src/base/index.ts';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { backUp, recoverSurvivor, restoreFrom, restoreInto } from '../../src/offline/index.ts';
+import { LogPurge } from '../../src/storage/log/log-purge.ts';
+import { IndexFault, IndexWriter } from '../../src/stream/event-index/index.ts';
+import { IndexTree } from '../../src/stream/event-index/tree/index-tree.ts';
+import { Indexer } from '../../src/stream/event-index/upkeep/indexer.ts';
+import { type Cluster, withEmbeddedCluster } from '../support/processes/cluster.ts';
+import { until } from '../support/until.ts';
 
 const ORDERS = 40;
 

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { consecutive, logIndex, seededRandom, term } from '../../src/base/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord, type LogTail, tailAfter } from '../../src/codecs/index.js';
-import { isLossless, salvageStream, verifyBackup } from '../../src/offline/index.js';
-import { sealBatches } from '../storage/event-records.js';
-import { append, copyOf, GROUP, newNode, openNode, scratchDirectory, segmentsPath } from '../storage/fixture.js';
-import { scaled } from '../support/scale.js';
-import { filesIn, flipNear, textOf } from './rescue-fixture.js';
+import { consecutive, logIndex, seededRandom, term } from '../../src/base/index.ts';
+import { EMPTY_LOG_TAIL, type LogRecord, type LogTail, tailAfter } from '../../src/codecs/index.ts';
+import { isLossless, salvageStream, verifyBackup } from '../../src/offline/index.ts';
+import { sealBatches } from '../storage/event-records.ts';
+import { append, copyOf, GROUP, newNode, openNode, scratchDirectory, segmentsPath } from '../storage/fixture.ts';
+import { scaled } from '../support/scale.ts';
+import { filesIn, flipNear, textOf } from './rescue-fixture.ts';
 
 const ONE_SEGMENT = 1024 * 1024;
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import { actorId, counter, present, term } from '../../src/base/index.js';
-import { EMPTY_LOG_TAIL, partsOf } from '../../src/codecs/index.js';
+import { actorId, counter, present, term } from '../../src/base/index.ts';
+import { EMPTY_LOG_TAIL, partsOf } from '../../src/codecs/index.ts';
 import {
   BATCH_HEADER_BYTES,
   DIGESTS_FLAG,
@@ -13,10 +13,10 @@ import {
   PROGRESS_FLAG,
   SCHEDULE_FLAG,
   writeBatchHeader,
-} from '../../src/event/index.js';
-import { examineRecord } from '../../src/offline/repair/salvage/found-records.js';
-import { resealed } from '../../src/offline/repair/salvage/placeholders.js';
-import { salvagedAfter } from '../../src/offline/repair/salvage/salvaged-record.js';
+} from '../../src/event/index.ts';
+import { examineRecord } from '../../src/offline/repair/salvage/found-records.ts';
+import { resealed } from '../../src/offline/repair/salvage/placeholders.ts';
+import { salvagedAfter } from '../../src/offline/repair/salvage/salvaged-record.ts';
 
 function part(flags: number, base: number, content: string | Uint8Array): Buffer {
   const body = Buffer.from(content);

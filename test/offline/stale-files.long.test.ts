@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { repairNode, verifyNode } from '../../src/offline/index.js';
-import { readIdentity, writePlan } from '../../src/storage/directory/index.js';
-import { replaceCheckedFile, TwoSlotFile } from '../../src/storage/disk/index.js';
-import { nodeDisk } from '../../src/storage/index.js';
-import { copyOf, scratchDirectory } from '../storage/fixture.js';
-import { until } from '../support/until.js';
-import { linesOf, runNode } from './rescue-fixture.js';
+import { repairNode, verifyNode } from '../../src/offline/index.ts';
+import { readIdentity, writePlan } from '../../src/storage/directory/index.ts';
+import { replaceCheckedFile, TwoSlotFile } from '../../src/storage/disk/index.ts';
+import { nodeDisk } from '../../src/storage/index.ts';
+import { copyOf, scratchDirectory } from '../storage/fixture.ts';
+import { until } from '../support/until.ts';
+import { linesOf, runNode } from './rescue-fixture.ts';
 
 /** Raft groups 2 to 4. Group 5 is deleted in the second run. */
 const STREAMS = ['a', 'b', 'c'];

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { backUp, repairNode, restoreFrom, verifyNode } from '../../src/offline/index.js';
-import { Indexer } from '../../src/stream/event-index/upkeep/indexer.js';
-import { backupFixture, untilBackedUp } from '../features/backup/fixture.js';
-import { FIRST_ACTOR as actor } from '../support/ids.js';
-import { until } from '../support/until.js';
-import { linesOf, textOf } from './rescue-fixture.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { backUp, repairNode, restoreFrom, verifyNode } from '../../src/offline/index.ts';
+import { Indexer } from '../../src/stream/event-index/upkeep/indexer.ts';
+import { backupFixture, untilBackedUp } from '../features/backup/fixture.ts';
+import { FIRST_ACTOR as actor } from '../support/ids.ts';
+import { until } from '../support/until.ts';
+import { linesOf, textOf } from './rescue-fixture.ts';
 
 test('a thinned log with retention is verified, restored and repaired, with its settings and index', async (t) => {
   const before = { ...LIMITS };

@@ -6,11 +6,11 @@ import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writ
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { actorId, logIndex } from '../../src/base/index.js';
-import { CLUSTER_GROUP } from '../../src/cluster/index.js';
-import { withStoppedStream } from '../../src/offline/inspect/dump.js';
-import { inspectNode } from '../../src/offline/inspect/inspect-node.js';
-import { type Verification, verifyNode } from '../../src/offline/inspect/verify-node.js';
+import { actorId, logIndex } from '../../src/base/index.ts';
+import { CLUSTER_GROUP } from '../../src/cluster/index.ts';
+import { withStoppedStream } from '../../src/offline/inspect/dump.ts';
+import { inspectNode } from '../../src/offline/inspect/inspect-node.ts';
+import { type Verification, verifyNode } from '../../src/offline/inspect/verify-node.ts';
 import {
   append,
   checksums,
@@ -24,8 +24,7 @@ import {
   readAll,
   scratchDirectory,
   segmentsPath,
-} from '../storage/fixture.js';
-import { programArguments } from '../support/processes/program.js';
+} from '../storage/fixture.ts';
 
 const SEGMENT_BYTES = 8 * 1024;
 const ACTOR = actorId(1);
@@ -131,7 +130,7 @@ test('inspect reports a corrupt checkpoint and a missing first checkpoint', asyn
 test('verify rejects a running node and suggests dump -H', async (t) => {
   const { dir } = await written(t);
   const script = fileURLToPath(new URL('../storage/directory/lock-holder.ts', import.meta.url));
-  const child = spawn(process.execPath, [...programArguments(script), dir], { stdio: ['ignore', 'pipe', 'inherit'] });
+  const child = spawn(process.execPath, [script, dir], { stdio: ['ignore', 'pipe', 'inherit'] });
   t.after(() => child.kill('SIGKILL'));
   await once(child.stdout, 'data');
   await assert.rejects(verify(dir), { code: 'INVALID_ARGUMENT', message: /running.*dump -H/ });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SupportedVersions } from '../../src/node/supported-versions.js';
-import { BASELINE } from '../../src/operations/index.js';
+import { SupportedVersions } from '../../src/node/supported-versions.ts';
+import { BASELINE } from '../../src/operations/index.ts';
 
 test('the active version never decreases, and notifies each listener once its feature is active', () => {
   const versions = new SupportedVersions({ lowest: 1, highest: 9 }, { info: () => undefined });

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { type MessageSchema, requestSchemas } from '../../src/codecs/protobuf/message-schema.js';
-import { CONDITION } from '../../src/http/events/append.js';
-import type { Schema } from '../../src/http/openapi/schema.js';
-import { apiRoutes } from '../../src/http/routes/api-routes.js';
-import { MESSAGES } from '../../src/http/websocket/socket-session.js';
-import { operationOfRpc } from '../../src/operations/index.js';
-import { stubService } from '../support/fakes/untouchable.js';
-import { type Decisions, HTTP_FIELDS, MESSAGE_FIELDS } from './field-decisions.js';
+import { type MessageSchema, requestSchemas } from '../../src/codecs/protobuf/message-schema.ts';
+import { CONDITION } from '../../src/http/events/append.ts';
+import type { Schema } from '../../src/http/openapi/schema.ts';
+import { apiRoutes } from '../../src/http/routes/api-routes.ts';
+import { MESSAGES } from '../../src/http/websocket/socket-session.ts';
+import { operationOfRpc } from '../../src/operations/index.ts';
+import { stubService } from '../support/fakes/untouchable.ts';
+import { type Decisions, HTTP_FIELDS, MESSAGE_FIELDS } from './field-decisions.ts';
 
 const PACKAGE = 'flotilla.v1.';
 

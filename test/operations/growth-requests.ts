@@ -1,9 +1,9 @@
 /** Representative requests for each read. Each has a result of about the same size on every aged store. */
 import assert from 'node:assert/strict';
-import { REFUNDS } from '../../bench/aged/shop.js';
-import type { ReadOptions } from '../../src/client/index.js';
-import type { OPERATIONS, Operation } from '../../src/operations/index.js';
-import { type GrowthStore, message } from './growth-store.js';
+import { REFUNDS } from '../../bench/aged/shop.ts';
+import type { ReadOptions } from '../../src/client/index.ts';
+import type { OPERATIONS, Operation } from '../../src/operations/index.ts';
+import { type GrowthStore, message } from './growth-store.ts';
 
 export type Request = (store: GrowthStore, operation: Operation) => Promise<unknown>;
 type PerStore<Value> = Value | ((store: GrowthStore) => Value);

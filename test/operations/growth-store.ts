@@ -2,21 +2,21 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import type { TestContext } from 'node:test';
-import { orderNamespace, Shop } from '../../bench/aged/shop.js';
-import { writeAgedStore } from '../../bench/aged/store.js';
-import { LIMITS } from '../../src/base/index.js';
-import type { EventInput, FlotillaClient } from '../../src/client/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { RpcClient } from '../../src/grpc-transport/index.js';
-import { openIn } from '../../src/node/embedded/store.js';
-import { HOST } from '../../src/node/environment.js';
-import { OPERATIONS, type Operation } from '../../src/operations/index.js';
-import { RelayedCalls } from '../../src/service/context/relayed-calls.js';
-import { StoredIndexFolder } from '../../src/storage/index-files/index-folder.js';
-import { Segment } from '../../src/storage/segment/segment.js';
-import { Indexer } from '../../src/stream/event-index/upkeep/indexer.js';
-import { freePort } from '../support/processes/free-ports.js';
-import { until } from '../support/until.js';
+import { orderNamespace, Shop } from '../../bench/aged/shop.ts';
+import { writeAgedStore } from '../../bench/aged/store.ts';
+import { LIMITS } from '../../src/base/index.ts';
+import type { EventInput, FlotillaClient } from '../../src/client/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { RpcClient } from '../../src/grpc-transport/index.ts';
+import { openIn } from '../../src/node/embedded/store.ts';
+import { HOST } from '../../src/node/environment.ts';
+import { OPERATIONS, type Operation } from '../../src/operations/index.ts';
+import { RelayedCalls } from '../../src/service/context/relayed-calls.ts';
+import { StoredIndexFolder } from '../../src/storage/index-files/index-folder.ts';
+import { Segment } from '../../src/storage/segment/segment.ts';
+import { Indexer } from '../../src/stream/event-index/upkeep/indexer.ts';
+import { freePort } from '../support/processes/free-ports.ts';
+import { until } from '../support/until.ts';
 
 const SEGMENT_BYTES = 64 * 1024;
 /** The store begins with one visit for this many commands. Retention removes half of the visits. */

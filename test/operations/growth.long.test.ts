@@ -4,14 +4,14 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { REFUNDS } from '../../bench/aged/shop.js';
-import { FlotillaClient } from '../../src/client/index.js';
-import { OPERATIONS, type Operation } from '../../src/operations/index.js';
-import { segmentsPath } from '../storage/fixture.js';
-import { TestKey } from '../support/processes/secure-cluster.js';
-import { until } from '../support/until.js';
-import { HTTP_PATHS, REQUESTS } from './growth-requests.js';
-import { type GrowthStore, METER, openGrowthStore, segmentsVisitedBy, type Work } from './growth-store.js';
+import { REFUNDS } from '../../bench/aged/shop.ts';
+import { FlotillaClient } from '../../src/client/index.ts';
+import { OPERATIONS, type Operation } from '../../src/operations/index.ts';
+import { segmentsPath } from '../storage/fixture.ts';
+import { TestKey } from '../support/processes/secure-cluster.ts';
+import { until } from '../support/until.ts';
+import { HTTP_PATHS, REQUESTS } from './growth-requests.ts';
+import { type GrowthStore, METER, openGrowthStore, segmentsVisitedBy, type Work } from './growth-store.ts';
 
 const COMMANDS = { small: 600, large: 6000 };
 /**

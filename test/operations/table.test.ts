@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proto } from '../../src/codecs/index.js';
-import { OPERATIONS, type Operation, operationOfRpc } from '../../src/operations/index.js';
+import { proto } from '../../src/codecs/index.ts';
+import { OPERATIONS, type Operation, operationOfRpc } from '../../src/operations/index.ts';
 
 const ENTRIES = Object.entries<Operation>(OPERATIONS);
 

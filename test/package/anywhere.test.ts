@@ -7,9 +7,9 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { Cluster } from '../support/processes/cluster.js';
-import { COMMON_JS, compilerSettings, ES_MODULE, MODULE_SETTINGS, TYPESCRIPT } from './client-use.js';
-import { packedPackage, ROOT, run } from './packed-package.js';
+import { Cluster } from '../support/processes/cluster.ts';
+import { COMMON_JS, compilerSettings, ES_MODULE, MODULE_SETTINGS, TYPESCRIPT } from './client-use.ts';
+import { packedPackage, ROOT, run } from './packed-package.ts';
 
 /** The minimum version in package.json's `engines`. */
 const FLOOR = '26.10.0';

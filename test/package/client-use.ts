@@ -1,5 +1,5 @@
 /** Sample client programs in each module format. Each prints `hello` once. */
-import { FUTURE_ID } from '../support/ids.js';
+import { FUTURE_ID } from '../support/ids.ts';
 
 const MAIN = `
 async function main() {

@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { version as VERSION } from 'typescript';
-import { Cluster } from '../support/processes/cluster.js';
-import { COMMON_JS, compilerSettings, ES_MODULE, MODULE_SETTINGS, TYPESCRIPT } from './client-use.js';
-import { packedPackage, ROOT, run } from './packed-package.js';
+import { Cluster } from '../support/processes/cluster.ts';
+import { COMMON_JS, compilerSettings, ES_MODULE, MODULE_SETTINGS, TYPESCRIPT } from './client-use.ts';
+import { packedPackage, ROOT, run } from './packed-package.ts';
 
 const cluster = await Cluster.plan({ nodes: 1 });
 const { folder, installed } = await packedPackage();
@@ -133,7 +133,7 @@ test('the declarations accept events that match their definitions, and reject ot
   write('typed/package.json', '{"type":"module"}');
   const files = ['sample-program.ts', 'strict-program.ts', 'shop.ts'].map((name) => {
     const source = readFileSync(join(ROOT, 'test/client/typed', name), 'utf8');
-    return write(`typed/${name}`, source.replace('../../../src/client/index.js', 'flotilla/client'));
+    return write(`typed/${name}`, source.replace('../../../src/client/index.ts', 'flotilla/client'));
   });
   const compilerOptions = {
     strict: true,

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { readdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { FlotillaClient } from '../../src/client/index.js';
-import { devFixture, READY } from '../cluster/dev/dev-fixture.js';
-import { blocksOf, followPage } from '../support/docs.js';
-import { CommandProcess } from '../support/processes/command-process.js';
-import { until } from '../support/until.js';
-import { packedPackage, ROOT, run } from './packed-package.js';
+import { FlotillaClient } from '../../src/client/index.ts';
+import { devFixture, READY } from '../cluster/dev/dev-fixture.ts';
+import { blocksOf, followPage } from '../support/docs.ts';
+import { CommandProcess } from '../support/processes/command-process.ts';
+import { until } from '../support/until.ts';
+import { packedPackage, ROOT, run } from './packed-package.ts';
 
 const SDK = 'node_modules/@opentelemetry/sdk-trace-node';
 

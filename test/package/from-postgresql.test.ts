@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
-import { versionActive } from '../cluster/upgrade/releases.js';
-import { blocksOf } from '../support/docs.js';
-import { withReadyCluster } from '../support/processes/cluster.js';
-import { CommandProcess, ROOT } from '../support/processes/command-process.js';
-import { programFolder, startPostgres } from '../support/processes/postgres.js';
-import { until } from '../support/until.js';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.ts';
+import { versionActive } from '../cluster/upgrade/releases.ts';
+import { blocksOf } from '../support/docs.ts';
+import { withReadyCluster } from '../support/processes/cluster.ts';
+import { CommandProcess, ROOT } from '../support/processes/command-process.ts';
+import { programFolder, startPostgres } from '../support/processes/postgres.ts';
+import { until } from '../support/until.ts';
 
 const HISTORY = `
   INSERT INTO events (booking, version, type, data, created_at)

@@ -2,9 +2,9 @@
 import { mkdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { followPage } from '../support/docs.js';
-import { withReadyCluster } from '../support/processes/cluster.js';
-import { packedPackage, ROOT } from './packed-package.js';
+import { followPage } from '../support/docs.ts';
+import { withReadyCluster } from '../support/processes/cluster.ts';
+import { packedPackage, ROOT } from './packed-package.ts';
 
 const { folder, installed } = await packedPackage();
 symlinkSync(join(ROOT, 'node_modules/zod'), join(folder, 'node_modules/zod'));

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { Cluster } from '../support/processes/cluster.js';
-import { CommandProcess } from '../support/processes/command-process.js';
-import { projectWith } from './tools.js';
+import { Cluster } from '../support/processes/cluster.ts';
+import { CommandProcess } from '../support/processes/command-process.ts';
+import { projectWith } from './tools.ts';
 
 const PACKAGES = [
   '@redocly/cli@2.101.1',

@@ -3,11 +3,11 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import type { InputOptions } from '../../cli/import/input.js';
-import { fc } from '../support/fast-check.js';
-import { outcomeOf } from '../support/import-files.js';
-import { programFolder, startPostgres } from '../support/processes/postgres.js';
-import { scaled } from '../support/scale.js';
+import type { InputOptions } from '../../cli/import/input.ts';
+import { fc } from '../support/fast-check.ts';
+import { outcomeOf } from '../support/import-files.ts';
+import { programFolder, startPostgres } from '../support/processes/postgres.ts';
+import { scaled } from '../support/scale.ts';
 
 type Note = string | null;
 

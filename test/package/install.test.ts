@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { VERSION } from '../../src/node/version.js';
-import { codeOf } from '../support/docs.js';
-import { CommandProcess } from '../support/processes/command-process.js';
-import { freePort } from '../support/processes/free-ports.js';
-import { packedPackage, ROOT, run } from './packed-package.js';
+import { VERSION } from '../../src/node/version.ts';
+import { codeOf } from '../support/docs.ts';
+import { CommandProcess } from '../support/processes/command-process.ts';
+import { freePort } from '../support/processes/free-ports.ts';
+import { packedPackage, ROOT, run } from './packed-package.ts';
 
 const PNPM = 'pnpm@12.31.0';
 const ZOD = `zod@${JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')).devDependencies.zod}`;

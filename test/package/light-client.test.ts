@@ -5,11 +5,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
 import { version as TYPESCRIPT_VERSION } from 'typescript';
-import { VERSION } from '../../src/node/version.js';
-import { Cluster } from '../support/processes/cluster.js';
-import { COMMON_JS, compilerSettings, ES_MODULE, MODULE_SETTINGS, TYPESCRIPT } from './client-use.js';
-import { ROOT, run } from './packed-package.js';
-import { projectWith } from './tools.js';
+import { VERSION } from '../../src/node/version.ts';
+import { Cluster } from '../support/processes/cluster.ts';
+import { COMMON_JS, compilerSettings, ES_MODULE, MODULE_SETTINGS, TYPESCRIPT } from './client-use.ts';
+import { ROOT, run } from './packed-package.ts';
+import { projectWith } from './tools.ts';
 
 const SIZE_BYTES_MAX = 15_000_000;
 

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { before, test } from 'node:test';
-import { CLIENT_CONTRACT } from '../contract/client-contract.js';
-import { type Cluster, withCluster } from '../support/processes/cluster.js';
-import type { ClusterNode } from '../support/processes/cluster-node.js';
-import { COMMAND, CommandProcess, ROOT } from '../support/processes/command-process.js';
-import { run } from './packed-package.js';
-import { projectWith } from './tools.js';
+import { CLIENT_CONTRACT } from '../contract/client-contract.ts';
+import { type Cluster, withCluster } from '../support/processes/cluster.ts';
+import type { ClusterNode } from '../support/processes/cluster-node.ts';
+import { COMMAND, CommandProcess, ROOT } from '../support/processes/command-process.ts';
+import { run } from './packed-package.ts';
+import { projectWith } from './tools.ts';
 
 const OLDEST = '26.10.0';
 

@@ -4,12 +4,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { fingerprintsOf } from '../../src/grpc-transport/index.js';
-import { VERSION } from '../../src/node/version.js';
-import { foreignChains, startTlsSink } from '../support/fakes/tls-sink.js';
-import { Cluster } from '../support/processes/cluster.js';
-import { ROOT, run } from './packed-package.js';
-import { projectWith } from './tools.js';
+import { fingerprintsOf } from '../../src/grpc-transport/index.ts';
+import { VERSION } from '../../src/node/version.ts';
+import { foreignChains, startTlsSink } from '../support/fakes/tls-sink.ts';
+import { Cluster } from '../support/processes/cluster.ts';
+import { ROOT, run } from './packed-package.ts';
+import { projectWith } from './tools.ts';
 
 const BUN = `@oven/bun-linux-${process.arch === 'arm64' ? 'aarch64' : process.arch}`;
 const DENO = `@deno/linux-${process.arch}-glibc`;

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
-import { blocksOf } from '../support/docs.js';
-import { withReadyCluster } from '../support/processes/cluster.js';
-import { ROOT } from '../support/processes/command-process.js';
-import { startPostgres } from '../support/processes/postgres.js';
-import { assertNoWarnings } from '../support/warnings.js';
+import { blocksOf } from '../support/docs.ts';
+import { withReadyCluster } from '../support/processes/cluster.ts';
+import { ROOT } from '../support/processes/command-process.ts';
+import { startPostgres } from '../support/processes/postgres.ts';
+import { assertNoWarnings } from '../support/warnings.ts';
 
 test(
   'the outbox relay appends a row once, although its first run fails to delete it',

@@ -4,9 +4,9 @@ import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import * as v from 'valibot';
-import { checkExamples } from '../house/manual-examples.js';
-import { missingPages } from '../support/named-pages.js';
-import { packedPackage, ROOT, run } from './packed-package.js';
+import { checkExamples } from '../house/manual-examples.ts';
+import { missingPages } from '../support/named-pages.ts';
+import { packedPackage, ROOT, run } from './packed-package.ts';
 
 const manifest = v.parse(
   v.object({ version: v.string(), bin: v.object({ flotilla: v.string() }) }),

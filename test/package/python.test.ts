@@ -4,12 +4,12 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { isRemoved } from '../support/clients/removed-event.js';
-import { blocksOf } from '../support/docs.js';
-import { type Cluster, withReadyCluster } from '../support/processes/cluster.js';
-import { CommandProcess } from '../support/processes/command-process.js';
-import { until } from '../support/until.js';
-import { ROOT, run } from './packed-package.js';
+import { isRemoved } from '../support/clients/removed-event.ts';
+import { blocksOf } from '../support/docs.ts';
+import { type Cluster, withReadyCluster } from '../support/processes/cluster.ts';
+import { CommandProcess } from '../support/processes/command-process.ts';
+import { until } from '../support/until.ts';
+import { ROOT, run } from './packed-package.ts';
 
 /** A Python with grpcio and grpcio-tools. On Debian, install python3-grpcio and python3-grpc-tools. */
 const PYTHON = process.env['PYTHON'] ?? '/usr/bin/python3';

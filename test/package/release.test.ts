@@ -16,13 +16,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
 import { parse } from 'yaml';
-import { addressesIn, CHART, disagreements, untrackedFiles } from '../../scripts/release/checks.js';
-import { VERSION } from '../../src/node/version.js';
-import { outputOf } from '../cluster/deployment/programs.js';
-import { CommandProcess, killCommands } from '../support/processes/command-process.js';
-import { freePortRange } from '../support/processes/free-ports.js';
-import { ROOT, run } from './packed-package.js';
-import { install, projectWith } from './tools.js';
+import { addressesIn, CHART, disagreements, untrackedFiles } from '../../scripts/release/checks.ts';
+import { VERSION } from '../../src/node/version.ts';
+import { outputOf } from '../cluster/deployment/programs.ts';
+import { CommandProcess, killCommands } from '../support/processes/command-process.ts';
+import { freePortRange } from '../support/processes/free-ports.ts';
+import { ROOT, run } from './packed-package.ts';
+import { install, projectWith } from './tools.ts';
 
 const TAG = `v${VERSION}`;
 const ADDRESSES = {

@@ -6,15 +6,15 @@ import { cpSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { freePort } from '../support/processes/free-ports.js';
-import { assertNoWarnings } from '../support/warnings.js';
-import { packedPackage, ROOT, run } from './packed-package.js';
+import { freePort } from '../support/processes/free-ports.ts';
+import { assertNoWarnings } from '../support/warnings.ts';
+import { packedPackage, ROOT, run } from './packed-package.ts';
 
 const { folder } = await packedPackage();
 const cwd = join(folder, 'shop');
 cpSync(join(ROOT, 'cluster-examples/shop'), cwd, { recursive: true });
 writeFileSync(join(cwd, 'package.json'), '{"type":"module"}');
-for (const name of ['zod', 'tsx']) symlinkSync(join(ROOT, 'node_modules', name), join(folder, 'node_modules', name));
+symlinkSync(join(ROOT, 'node_modules/zod'), join(folder, 'node_modules/zod'));
 
 test('the shop compiles in strict mode', async () => {
   const options = ['-p', cwd, '--typeRoots', join(ROOT, 'node_modules/@types')];
@@ -23,19 +23,15 @@ test('the shop compiles in strict mode', async () => {
 
 test("the shop's own tests pass", async () => {
   const options = { cwd, env: { PATH: process.env['PATH'] } };
-  const { stdout, stderr } = await run(
-    process.execPath,
-    ['--import', 'tsx', '--test-reporter=tap', 'shop.test.ts'],
-    options,
-  );
+  const { stdout, stderr } = await run(process.execPath, ['--test-reporter=tap', 'shop.test.ts'], options);
   assertNoWarnings(stderr);
   assert.match(stdout, /^# pass [1-9]\d*\n# fail 0$/m);
 });
 
 test('the shop serves an order over HTTP, and stops on a signal', async (context) => {
   const env = { ...process.env, PORT: String(await freePort()), CONSOLE_PORT: String(await freePort()) };
-  assertNoWarnings((await run(process.execPath, ['--import', 'tsx', 'main.ts', 'migrate'], { cwd, env })).stderr);
-  const shop = spawn(process.execPath, ['--import', 'tsx', 'main.ts'], {
+  assertNoWarnings((await run(process.execPath, ['main.ts', 'migrate'], { cwd, env })).stderr);
+  const shop = spawn(process.execPath, ['main.ts'], {
     cwd,
     env,
     stdio: ['ignore', 'pipe', 'pipe'],

@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { followPage } from '../support/docs.js';
-import { assertNoWarnings } from '../support/warnings.js';
-import { packedPackage, ROOT, run } from './packed-package.js';
-import { projectWith } from './tools.js';
+import { followPage } from '../support/docs.ts';
+import { assertNoWarnings } from '../support/warnings.ts';
+import { packedPackage, ROOT, run } from './packed-package.ts';
+import { projectWith } from './tools.ts';
 
 const { folder, installed } = await packedPackage();
 const tools = join(await projectWith(['jest@30.5.2', 'vitest@5.1.2']), 'node_modules');

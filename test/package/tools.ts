@@ -1,7 +1,7 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { run } from './packed-package.js';
+import { run } from './packed-package.ts';
 
 /** Installs packages into an empty project, which is removed when the tests end. Returns its directory. */
 export async function projectWith(packages: readonly string[]): Promise<string> {

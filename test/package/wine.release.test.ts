@@ -5,8 +5,8 @@ import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { CommandProcess, NO_EXTRA_CERTIFICATES, ROOT } from '../support/processes/command-process.js';
-import { freePortRange } from '../support/processes/free-ports.js';
+import { CommandProcess, NO_EXTRA_CERTIFICATES, ROOT } from '../support/processes/command-process.ts';
+import { freePortRange } from '../support/processes/free-ports.ts';
 
 /** A root file system with Wine 10. Node.js 26 does not start under the Wine 8 of Debian 12. */
 const WINE_ROOT = join(ROOT, '.setup/wine');

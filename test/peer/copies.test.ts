@@ -1,10 +1,10 @@
 /** Tests how a node distinguishes a copy of a peer from the restarted or moved peer. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import type { Member } from '../../src/base/index.js';
-import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
-import { RpcDiscoveryClient } from '../../src/peer/index.js';
-import { freePorts } from '../support/processes/free-ports.js';
+import type { Member } from '../../src/base/index.ts';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.ts';
+import { RpcDiscoveryClient } from '../../src/peer/index.ts';
+import { freePorts } from '../support/processes/free-ports.ts';
 import {
   CLUSTER,
   keyOf,
@@ -18,7 +18,7 @@ import {
   type TestNode,
   type TestNodeOptions,
   until,
-} from './peer-fixture.js';
+} from './peer-fixture.ts';
 
 const idOf = (digit: string): string => digit.repeat(16);
 

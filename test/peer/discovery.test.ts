@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { actorId, FlotillaError, LIMITS, type Member } from '../../src/base/index.js';
-import type { proto } from '../../src/codecs/index.js';
-import { type DiscoveryClient, PeerDiscovery } from '../../src/peer/index.js';
-import { ManualClock } from '../support/fakes/manual-clock.js';
-import { CLUSTER, recordingLogger, silentLogger } from './peer-fixture.js';
+import { actorId, FlotillaError, LIMITS, type Member } from '../../src/base/index.ts';
+import type { proto } from '../../src/codecs/index.ts';
+import { type DiscoveryClient, PeerDiscovery } from '../../src/peer/index.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
+import { CLUSTER, recordingLogger, silentLogger } from './peer-fixture.ts';
 
 const member = (actor: number, address: string): Member => ({
   actor: actorId(actor),

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
-import { actorId, FlotillaError, type Member } from '../../src/base/index.js';
-import { NodeKey, proto, SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
-import { RpcServer } from '../../src/grpc-transport/server.js';
-import { memberFromProto } from '../../src/peer/discovery.js';
-import { Formation, type FormationStore, type Founded } from '../../src/peer/index.js';
-import { freePort, freePorts } from '../support/processes/free-ports.js';
-import { recordingLogger, silentLogger, until } from './peer-fixture.js';
+import { actorId, FlotillaError, type Member } from '../../src/base/index.ts';
+import { NodeKey, proto, SUPPORTED_VERSIONS } from '../../src/codecs/index.ts';
+import { RpcServer } from '../../src/grpc-transport/server.ts';
+import { memberFromProto } from '../../src/peer/discovery.ts';
+import { Formation, type FormationStore, type Founded } from '../../src/peer/index.ts';
+import { freePort, freePorts } from '../support/processes/free-ports.ts';
+import { recordingLogger, silentLogger, until } from './peer-fixture.ts';
 
 /** An in-memory stand-in for the identity that a data directory keeps across restarts. */
 class MemoryStore {

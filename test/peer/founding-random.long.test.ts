@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, FlotillaError, type Member, type Random, seededRandom } from '../../src/base/index.js';
-import { NodeKey, SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
-import { type DiscoveryClient, Formation, type Founded } from '../../src/peer/index.js';
-import { scaled } from '../support/scale.js';
-import { silentLogger } from './peer-fixture.js';
+import { actorId, FlotillaError, type Member, type Random, seededRandom } from '../../src/base/index.ts';
+import { NodeKey, SUPPORTED_VERSIONS } from '../../src/codecs/index.ts';
+import { type DiscoveryClient, Formation, type Founded } from '../../src/peer/index.ts';
+import { scaled } from '../support/scale.ts';
+import { silentLogger } from './peer-fixture.ts';
 
 const ROUND_MS = 4;
 const SCENARIOS = scaled(60, 120);

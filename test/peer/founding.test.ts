@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, type Member } from '../../src/base/index.js';
-import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
-import { foundedBy, type Introduction, nextStep, type Round } from '../../src/peer/founding.js';
+import { actorId, type Member } from '../../src/base/index.ts';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.ts';
+import { foundedBy, type Introduction, nextStep, type Round } from '../../src/peer/founding.ts';
 
 const member = (actor: number, instance = String(actor).repeat(32)): Member => ({
   actor: actorId(actor),

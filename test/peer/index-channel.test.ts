@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import type { IndexRequest } from '../../src/stream/index.js';
-import { GROUP, linked, makeMembers, startNode, type TestNodeOptions } from './peer-fixture.js';
+import { LIMITS } from '../../src/base/index.ts';
+import type { IndexRequest } from '../../src/stream/index.ts';
+import { GROUP, linked, makeMembers, startNode, type TestNodeOptions } from './peer-fixture.ts';
 
 const NEVER = new AbortController().signal;
 const piece = (position: number): IndexRequest => ({ group: GROUP, name: '1-0.part', position, bytes: 8 });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import { AssertionFailure, FlotillaError, LIMITS, logIndex, type Member, term } from '../../src/base/index.js';
-import type { Logger } from '../../src/raft-group/index.js';
+import { AssertionFailure, FlotillaError, LIMITS, logIndex, type Member, term } from '../../src/base/index.ts';
+import type { Logger } from '../../src/raft-group/index.ts';
 import {
   CLUSTER,
   GROUP,
@@ -17,7 +17,7 @@ import {
   type TestNode,
   type TestNodeOptions,
   until,
-} from './peer-fixture.js';
+} from './peer-fixture.ts';
 
 const isOpen = (node: TestNode, peer: Member): boolean => node.links.states().get(peer.actor) === 'open';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NodeKey } from '../../src/codecs/index.js';
-import { MigratedKeys } from '../../src/peer/index.js';
-import { UNPINNED } from '../../src/state-machines/cluster/index.js';
+import { NodeKey } from '../../src/codecs/index.ts';
+import { MigratedKeys } from '../../src/peer/index.ts';
+import { UNPINNED } from '../../src/state-machines/cluster/index.ts';
 
 const [first, second] = [NodeKey.generate(), NodeKey.generate()];
 

@@ -1,10 +1,10 @@
 /** A node accepts members that were added while it was offline if a member that it knows vouches for them. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { logIndex, type Member, term, type Voucher } from '../../src/base/index.js';
-import { vouch } from '../../src/codecs/index.js';
-import type { Logger } from '../../src/raft-group/index.js';
-import { freePort } from '../support/processes/free-ports.js';
+import { logIndex, type Member, term, type Voucher } from '../../src/base/index.ts';
+import { vouch } from '../../src/codecs/index.ts';
+import type { Logger } from '../../src/raft-group/index.ts';
+import { freePort } from '../support/processes/free-ports.ts';
 import {
   CLUSTER,
   GROUP,
@@ -17,7 +17,7 @@ import {
   startNode,
   type TestNode,
   until,
-} from './peer-fixture.js';
+} from './peer-fixture.ts';
 
 /** Returns a logger that collects rejections, which are logged at error level. */
 function refusalLogger(): { readonly lines: readonly string[]; readonly logger: Logger } {

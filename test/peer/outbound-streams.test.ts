@@ -10,10 +10,10 @@ import {
   invalidArgument,
   logIndex,
   term,
-} from '../../src/base/index.js';
-import { type ClockMessage, checkPackedBody, type PackedBody, packBody } from '../../src/codecs/index.js';
-import { NO_PRODUCER, type ProducerStamp } from '../../src/event/index.js';
-import { GROUP, heartbeat, makeMembers, pair, startNode, until } from './peer-fixture.js';
+} from '../../src/base/index.ts';
+import { type ClockMessage, checkPackedBody, type PackedBody, packBody } from '../../src/codecs/index.ts';
+import { NO_PRODUCER, type ProducerStamp } from '../../src/event/index.ts';
+import { GROUP, heartbeat, makeMembers, pair, startNode, until } from './peer-fixture.ts';
 
 const bodyOf = (text: string): PackedBody => ({ body: Buffer.from(text), count: 1, checksum: crc32(text) });
 

@@ -1,12 +1,12 @@
 /** An outsider can reach the port and knows all public ids, but has no member's key. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, LIMITS, type Member } from '../../src/base/index.js';
-import { NodeKey, nodeHeartbeat, peerMessageToProto, proto, SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
-import { RpcClient } from '../../src/grpc-transport/index.js';
-import { RpcServer } from '../../src/grpc-transport/server.js';
-import { CallerHandshake } from '../../src/peer/handshake.js';
-import type { Hello } from '../../src/peer/hello.js';
+import { FlotillaError, LIMITS, type Member } from '../../src/base/index.ts';
+import { NodeKey, nodeHeartbeat, peerMessageToProto, proto, SUPPORTED_VERSIONS } from '../../src/codecs/index.ts';
+import { RpcClient } from '../../src/grpc-transport/index.ts';
+import { RpcServer } from '../../src/grpc-transport/server.ts';
+import { CallerHandshake } from '../../src/peer/handshake.ts';
+import type { Hello } from '../../src/peer/hello.ts';
 import {
   CLUSTER,
   GROUP,
@@ -21,7 +21,7 @@ import {
   startNode,
   type TestNode,
   until,
-} from './peer-fixture.js';
+} from './peer-fixture.ts';
 
 type Peer = RpcClient<typeof proto.PeerServiceDefinition>;
 

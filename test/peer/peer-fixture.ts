@@ -10,7 +10,7 @@ import {
   type Member,
   term,
   type Voucher,
-} from '../../src/base/index.js';
+} from '../../src/base/index.ts';
 import {
   EMPTY_LOG_TAIL,
   type LogRecord,
@@ -21,14 +21,14 @@ import {
   sealRecord,
   tailAfter,
   type VersionRange,
-} from '../../src/codecs/index.js';
-import { RpcServer } from '../../src/grpc-transport/server.js';
-import { type BootRegistry, PeerLinks, type RelayHandler } from '../../src/peer/index.js';
-import type { Message } from '../../src/raft/index.js';
-import type { LinkState, Logger } from '../../src/raft-group/index.js';
-import type { PeerEvents } from '../../src/stream/index.js';
-import { freePorts } from '../support/processes/free-ports.js';
-import { DEADLINE_MS } from '../support/until.js';
+} from '../../src/codecs/index.ts';
+import { RpcServer } from '../../src/grpc-transport/server.ts';
+import { type BootRegistry, PeerLinks, type RelayHandler } from '../../src/peer/index.ts';
+import type { Message } from '../../src/raft/index.ts';
+import type { LinkState, Logger } from '../../src/raft-group/index.ts';
+import type { PeerEvents } from '../../src/stream/index.ts';
+import { freePorts } from '../support/processes/free-ports.ts';
+import { DEADLINE_MS } from '../support/until.ts';
 
 export const GROUP = groupId(1);
 export const CLUSTER = 'c'.repeat(32);

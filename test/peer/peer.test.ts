@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { PeerAddresses } from '../../src/peer/peer.js';
+import { PeerAddresses } from '../../src/peer/peer.ts';
 
 test("orders a peer's addresses: its own, the membership's, then the latest reported by others", () => {
   const addresses = new PeerAddresses('known:1');

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
-import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
-import { pair, until } from './peer-fixture.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import type { InboundRelay, RelayedCall } from '../../src/peer/index.ts';
+import { pair, until } from './peer-fixture.ts';
 
 const CALL: RelayedCall = {
   name: 'open',

@@ -1,8 +1,8 @@
 /** Tests rollback detection from a peer's recorded boot counters, and fetching records from other members. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, LIMITS, logIndex, type Member } from '../../src/base/index.js';
-import { requireLaterBoot } from '../../src/peer/hello.js';
+import { actorId, LIMITS, logIndex, type Member } from '../../src/base/index.ts';
+import { requireLaterBoot } from '../../src/peer/hello.ts';
 import {
   GROUP,
   heartbeat,
@@ -13,7 +13,7 @@ import {
   startNode,
   type TestNode,
   until,
-} from './peer-fixture.js';
+} from './peer-fixture.ts';
 
 const isOpen = (node: TestNode, peer: Member): boolean => node.links.states().get(peer.actor) === 'open';
 

@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { connect, createServer } from 'node:net';
 import { pipeline } from 'node:stream';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { LinkProxy } from '../support/faults/link-proxy.js';
-import { GROUP, heartbeat, makeMembers, portOf, startNode, until } from './peer-fixture.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { LinkProxy } from '../support/faults/link-proxy.ts';
+import { GROUP, heartbeat, makeMembers, portOf, startNode, until } from './peer-fixture.ts';
 
 test('a link opens when each round trip is within the timeout but the whole handshake is not', async (context) => {
   const members = await makeMembers(2);

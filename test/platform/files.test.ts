@@ -4,12 +4,12 @@ import { syncBuiltinESMExports } from 'node:module';
 import { join } from 'node:path';
 import { describe, type TestContext, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { diskSpaceOf, linkOrCopy, permissionsOf, renamePath, syncDirectory } from '../../src/platform/index.js';
-import { isDiskFull } from '../../src/storage/disk/index.js';
-import { BallastFile, nodeDisk } from '../../src/storage/index.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { followMacRules, followWindowsRules, pretendPlatform } from '../support/faults/platform-rules.js';
-import { needsLinux } from '../support/needs.js';
+import { diskSpaceOf, linkOrCopy, permissionsOf, renamePath, syncDirectory } from '../../src/platform/index.ts';
+import { isDiskFull } from '../../src/storage/disk/index.ts';
+import { BallastFile, nodeDisk } from '../../src/storage/index.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { followMacRules, followWindowsRules, pretendPlatform } from '../support/faults/platform-rules.ts';
+import { needsLinux } from '../support/needs.ts';
 
 const failure = (code: string) => Object.assign(new Error(code), { code });
 

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { open } from '../../src/node/index.js';
-import { backUp, inspectNode, repairNode, restoreFrom, verifyBackup, verifyNode } from '../../src/offline/index.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { followMacRules, followWindowsRules } from '../support/faults/platform-rules.js';
-import { textsOf } from '../support/in-memory.js';
-import { needsLinux } from '../support/needs.js';
+import { open } from '../../src/node/index.ts';
+import { backUp, inspectNode, repairNode, restoreFrom, verifyBackup, verifyNode } from '../../src/offline/index.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { followMacRules, followWindowsRules } from '../support/faults/platform-rules.ts';
+import { textsOf } from '../support/in-memory.ts';
+import { needsLinux } from '../support/needs.ts';
 
 const NAMES = Array.from({ length: 40 }, (_, index) => `${index}`.padEnd(20_000, '.'));
 

@@ -3,11 +3,11 @@ import { execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { present } from '../../src/base/index.js';
-import { nodeFiles } from '../../src/storage/disk/index.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { needsLinux } from '../support/needs.js';
-import { until } from '../support/until.js';
+import { present } from '../../src/base/index.ts';
+import { nodeFiles } from '../../src/storage/disk/index.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { needsLinux } from '../support/needs.ts';
+import { until } from '../support/until.ts';
 
 test('inline reads return whole, separate buffers or nothing, also after eviction', needsLinux('GNU dd'), async (t) => {
   const path = join(await scratchDirectory(t), 'file');

@@ -5,11 +5,10 @@ import { mkdirSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { openFileLimit, raise, requestShutdown } from '../../src/platform/index.js';
-import { scratchDirectory } from '../storage/fixture.js';
-import { pretendPlatform } from '../support/faults/platform-rules.js';
-import { needsPosix } from '../support/needs.js';
-import { programArguments } from '../support/processes/program.js';
+import { openFileLimit, raise, requestShutdown } from '../../src/platform/index.ts';
+import { scratchDirectory } from '../storage/fixture.ts';
+import { pretendPlatform } from '../support/faults/platform-rules.ts';
+import { needsPosix } from '../support/needs.ts';
 
 test('reading the file limit on macOS makes no DNS lookups', needsPosix('resource limits'), (t) => {
   const { report } = process;
@@ -57,5 +56,5 @@ test('symbolic links still resolve after the log is opened on a pipe', needsPosi
   for (const file of ['first.cjs', 'store/second.cjs']) writeFileSync(join(dir, file), 'exports.at = __dirname;');
   symlinkSync('store', join(dir, 'link'));
   const program = fileURLToPath(new URL('./linked-package.ts', import.meta.url));
-  assert.match(execFileSync(process.execPath, [...programArguments(program), dir], { encoding: 'utf8' }), /store$/);
+  assert.match(execFileSync(process.execPath, [program, dir], { encoding: 'utf8' }), /store$/);
 });

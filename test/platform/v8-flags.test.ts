@@ -3,7 +3,6 @@ import { execFile } from 'node:child_process';
 import { it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { programArguments } from '../support/processes/program.js';
 
 const FIXTURE = fileURLToPath(new URL('../support/processes/v8-flag-fixture.ts', import.meta.url));
 
@@ -14,7 +13,7 @@ for (const [title, version, options, expected] of [
   ['keeps a value from the command line', '26.10.0', ['--no-expose_gc'], 'false undefined'],
 ] as const) {
   it(title, async () => {
-    const { stdout } = await promisify(execFile)(process.execPath, [...options, ...programArguments(FIXTURE), version]);
+    const { stdout } = await promisify(execFile)(process.execPath, [...options, FIXTURE, version]);
     assert.equal(stdout, expected);
   });
 }

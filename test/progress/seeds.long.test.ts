@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { execFile } from 'node:child_process';
 import { test } from 'node:test';
+import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { compiledPath } from '../compile.mjs';
-import { scaled } from '../support/scale.js';
+import { scaled } from '../support/scale.ts';
 
-const MAIN = compiledPath('scripts/faults/progress/main.ts');
+const MAIN = fileURLToPath(new URL('../../scripts/faults/progress/main.ts', import.meta.url));
 /** Each run uses every kind of fault at least three times. */
 const COUNT = 50;
 

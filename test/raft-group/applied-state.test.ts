@@ -1,12 +1,12 @@
 /** Tests checkpoints whose encoding spans several event loop iterations, while more records are applied. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { counter, groupId, type LogIndex, logIndex, term } from '../../src/base/index.js';
-import type { LogRecord } from '../../src/codecs/index.js';
-import { Inbox } from '../../src/raft-group/inbox.js';
-import { AppliedState } from '../../src/raft-group/log/applied-state.js';
-import type { CommittedRecord, StateMachine } from '../../src/state-machines/index.js';
-import { ManualClock } from '../support/fakes/manual-clock.js';
+import { counter, groupId, type LogIndex, logIndex, term } from '../../src/base/index.ts';
+import type { LogRecord } from '../../src/codecs/index.ts';
+import { Inbox } from '../../src/raft-group/inbox.ts';
+import { AppliedState } from '../../src/raft-group/log/applied-state.ts';
+import type { CommittedRecord, StateMachine } from '../../src/state-machines/index.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
 
 const STEPS = 3;
 

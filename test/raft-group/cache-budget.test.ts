@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { logIndex, term } from '../../src/base/index.js';
-import { EMPTY_LOG_TAIL, type LogTail, RECORD_HEADER_BYTES, sealRecord, tailAfter } from '../../src/codecs/index.js';
-import { CacheBudget, RecordCache, weightOf } from '../../src/raft-group/log/record-cache.js';
-import { fc } from '../support/fast-check.js';
+import { logIndex, term } from '../../src/base/index.ts';
+import { EMPTY_LOG_TAIL, type LogTail, RECORD_HEADER_BYTES, sealRecord, tailAfter } from '../../src/codecs/index.ts';
+import { CacheBudget, RecordCache, weightOf } from '../../src/raft-group/log/record-cache.ts';
+import { fc } from '../support/fast-check.ts';
 
 const WEIGHT = weightOf({ bytes: new Uint8Array(100) });
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { groupId, logIndex, term } from '../../src/base/index.js';
-import { openRecord } from '../../src/codecs/index.js';
-import { CachedLog } from '../../src/raft-group/log/cached-log.js';
-import { CacheBudget } from '../../src/raft-group/log/record-cache.js';
-import type { GroupObserver } from '../../src/raft-group/ports.js';
-import type { StateMachine } from '../../src/state-machines/index.js';
-import { emptyGroupDisk, MemoryStorage } from '../support/fakes/memory-storage.js';
-import { fc } from '../support/fast-check.js';
+import { groupId, logIndex, term } from '../../src/base/index.ts';
+import { openRecord } from '../../src/codecs/index.ts';
+import { CachedLog } from '../../src/raft-group/log/cached-log.ts';
+import { CacheBudget } from '../../src/raft-group/log/record-cache.ts';
+import type { GroupObserver } from '../../src/raft-group/ports.ts';
+import type { StateMachine } from '../../src/state-machines/index.ts';
+import { emptyGroupDisk, MemoryStorage } from '../support/fakes/memory-storage.ts';
+import { fc } from '../support/fast-check.ts';
 
 const GROUP = groupId(1);
 const unobserved = {} as GroupObserver;

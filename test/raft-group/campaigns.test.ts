@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { groupId, LIMITS } from '../../src/base/index.js';
-import { Campaigns } from '../../src/raft-group/host/campaigns.js';
+import { groupId, LIMITS } from '../../src/base/index.ts';
+import { Campaigns } from '../../src/raft-group/host/campaigns.ts';
 
 const ids = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, at) => groupId(from + at));
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { Deadlines } from '../../src/raft-group/index.js';
-import { ManualClock } from '../support/fakes/manual-clock.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { Deadlines } from '../../src/raft-group/index.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
 
 const LATE_MS = 50;
 

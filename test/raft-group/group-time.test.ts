@@ -1,11 +1,11 @@
 /** Tests how a Raft group derives the current time from its voters' clocks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ActorId, actorId, LIMITS } from '../../src/base/index.js';
-import { type Configuration, majorityOf } from '../../src/raft/index.js';
-import { type ClockReading, type ClockVerdict, GroupTime } from '../../src/raft-group/index.js';
-import { ManualClock } from '../support/fakes/manual-clock.js';
-import { fc } from '../support/fast-check.js';
+import { type ActorId, actorId, LIMITS } from '../../src/base/index.ts';
+import { type Configuration, majorityOf } from '../../src/raft/index.ts';
+import { type ClockReading, type ClockVerdict, GroupTime } from '../../src/raft-group/index.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
+import { fc } from '../support/fast-check.ts';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 const SELF = actorId(1);

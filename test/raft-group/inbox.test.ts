@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Inbox } from '../../src/raft-group/inbox.js';
+import { Inbox } from '../../src/raft-group/inbox.ts';
 
 /** Returns an open inbox that records its turns and failures in order. */
 function opened(): { readonly inbox: Inbox; readonly seen: string[]; readonly failures: unknown[] } {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId } from '../../src/base/index.js';
-import { NodeHeartbeats } from '../../src/raft-group/host/node-heartbeats.js';
-import { Deadlines } from '../../src/raft-group/index.js';
-import { ManualClock } from '../support/fakes/manual-clock.js';
+import { actorId } from '../../src/base/index.ts';
+import { NodeHeartbeats } from '../../src/raft-group/host/node-heartbeats.ts';
+import { Deadlines } from '../../src/raft-group/index.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
 
 const [one, two] = [actorId(1), actorId(2)];
 

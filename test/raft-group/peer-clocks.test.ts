@@ -1,9 +1,9 @@
 /** Tests how a node measures its peers' clocks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, LIMITS, present } from '../../src/base/index.js';
-import { CLOCK_CHECKS, Deadlines, PeerClocks } from '../../src/raft-group/index.js';
-import { ManualClock } from '../support/fakes/manual-clock.js';
+import { actorId, LIMITS, present } from '../../src/base/index.ts';
+import { CLOCK_CHECKS, Deadlines, PeerClocks } from '../../src/raft-group/index.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
 
 const PEER = actorId(2);
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, type LogIndex, logIndex, type Term, term } from '../../src/base/index.js';
-import { PendingProposals, type Proposal as Proposing } from '../../src/raft-group/requests/proposals.js';
-import type { Command, Proposed } from '../../src/state-machines/index.js';
-import { trackPromise } from '../support/fakes/group-parts.js';
+import { actorId, counter, type LogIndex, logIndex, type Term, term } from '../../src/base/index.ts';
+import { PendingProposals, type Proposal as Proposing } from '../../src/raft-group/requests/proposals.ts';
+import type { Command, Proposed } from '../../src/state-machines/index.ts';
+import { trackPromise } from '../support/fakes/group-parts.ts';
 
 type Proposal = Proposing<Command>;
 

@@ -15,12 +15,12 @@ import {
   uint64At,
   viewOf,
   writeUint64,
-} from '../../src/base/index.js';
-import type { LogRecord } from '../../src/codecs/index.js';
-import { ActiveVersion } from '../../src/operations/index.js';
-import type { Message } from '../../src/raft/index.js';
-import { Campaigns } from '../../src/raft-group/host/campaigns.js';
-import { CacheBudget, Deadlines, RaftGroup } from '../../src/raft-group/index.js';
+} from '../../src/base/index.ts';
+import type { LogRecord } from '../../src/codecs/index.ts';
+import { ActiveVersion } from '../../src/operations/index.ts';
+import type { Message } from '../../src/raft/index.ts';
+import { Campaigns } from '../../src/raft-group/host/campaigns.ts';
+import { CacheBudget, Deadlines, RaftGroup } from '../../src/raft-group/index.ts';
 import type {
   Admission,
   Command,
@@ -29,10 +29,10 @@ import type {
   Decision,
   MachineKind,
   StateMachine,
-} from '../../src/state-machines/index.js';
-import { memberOf, RecordingObserver, trackPromise } from '../support/fakes/group-parts.js';
-import { ManualClock } from '../support/fakes/manual-clock.js';
-import { emptyGroupDisk, MemoryStorage } from '../support/fakes/memory-storage.js';
+} from '../../src/state-machines/index.ts';
+import { memberOf, RecordingObserver, trackPromise } from '../support/fakes/group-parts.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
+import { emptyGroupDisk, MemoryStorage } from '../support/fakes/memory-storage.ts';
 
 const GROUP = groupId(7);
 const ACTORS = [1, 2, 3].map(actorId);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { ReadIndexes } from '../../src/raft-group/requests/read-indexes.js';
+import { ReadIndexes } from '../../src/raft-group/requests/read-indexes.ts';
 
 test('a follower overlaps a few requests, and a response covers only the reads that preceded its request', async () => {
   const sent: number[] = [];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, groupId, logIndex, term } from '../../src/base/index.js';
-import { type IndexedConfiguration, IndexedHistory, type Message, replicaInstance } from '../../src/raft/index.js';
-import { ReplicaIds } from '../../src/raft-group/replica-ids.js';
+import { actorId, groupId, logIndex, term } from '../../src/base/index.ts';
+import { type IndexedConfiguration, IndexedHistory, type Message, replicaInstance } from '../../src/raft/index.ts';
+import { ReplicaIds } from '../../src/raft-group/replica-ids.ts';
 
 const PEER = { actor: actorId(2), instance: 'peer' };
 const [AT, IN] = [logIndex(5), term(3)];

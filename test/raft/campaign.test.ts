@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { term } from '../../src/base/index.js';
-import { Cluster, SETTINGS } from './cluster.js';
-import type { Write } from './core-node.js';
+import { term } from '../../src/base/index.ts';
+import { Cluster, SETTINGS } from './cluster.ts';
+import type { Write } from './core-node.ts';
 
 /** Returns whether node 1 would campaign at its next deadline, and whether it is campaigning now. */
 function campaignOf(cluster: Cluster): { isDue: boolean; isUnderWay: boolean } {

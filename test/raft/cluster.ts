@@ -1,6 +1,6 @@
-import { type ActorId, actorId, type LogIndex, logIndex, present, type Term, term } from '../../src/base/index.js';
-import type { Configuration, DiskPressure, MemberChange, Message, Settings } from '../../src/raft/index.js';
-import { CoreNode, type Disk, emptyDisk, type LogEntry, type Packet } from './core-node.js';
+import { type ActorId, actorId, type LogIndex, logIndex, present, type Term, term } from '../../src/base/index.ts';
+import type { Configuration, DiskPressure, MemberChange, Message, Settings } from '../../src/raft/index.ts';
+import { CoreNode, type Disk, emptyDisk, type LogEntry, type Packet } from './core-node.ts';
 
 export const SETTINGS: Settings = {
   electionTimeoutMs: 1000,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, logIndex } from '../../src/base/index.js';
-import { type Configuration, IndexedHistory, isLearner, isVoter, membersOf } from '../../src/raft/index.js';
+import { actorId, logIndex } from '../../src/base/index.ts';
+import { type Configuration, IndexedHistory, isLearner, isVoter, membersOf } from '../../src/raft/index.ts';
 
 function configuration(voters: number[], outgoing: number[] = [], learners: number[] = []): Configuration {
   return { voters: voters.map(actorId), outgoing: outgoing.map(actorId), learners: learners.map(actorId) };

@@ -8,7 +8,7 @@ import {
   type Random,
   type Term,
   term,
-} from '../../src/base/index.js';
+} from '../../src/base/index.ts';
 import {
   type Configuration,
   type DiskPressure,
@@ -23,9 +23,9 @@ import {
   type Settings,
   type SnapshotChunk,
   type TermStart,
-} from '../../src/raft/index.js';
-import { ServerState } from '../../src/raft/server-state.js';
-import { SnapshotReceiver, SnapshotSender } from '../../src/raft-group/log/snapshot-transfers.js';
+} from '../../src/raft/index.ts';
+import { ServerState } from '../../src/raft/server-state.ts';
+import { SnapshotReceiver, SnapshotSender } from '../../src/raft-group/log/snapshot-transfers.ts';
 
 /** A log entry with human-readable data. */
 export interface LogEntry {

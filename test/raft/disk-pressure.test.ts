@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, SETTINGS } from './cluster.js';
+import { Cluster, SETTINGS } from './cluster.ts';
 
 /** Returns a three-node cluster led by node 1. */
 function led(quiescence = false): Cluster {

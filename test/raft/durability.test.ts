@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, logIndex, present, term } from '../../src/base/index.js';
-import { Durability, type Outbound, type PersistStep } from '../../src/raft/durability.js';
+import { actorId, logIndex, present, term } from '../../src/base/index.ts';
+import { Durability, type Outbound, type PersistStep } from '../../src/raft/durability.ts';
 
 const HARD_STATE = { term: term(1), vote: undefined };
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { logIndex } from '../../src/base/index.js';
-import { Progress } from '../../src/raft/progress.js';
+import { logIndex } from '../../src/base/index.ts';
+import { Progress } from '../../src/raft/progress.ts';
 
 const WINDOW = { bytes: 16 * 2 ** 20, messages: 256 };
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, logIndex, term } from '../../src/base/index.js';
-import type { Message } from '../../src/raft/index.js';
-import { Cluster } from './cluster.js';
+import { LIMITS, logIndex, term } from '../../src/base/index.ts';
+import type { Message } from '../../src/raft/index.ts';
+import { Cluster } from './cluster.ts';
 
 const vote = (preVote: boolean): Message => ({
   type: 'vote-request',

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, FlotillaError } from '../../src/base/index.js';
+import { actorId, FlotillaError } from '../../src/base/index.ts';
 import {
   type Configuration,
   changeConfiguration,
   isJoint,
   leaveJoint,
   type MemberChange,
-} from '../../src/raft/index.js';
-import { fc } from '../support/fast-check.js';
+} from '../../src/raft/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 function configuration(voters: number[], outgoing: number[] = [], learners: number[] = []): Configuration {
   return { voters: voters.map(actorId), outgoing: outgoing.map(actorId), learners: learners.map(actorId) };

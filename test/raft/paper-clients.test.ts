@@ -1,8 +1,8 @@
 /** Leadership transfer and reads. Section numbers refer to Ongaro, "Consensus: Bridging Theory and Practice" (2014). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, LIMITS, term } from '../../src/base/index.js';
-import { Cluster } from './cluster.js';
+import { actorId, LIMITS, term } from '../../src/base/index.ts';
+import { Cluster } from './cluster.ts';
 
 test('§3.10 transfers leadership to an up-to-date follower in one election', () => {
   const cluster = new Cluster([1, 2, 3]);

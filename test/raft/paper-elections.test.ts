@@ -1,9 +1,9 @@
 /** Election and its safety. Section numbers refer to Ongaro, "Consensus: Bridging Theory and Practice" (2014). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ActorId, actorId, logIndex, term } from '../../src/base/index.js';
-import type { VoteRequest } from '../../src/raft/index.js';
-import { Cluster, SETTINGS } from './cluster.js';
+import { type ActorId, actorId, logIndex, term } from '../../src/base/index.ts';
+import type { VoteRequest } from '../../src/raft/index.ts';
+import { Cluster, SETTINGS } from './cluster.ts';
 
 function voteRequest(request: Partial<VoteRequest> & { term: VoteRequest['term'] }): VoteRequest {
   return {

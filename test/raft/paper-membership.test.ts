@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, logIndex } from '../../src/base/index.js';
-import { Cluster } from './cluster.js';
+import { actorId, logIndex } from '../../src/base/index.ts';
+import { Cluster } from './cluster.ts';
 
 const beat = (cluster: Cluster, ...actors: number[]): void => {
   cluster.tick(100, ...actors);

@@ -1,9 +1,9 @@
 /** Log replication. Section numbers refer to Ongaro, "Consensus: Bridging Theory and Practice" (2014). */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, logIndex, term } from '../../src/base/index.js';
-import { type Append, RaftCore } from '../../src/raft/index.js';
-import { Cluster, entriesOfTerms, SETTINGS } from './cluster.js';
+import { actorId, logIndex, term } from '../../src/base/index.ts';
+import { type Append, RaftCore } from '../../src/raft/index.ts';
+import { Cluster, entriesOfTerms, SETTINGS } from './cluster.ts';
 
 /** Builds an append with entries `from` through `to`, sent in `appendTerm` by a leader whose log has these terms. */
 function append(

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { Cluster, type ClusterOptions, SETTINGS } from './cluster.js';
+import { Cluster, type ClusterOptions, SETTINGS } from './cluster.ts';
 
 export function clusterOf(voters: readonly number[], options: ClusterOptions = {}): Cluster {
   return new Cluster(voters, { ...options, settings: { ...SETTINGS, quiescence: true } });

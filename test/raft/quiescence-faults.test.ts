@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, logIndex, term } from '../../src/base/index.js';
-import type { VoteRequest } from '../../src/raft/index.js';
-import { type Cluster, SETTINGS } from './cluster.js';
-import { quiescedCluster, quiescedNodes, terms } from './quiesced-cluster.js';
+import { actorId, logIndex, term } from '../../src/base/index.ts';
+import type { VoteRequest } from '../../src/raft/index.ts';
+import { type Cluster, SETTINGS } from './cluster.ts';
+import { quiescedCluster, quiescedNodes, terms } from './quiesced-cluster.ts';
 
 // Node failures
 

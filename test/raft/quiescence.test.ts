@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { logIndex, term } from '../../src/base/index.js';
-import { Cluster } from './cluster.js';
-import { clusterOf, led, quiescedCluster, quiescedNodes, terms } from './quiesced-cluster.js';
+import { logIndex, term } from '../../src/base/index.ts';
+import { Cluster } from './cluster.ts';
+import { clusterOf, led, quiescedCluster, quiescedNodes, terms } from './quiesced-cluster.ts';
 
 // Quiescing
 

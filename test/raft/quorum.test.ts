@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ActorId, actorId, logIndex } from '../../src/base/index.js';
+import { type ActorId, actorId, logIndex } from '../../src/base/index.ts';
 import {
   type Configuration,
   committedIndex,
@@ -8,8 +8,8 @@ import {
   majorityOf,
   type VoteOutcome,
   voteOutcome,
-} from '../../src/raft/index.js';
-import { fc } from '../support/fast-check.js';
+} from '../../src/raft/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 test('majorityOf is more than half', () => {
   assert.deepEqual([1, 2, 3, 4, 5, 6, 7].map(majorityOf), [1, 2, 2, 3, 3, 4, 4]);

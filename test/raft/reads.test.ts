@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, term } from '../../src/base/index.js';
-import { type Cluster, SETTINGS } from './cluster.js';
-import { led, quiescedCluster, quiescedNodes } from './quiesced-cluster.js';
+import { LIMITS, term } from '../../src/base/index.ts';
+import { type Cluster, SETTINGS } from './cluster.ts';
+import { led, quiescedCluster, quiescedNodes } from './quiesced-cluster.ts';
 
 const receivers = ({ inFlight }: Cluster): number[] => inFlight.map(({ to }) => to);
 

@@ -1,8 +1,8 @@
 /** Section 5.2 of Ongaro's dissertation: snapshots for a follower that needs entries that the leader has compacted. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, logIndex } from '../../src/base/index.js';
-import { Cluster, type ClusterOptions } from './cluster.js';
+import { actorId, logIndex } from '../../src/base/index.ts';
+import { Cluster, type ClusterOptions } from './cluster.ts';
 
 /** Returns a cluster led by node 1. Node 3 lacks entries 2 to 6, and nodes 1 and 2 have compacted through entry 5. */
 function cutCluster(options: ClusterOptions = {}): Cluster {

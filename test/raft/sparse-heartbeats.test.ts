@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId } from '../../src/base/index.js';
-import { Cluster, type ClusterOptions, SETTINGS } from './cluster.js';
+import { actorId } from '../../src/base/index.ts';
+import { Cluster, type ClusterOptions, SETTINGS } from './cluster.ts';
 
 const TIMEOUT_MS = SETTINGS.electionTimeoutMs;
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type LogIndex, logIndex, term } from '../../src/base/index.js';
-import { TermIndex } from '../../src/raft/index.js';
-import { fc } from '../support/fast-check.js';
+import { type LogIndex, logIndex, term } from '../../src/base/index.ts';
+import { TermIndex } from '../../src/raft/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 const EMPTY = { index: logIndex(0), term: term(0) };
 

@@ -1,7 +1,7 @@
-import { assert, present } from '../../src/base/index.js';
-import type { MemberChange, Message } from '../../src/raft/index.js';
-import { Cluster, type ClusterOptions, SETTINGS } from './cluster.js';
-import type { CoreNode, Packet } from './core-node.js';
+import { assert, present } from '../../src/base/index.ts';
+import type { MemberChange, Message } from '../../src/raft/index.ts';
+import { Cluster, type ClusterOptions, SETTINGS } from './cluster.ts';
+import type { CoreNode, Packet } from './core-node.ts';
 
 /**
  * Runs a transcript. Each section has commands, a `----` line and the expected output. Lines that start with `#` are

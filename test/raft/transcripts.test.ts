@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { Transcript } from './transcript.js';
+import { Transcript } from './transcript.ts';
 
 const FOLDER = new URL('testdata/', import.meta.url);
 /** `UPDATE_TRANSCRIPTS=1` rewrites the expected output. Review the diff before committing it. */

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Cluster, SETTINGS } from './cluster.js';
+import { Cluster, SETTINGS } from './cluster.ts';
 
 function run(cluster: Cluster, durationMs: number): void {
   cluster.settle();

@@ -8,8 +8,8 @@ import { Value } from '@sinclair/typebox/value';
 import { toJsonSchema } from '@valibot/to-json-schema';
 import * as v from 'valibot';
 import { z } from 'zod';
-import { JsonSchema } from '../../src/schema/index.js';
-import { ROOT } from '../support/processes/command-process.js';
+import { JsonSchema } from '../../src/schema/index.ts';
+import { ROOT } from '../support/processes/command-process.ts';
 
 const SAMPLES: readonly unknown[] = [
   ...[null, true, 7, 19.99, 19.995, '', 'a b', 'shop.example', '-shop', 'ann@shop.example', '.ann@shop.example'],

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { JsonSchema, SchemaError, type Violation } from '../../src/schema/index.js';
-import { ROOT } from '../support/processes/command-process.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { JsonSchema, SchemaError, type Violation } from '../../src/schema/index.ts';
+import { ROOT } from '../support/processes/command-process.ts';
 
 const compiled = (schema: unknown): JsonSchema => new JsonSchema(JSON.stringify(schema));
 const violation = (schema: unknown, value: unknown): Violation | undefined => compiled(schema).violation(value);
@@ -16,7 +16,7 @@ test('Ajv is loaded lazily, with the first schema', () => {
       const isLoaded = () => Object.keys(require.cache).some((file) => file.includes('/ajv/'));
       console.log(JSON.stringify([isLoaded(), new JsonSchema('{"type":"number"}').violation(1), isLoaded()]));
     })`;
-  const output = execFileSync(process.execPath, ['--import', 'tsx', '-e', program], { cwd: ROOT, encoding: 'utf8' });
+  const output = execFileSync(process.execPath, ['-e', program], { cwd: ROOT, encoding: 'utf8' });
   assert.deepEqual(JSON.parse(output), [false, null, true]);
 });
 

@@ -3,8 +3,8 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { JsonSchema } from '../../src/schema/index.js';
-import { fc } from '../support/fast-check.js';
+import { JsonSchema } from '../../src/schema/index.ts';
+import { fc } from '../support/fast-check.ts';
 
 const DRAFT_7 = '"$schema":"http://json-schema.org/draft-07/schema#"';
 const DRAFT_2019 = '"$schema":"https://json-schema.org/draft/2019-09/schema"';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { X509Certificate } from 'node:crypto';
 import { test } from 'node:test';
-import { NODE_NAME } from '../../src/grpc-transport/index.js';
-import { CertificateAuthority, ClusterKey } from '../../src/security/index.js';
+import { NODE_NAME } from '../../src/grpc-transport/index.ts';
+import { CertificateAuthority, ClusterKey } from '../../src/security/index.ts';
 
 const key = ClusterKey.generate();
 const authority = new CertificateAuthority(key.authorityKey);

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createPublicKey } from 'node:crypto';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { ClusterKey } from '../../src/security/index.js';
+import { ClusterKey } from '../../src/security/index.ts';
 
 /** The CA key derived from this text must never change, or nodes of different versions would not trust each other. */
 const TEXT = 'flotilla-cluster-key-AAECAwQFBgcICQoLDA0ODxAREhMUFRYXGBkaGxwdHh8';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ClusterKey, TokenKeys } from '../../src/security/index.js';
+import { ClusterKey, TokenKeys } from '../../src/security/index.ts';
 
 test('a sealed cursor opens on any node that has the cluster key, and only unchanged and in its context', () => {
   const [key, next] = [ClusterKey.generate(), ClusterKey.generate()];

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { resolveConfig } from '../../src/node/config/index.js';
-import { ClusterKey } from '../../src/security/index.js';
+import { resolveConfig } from '../../src/node/config/index.ts';
+import { ClusterKey } from '../../src/security/index.ts';
 
 test('the error for a damaged cluster key in a variable says that the key itself is accepted', async () => {
   const { text } = ClusterKey.generate();

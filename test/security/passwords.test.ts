@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Passwords } from '../../src/security/index.js';
+import { Passwords } from '../../src/security/index.ts';
 
 test('a hash matches its password in any Unicode normalization form, and no other password', async () => {
   const passwords = new Passwords();

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { createHmac, KeyObject } from 'node:crypto';
 import { test } from 'node:test';
 import jwt from 'jsonwebtoken';
-import { ClusterKey, TokenKeys } from '../../src/security/index.js';
+import { ClusterKey, TokenKeys } from '../../src/security/index.ts';
 
 const HOUR_MS = 3_600_000;
 const encoded = (value: unknown): string => Buffer.from(JSON.stringify(value)).toString('base64url');

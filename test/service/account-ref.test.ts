@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { unrestricted } from '../../src/base/index.js';
+import { unrestricted } from '../../src/base/index.ts';
 import {
   accountOf,
   accountRefOf,
@@ -8,7 +8,7 @@ import {
   isValidAccount,
   refOfKey,
   refOfUser,
-} from '../../src/service/auth/account-ref.js';
+} from '../../src/service/auth/account-ref.ts';
 
 const key = { name: 'shop', hash: 'first', permissions: [], createdMs: 1000 };
 const user = { name: 'shop', passwordHash: 'first', permissions: [], createdMs: 1000 };

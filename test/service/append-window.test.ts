@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { AppendWindow } from '../../src/service/produce/append-window.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { AppendWindow } from '../../src/service/produce/append-window.ts';
 
 const BATCH_BYTES = 256 * 1024;
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
-import { compileNamespaces } from '../../src/event/index.js';
-import { OPERATIONS, type Operation } from '../../src/operations/index.js';
-import { conditionsWithin } from '../../src/service/auth/query-scope.js';
-import { namespacesFor } from '../../src/service/context/authorize.js';
-import { authorize, type Caller, type Service, unrestricted } from '../../src/service/index.js';
-import { isUntouchable, stubService } from '../support/fakes/untouchable.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { compileNamespaces } from '../../src/event/index.ts';
+import { OPERATIONS, type Operation } from '../../src/operations/index.ts';
+import { conditionsWithin } from '../../src/service/auth/query-scope.ts';
+import { namespacesFor } from '../../src/service/context/authorize.ts';
+import { authorize, type Caller, type Service, unrestricted } from '../../src/service/index.ts';
+import { isUntouchable, stubService } from '../support/fakes/untouchable.ts';
 
 /** Lists the public use cases of every part of the service, whether they are methods or fields. */
 function useCasesOf(service: Service): { readonly name: string; readonly run: (caller: Caller) => unknown }[] {

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { logIndex } from '../../src/base/index.js';
-import { decodeCheckpoint, type LogTail, openRecord, type proto, tailAfter } from '../../src/codecs/index.js';
-import { BackupUseCases, type LogPart, type LogRequest } from '../../src/service/backup/backup.js';
-import { BackupPace } from '../../src/service/backup/backup-pace.js';
-import { unrestricted } from '../../src/service/index.js';
-import { ReadResources } from '../../src/service/read/read-resources.js';
-import { singleNodeDispatcher } from '../support/fakes/calls.js';
-import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
-import { batch, TestCluster } from '../support/fakes/test-cluster.js';
+import { logIndex } from '../../src/base/index.ts';
+import { decodeCheckpoint, type LogTail, openRecord, type proto, tailAfter } from '../../src/codecs/index.ts';
+import { BackupUseCases, type LogPart, type LogRequest } from '../../src/service/backup/backup.ts';
+import { BackupPace } from '../../src/service/backup/backup-pace.ts';
+import { unrestricted } from '../../src/service/index.ts';
+import { ReadResources } from '../../src/service/read/read-resources.ts';
+import { singleNodeDispatcher } from '../support/fakes/calls.ts';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.ts';
+import { batch, TestCluster } from '../support/fakes/test-cluster.ts';
 
 const CLUSTER_ID = 'c'.repeat(32);
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { LIMITS } from '../../src/base/index.js';
-import { BusyNoticeTimer } from '../../src/service/produce/busy-notice-timer.js';
-import { mockedTime } from '../support/fakes/mocked-time.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { BusyNoticeTimer } from '../../src/service/produce/busy-notice-timer.ts';
+import { mockedTime } from '../support/fakes/mocked-time.ts';
 
 test('sends no further busy notice until the producer has read the previous one', async (context) => {
   const passMs = mockedTime(context);

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
-import { packBody } from '../../src/codecs/index.js';
-import { planRead, type ReadPart } from '../../src/service/read/read-request.js';
-import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
-import { ReadSession } from '../../src/service/read/read-session.js';
-import { eventsIn, streamOf } from './read-fixture.js';
+import { packBody } from '../../src/codecs/index.ts';
+import { planRead, type ReadPart } from '../../src/service/read/read-request.ts';
+import { Reader, ReadResources } from '../../src/service/read/read-resources.ts';
+import { ReadSession } from '../../src/service/read/read-session.ts';
+import { eventsIn, streamOf } from './read-fixture.ts';
 
 test('a tail gets small batches from the cache, in order with partial batches and after a stall', async ({ mock }) => {
   const { cluster, stream } = await streamOf([{ namespaces: ['/a'], movesMs: 1, joins: false }], 1024 * 1024);

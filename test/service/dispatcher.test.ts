@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type ActorId, actorId, type CallMeter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
-import { OPERATIONS, type Operation } from '../../src/operations/index.js';
-import type { InboundRelay, RelayedCall } from '../../src/peer/index.js';
-import { type Call, Dispatcher } from '../../src/service/context/dispatcher.js';
-import { type Caller, type Relay, unrestricted } from '../../src/service/index.js';
-import { FIRST_NAMED_EPOCH } from '../../src/state-machines/stream/producers.js';
-import { dispatcherOver } from '../support/fakes/calls.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { type ActorId, actorId, type CallMeter, FlotillaError, LIMITS, present } from '../../src/base/index.ts';
+import { OPERATIONS, type Operation } from '../../src/operations/index.ts';
+import type { InboundRelay, RelayedCall } from '../../src/peer/index.ts';
+import { type Call, Dispatcher } from '../../src/service/context/dispatcher.ts';
+import { type Caller, type Relay, unrestricted } from '../../src/service/index.ts';
+import { FIRST_NAMED_EPOCH } from '../../src/state-machines/stream/producers.ts';
+import { dispatcherOver } from '../support/fakes/calls.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 interface Asked {
   readonly stream: string;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import type { ReadPart } from '../../src/service/read/read-request.js';
-import { ReadResources } from '../../src/service/read/read-resources.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
-import { readWith } from './read-fixture.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import type { ReadPart } from '../../src/service/read/read-request.ts';
+import { ReadResources } from '../../src/service/read/read-resources.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
+import { readWith } from './read-fixture.ts';
 
 const filter = { globs: ['/orders/*/paid'] };
 const REQUESTS = { all: {}, page: { limit: 5 }, last: { last: 5 }, backwards: { backwards: true, limit: 5 } };

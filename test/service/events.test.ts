@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { EventUseCases } from '../../src/service/events.js';
-import { unrestricted } from '../../src/service/index.js';
-import { AppendAdmission } from '../../src/service/produce/append-admission.js';
-import { ReadResources } from '../../src/service/read/read-resources.js';
-import { createMetrics } from '../../src/telemetry/index.js';
-import { singleNodeDispatcher } from '../support/fakes/calls.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { EventUseCases } from '../../src/service/events.ts';
+import { unrestricted } from '../../src/service/index.ts';
+import { AppendAdmission } from '../../src/service/produce/append-admission.ts';
+import { ReadResources } from '../../src/service/read/read-resources.ts';
+import { createMetrics } from '../../src/telemetry/index.ts';
+import { singleNodeDispatcher } from '../support/fakes/calls.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 test('counts rejected appends by error code, whichever step rejects them', async (context) => {
   const cluster = new TestCluster();

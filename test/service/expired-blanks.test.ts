@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CounterSet, LIMITS, logIndex } from '../../src/base/index.js';
-import { compileErasureSelector } from '../../src/codecs/index.js';
-import { Removal } from '../../src/state-machines/stream/index.js';
-import { purgeRecord } from '../../src/stream/index.js';
-import { batch, TestCluster } from '../support/fakes/test-cluster.js';
-import { readWith } from './read-fixture.js';
+import { CounterSet, LIMITS, logIndex } from '../../src/base/index.ts';
+import { compileErasureSelector } from '../../src/codecs/index.ts';
+import { Removal } from '../../src/state-machines/stream/index.ts';
+import { purgeRecord } from '../../src/stream/index.ts';
+import { batch, TestCluster } from '../support/fakes/test-cluster.ts';
+import { readWith } from './read-fixture.ts';
 
 /** Restarts node 3 in isolation, as if it had received events 1 to 3 purged, but no later record. */
 async function followerWithBlanks(erase: (cluster: TestCluster) => Promise<number>): Promise<TestCluster> {

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { AssertionFailure } from '../../src/base/index.js';
-import { pulled } from '../../src/service/context/sink.js';
-import { GroupFeed } from '../../src/stream/consumers/reading/feed.js';
-import { jobs, TestGroup } from '../stream/consumers/test-group.js';
+import { AssertionFailure } from '../../src/base/index.ts';
+import { pulled } from '../../src/service/context/sink.ts';
+import { GroupFeed } from '../../src/stream/consumers/reading/feed.ts';
+import { jobs, TestGroup } from '../stream/consumers/test-group.ts';
 
 const failure = new AssertionFailure('planted');
 

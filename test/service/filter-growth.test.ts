@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Permission } from '../../src/base/index.js';
-import { grownGroupFilter } from '../../src/service/auth/filter-growth.js';
-import { storedFilter } from '../../src/service/auth/stored-filter.js';
-import { type NewGroupSettings, settingsOf } from '../../src/service/consumers/group-info.js';
-import { namespacesFor } from '../../src/service/context/authorize.js';
-import type { FilterOrigin } from '../../src/state-machines/stream/index.js';
+import type { Permission } from '../../src/base/index.ts';
+import { grownGroupFilter } from '../../src/service/auth/filter-growth.ts';
+import { storedFilter } from '../../src/service/auth/stored-filter.ts';
+import { type NewGroupSettings, settingsOf } from '../../src/service/consumers/group-info.ts';
+import { namespacesFor } from '../../src/service/context/authorize.ts';
+import type { FilterOrigin } from '../../src/state-machines/stream/index.ts';
 
 const ONE_GROUP = { groups: ['billing'] };
 const TENANT = { namespaces: ['/a/**'], ...ONE_GROUP };

@@ -2,19 +2,19 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, FlotillaError, LIMITS, present } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import type { MemberStream } from '../../src/service/consumers/group-member.js';
-import { GroupUseCases } from '../../src/service/consumers/groups.js';
-import type { MemberAnswer, MemberRequest } from '../../src/service/consumers/member-messages.js';
-import type { ParkedRequest, UnparkRequest } from '../../src/service/consumers/parked-events.js';
-import { type GroupStart, unrestricted } from '../../src/service/index.js';
-import { AppendAdmission } from '../../src/service/produce/append-admission.js';
-import { ReadResources } from '../../src/service/read/read-resources.js';
-import { createMetrics } from '../../src/telemetry/index.js';
-import { dispatcherOver, singleNodeDispatcher } from '../support/fakes/calls.js';
-import { trackPromise } from '../support/fakes/group-parts.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, counter, FlotillaError, LIMITS, present } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import type { MemberStream } from '../../src/service/consumers/group-member.ts';
+import { GroupUseCases } from '../../src/service/consumers/groups.ts';
+import type { MemberAnswer, MemberRequest } from '../../src/service/consumers/member-messages.ts';
+import type { ParkedRequest, UnparkRequest } from '../../src/service/consumers/parked-events.ts';
+import { type GroupStart, unrestricted } from '../../src/service/index.ts';
+import { AppendAdmission } from '../../src/service/produce/append-admission.ts';
+import { ReadResources } from '../../src/service/read/read-resources.ts';
+import { createMetrics } from '../../src/telemetry/index.ts';
+import { dispatcherOver, singleNodeDispatcher } from '../support/fakes/calls.ts';
+import { trackPromise } from '../support/fakes/group-parts.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 const ANYBODY = unrestricted('test');
 const NAMED = { stream: '', name: 'billing' };

@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { type ActorId, actorId, FlotillaError, groupId, present } from '../../src/base/index.js';
-import type { InboundRelay, RelayedCall, RelayOptions } from '../../src/peer/index.js';
-import { type Call, type Dispatcher, type IteratedCall, iterated } from '../../src/service/context/dispatcher.js';
-import { findStream } from '../../src/service/context/streams.js';
-import { NoLocalReplicaError, type Relay, type Streams, unrestricted } from '../../src/service/index.js';
-import { dispatcherOver } from '../support/fakes/calls.js';
-import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
-import { until } from '../support/until.js';
+import { type ActorId, actorId, FlotillaError, groupId, present } from '../../src/base/index.ts';
+import type { InboundRelay, RelayedCall, RelayOptions } from '../../src/peer/index.ts';
+import { type Call, type Dispatcher, type IteratedCall, iterated } from '../../src/service/context/dispatcher.ts';
+import { findStream } from '../../src/service/context/streams.ts';
+import { NoLocalReplicaError, type Relay, type Streams, unrestricted } from '../../src/service/index.ts';
+import { dispatcherOver } from '../support/fakes/calls.ts';
+import { memberOf, trackPromise } from '../support/fakes/group-parts.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
+import { until } from '../support/until.ts';
 
 const ORDERS = { stream: 'orders' };
 const CALLER = unrestricted('test');

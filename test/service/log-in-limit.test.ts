@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import type { FlotillaError } from '../../src/base/index.js';
-import { LogInLimit } from '../../src/service/auth/log-in-limit.js';
+import type { FlotillaError } from '../../src/base/index.ts';
+import { LogInLimit } from '../../src/service/auth/log-in-limit.ts';
 
 function attempts(limit: LogInLimit, isRight: boolean, address = '127.0.0.1'): Promise<(boolean | string)[]> {
   const attempt = () => limit.attempt(address, () => setImmediate(isRight)).catch(({ code }: FlotillaError) => code);

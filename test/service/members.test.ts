@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, groupId, type Member } from '../../src/base/index.js';
-import { addMember, type MembersView, removeMember, requireCluster } from '../../src/service/context/members.js';
-import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
-import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, groupId, type Member } from '../../src/base/index.ts';
+import { addMember, type MembersView, removeMember, requireCluster } from '../../src/service/context/members.ts';
+import { memberOf, trackPromise } from '../support/fakes/group-parts.ts';
+import { CLUSTER_ID, TestCluster } from '../support/fakes/test-cluster.ts';
 
 /** Forms a cluster of three and returns the view of the leader of group 0. `other` is a follower. */
 async function viewOf(

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type NamespaceChild, namespaceChildren } from '../../src/service/streams/namespace-tree.js';
-import { fc } from '../support/fast-check.js';
+import { type NamespaceChild, namespaceChildren } from '../../src/service/streams/namespace-tree.ts';
+import { fc } from '../support/fast-check.ts';
 
 const compare = (one: string, other: string): number => Buffer.compare(Buffer.from(one), Buffer.from(other));
 

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { actorId, FlotillaError, LIMITS } from '../../src/base/index.js';
-import type { Dispatcher } from '../../src/service/context/dispatcher.js';
-import type { OutboundCall } from '../../src/service/context/relayed-calls.js';
-import { NoLocalReplicaError } from '../../src/service/context/streams.js';
-import { type Streams, unrestricted } from '../../src/service/index.js';
-import { AppendAdmission } from '../../src/service/produce/append-admission.js';
-import type { NumberedBatch, ProduceAnswer, ProducerStream } from '../../src/service/produce/produce-messages.js';
-import { ProduceSession, type ProduceSessionOptions } from '../../src/service/produce/produce-session.js';
-import { createMetrics } from '../../src/telemetry/index.js';
-import { singleNodeDispatcher } from '../support/fakes/calls.js';
-import { mockedTime } from '../support/fakes/mocked-time.js';
-import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, FlotillaError, LIMITS } from '../../src/base/index.ts';
+import type { Dispatcher } from '../../src/service/context/dispatcher.ts';
+import type { OutboundCall } from '../../src/service/context/relayed-calls.ts';
+import { NoLocalReplicaError } from '../../src/service/context/streams.ts';
+import { type Streams, unrestricted } from '../../src/service/index.ts';
+import { AppendAdmission } from '../../src/service/produce/append-admission.ts';
+import type { NumberedBatch, ProduceAnswer, ProducerStream } from '../../src/service/produce/produce-messages.ts';
+import { ProduceSession, type ProduceSessionOptions } from '../../src/service/produce/produce-session.ts';
+import { createMetrics } from '../../src/telemetry/index.ts';
+import { singleNodeDispatcher } from '../support/fakes/calls.ts';
+import { mockedTime } from '../support/fakes/mocked-time.ts';
+import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.ts';
 
 /** An in-memory producer call. `ask` sends a batch, and `answers` collects the responses. */
 class FakeStream implements ProducerStream {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { formatEventId } from '../../src/event/index.js';
-import { skip } from '../../src/service/projections/projection-changes.js';
-import { jobs, TestGroup } from '../stream/consumers/test-group.js';
-import { trackPromise } from '../support/fakes/group-parts.js';
+import { formatEventId } from '../../src/event/index.ts';
+import { skip } from '../../src/service/projections/projection-changes.ts';
+import { jobs, TestGroup } from '../stream/consumers/test-group.ts';
+import { trackPromise } from '../support/fakes/group-parts.ts';
 
 const idOf = (counter) => formatEventId({ counter, actor: 1 });
 const failAt = (counter) => ({

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, logIndex, unrestricted } from '../../src/base/index.js';
-import { refOfKey } from '../../src/service/auth/account-ref.js';
-import { ProjectionLeases } from '../../src/service/projections/projection-leases.js';
-import { changedProjections, decodeProjectionChange, type Projection } from '../../src/state-machines/stream/index.js';
-import { Projections } from '../../src/stream/projections/projections.js';
+import { LIMITS, logIndex, unrestricted } from '../../src/base/index.ts';
+import { refOfKey } from '../../src/service/auth/account-ref.ts';
+import { ProjectionLeases } from '../../src/service/projections/projection-leases.ts';
+import { changedProjections, decodeProjectionChange, type Projection } from '../../src/state-machines/stream/index.ts';
+import { Projections } from '../../src/stream/projections/projections.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as fc from 'fast-check';
-import { compileStoredFilter } from '../../src/codecs/index.js';
-import { type Event, Ordering } from '../../src/event/index.js';
-import { settingsOf } from '../../src/service/consumers/group-info.js';
-import { checkQueues } from '../../src/service/consumers/queue-settings.js';
-import { surveyQueues } from '../../src/service/consumers/queue-survey.js';
-import { QueueClassifier } from '../../src/stream/consumers/base/job-queues.js';
+import { compileStoredFilter } from '../../src/codecs/index.ts';
+import { type Event, Ordering } from '../../src/event/index.ts';
+import { settingsOf } from '../../src/service/consumers/group-info.ts';
+import { checkQueues } from '../../src/service/consumers/queue-settings.ts';
+import { surveyQueues } from '../../src/service/consumers/queue-survey.ts';
+import { QueueClassifier } from '../../src/stream/consumers/base/job-queues.ts';
 
 const COMPONENTS = ['a', 'b', 'ab', '.c', ''];
 const TAGS = [[], ['t:1'], ['t:2', 'u:1'], ['u:1']];

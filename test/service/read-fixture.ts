@@ -1,11 +1,11 @@
-import { eventsInRows, eventsOf, GatheredEvents, packBody } from '../../src/codecs/index.js';
-import { readBatch } from '../../src/event/index.js';
-import type { ReadPart } from '../../src/service/read/read-request.js';
-import { planRead, type ReadRequest } from '../../src/service/read/read-request.js';
-import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
-import { ReadSession } from '../../src/service/read/read-session.js';
-import type { Stream } from '../../src/stream/index.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { eventsInRows, eventsOf, GatheredEvents, packBody } from '../../src/codecs/index.ts';
+import { readBatch } from '../../src/event/index.ts';
+import type { ReadPart } from '../../src/service/read/read-request.ts';
+import { planRead, type ReadRequest } from '../../src/service/read/read-request.ts';
+import { Reader, ReadResources } from '../../src/service/read/read-resources.ts';
+import { ReadSession } from '../../src/service/read/read-session.ts';
+import type { Stream } from '../../src/stream/index.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 /** An event in the reference model, which is a plain array of all events. */
 export interface ModelEvent {

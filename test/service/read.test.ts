@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { counter, type ErrorCode, FlotillaError, LIMITS, logIndex, seededRandom } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import type { Event } from '../../src/event/index.js';
-import { getEvent } from '../../src/service/events.js';
-import type { ReadRequest } from '../../src/service/read/read-request.js';
-import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
-import { fc } from '../support/fast-check.js';
-import { RandomInputs } from '../support/selection/random-inputs.js';
-import { referenceFilter } from '../support/selection/reference-filter.js';
-import { eventsIn, type ModelBatch, type ModelEvent, type ReadResult, readWith, streamOf } from './read-fixture.js';
+import { counter, type ErrorCode, FlotillaError, LIMITS, logIndex, seededRandom } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import type { Event } from '../../src/event/index.ts';
+import { getEvent } from '../../src/service/events.ts';
+import type { ReadRequest } from '../../src/service/read/read-request.ts';
+import { Reader, ReadResources } from '../../src/service/read/read-resources.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
+import { fc } from '../support/fast-check.ts';
+import { RandomInputs } from '../support/selection/random-inputs.ts';
+import { referenceFilter } from '../support/selection/reference-filter.ts';
+import { eventsIn, type ModelBatch, type ModelEvent, type ReadResult, readWith, streamOf } from './read-fixture.ts';
 
 const BEGIN_MS = 1_700_000_000_000;
 const code =

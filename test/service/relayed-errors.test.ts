@@ -1,13 +1,13 @@
 /** Tests errors that a leader returns to a producer or consumer through another node. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
-import { decodePlainData, encodePlainData } from '../../src/codecs/index.js';
-import type { InboundRelay } from '../../src/peer/index.js';
-import { relayedMember } from '../../src/service/consumers/group-member.js';
-import { withLeader } from '../../src/service/context/streams.js';
-import type { ProduceAnswer } from '../../src/service/produce/produce-messages.js';
-import { RelayedProducer, relayedProducer } from '../../src/service/produce/relayed-sessions.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { decodePlainData, encodePlainData } from '../../src/codecs/index.ts';
+import type { InboundRelay } from '../../src/peer/index.ts';
+import { relayedMember } from '../../src/service/consumers/group-member.ts';
+import { withLeader } from '../../src/service/context/streams.ts';
+import type { ProduceAnswer } from '../../src/service/produce/produce-messages.ts';
+import { RelayedProducer, relayedProducer } from '../../src/service/produce/relayed-sessions.ts';
 
 const FIELDS = { reason: 'APPEND_OVERLOAD' as const, leader: 'b:1', retryAfterMs: 700, hadNoEffect: true };
 const FAILURE = new FlotillaError('DATA_LOSS', 'quarantined', FIELDS);

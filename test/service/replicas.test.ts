@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { replicasOf } from '../../src/service/streams/replicas.js';
+import { replicasOf } from '../../src/service/streams/replicas.ts';
 
 test('a resynced node is not reported as a voter while the stream lists its old instance', () => {
   const members = [1, 2, 3].map((actor) => ({ actor, instance: `old-${actor}` }));

@@ -1,12 +1,12 @@
 /** Tests restoring the log of a new stream from a backup of another stream. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { actorId, groupId, logIndex } from '../../src/base/index.js';
-import { batchesOf, encodeCheckpoint, type LogRecord } from '../../src/codecs/index.js';
-import { RestoredLog, type RestoredLogOptions } from '../../src/service/backup/restored-log.js';
-import { StreamLog } from '../offline/backup-fixture.js';
-import { FailingDisk } from '../storage/failing-disk.js';
-import { copyOf, newNode, openNode, RecordChain, scratchDirectory } from '../storage/fixture.js';
+import { actorId, groupId, logIndex } from '../../src/base/index.ts';
+import { batchesOf, encodeCheckpoint, type LogRecord } from '../../src/codecs/index.ts';
+import { RestoredLog, type RestoredLogOptions } from '../../src/service/backup/restored-log.ts';
+import { StreamLog } from '../offline/backup-fixture.ts';
+import { FailingDisk } from '../storage/failing-disk.ts';
+import { copyOf, newNode, openNode, RecordChain, scratchDirectory } from '../storage/fixture.ts';
 
 const ENTRY = { group: groupId(7), incarnation: 'e'.repeat(32) };
 const SELF = { actor: actorId(3), instance: 'three' };

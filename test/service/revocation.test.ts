@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError, unrestricted } from '../../src/base/index.js';
-import { Revocations } from '../../src/service/revocation.js';
+import { FlotillaError, unrestricted } from '../../src/base/index.ts';
+import { Revocations } from '../../src/service/revocation.ts';
 
 const key = { name: 'shop', hash: 'hash', permissions: [], createdMs: 1000 };
 const webhook = { stream: 'orders', name: 'shop', url: 'http://127.0.0.1:9', paused: true };

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { LIMITS } from '../../src/base/index.js';
-import { planRead } from '../../src/service/read/read-request.js';
-import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
-import { ReadSession } from '../../src/service/read/read-session.js';
-import { until } from '../support/until.js';
-import { readWith, streamOf } from './read-fixture.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { planRead } from '../../src/service/read/read-request.ts';
+import { Reader, ReadResources } from '../../src/service/read/read-resources.ts';
+import { ReadSession } from '../../src/service/read/read-session.ts';
+import { until } from '../support/until.ts';
+import { readWith, streamOf } from './read-fixture.ts';
 
 const RECORDS = 200;
 const SCANS = 50;

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import { compileNamespaces, type Event } from '../../src/event/index.js';
-import { ResponseSender, UnsentResponses } from '../../src/grpc-transport/server.js';
-import { planRead } from '../../src/service/read/read-request.js';
-import { Reader, ReadResources } from '../../src/service/read/read-resources.js';
-import { ReadSession } from '../../src/service/read/read-session.js';
-import { until } from '../support/until.js';
-import { streamOf } from './read-fixture.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import { compileNamespaces, type Event } from '../../src/event/index.ts';
+import { ResponseSender, UnsentResponses } from '../../src/grpc-transport/server.ts';
+import { planRead } from '../../src/service/read/read-request.ts';
+import { Reader, ReadResources } from '../../src/service/read/read-resources.ts';
+import { ReadSession } from '../../src/service/read/read-session.ts';
+import { until } from '../support/until.ts';
+import { streamOf } from './read-fixture.ts';
 
 interface TailOptions {
   readonly globs?: readonly string[];

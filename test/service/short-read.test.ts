@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { LIMITS } from '../../src/base/index.js';
-import { compileErasureSelector, eventsInRows, packBody } from '../../src/codecs/index.js';
-import { compileQuery } from '../../src/event/index.js';
-import type { ReadPart, ReadRequest } from '../../src/service/read/read-request.js';
-import { filled } from '../stream/event-index/filled-stream.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
-import { until } from '../support/until.js';
-import { readWith, streamOf } from './read-fixture.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { compileErasureSelector, eventsInRows, packBody } from '../../src/codecs/index.ts';
+import { compileQuery } from '../../src/event/index.ts';
+import type { ReadPart, ReadRequest } from '../../src/service/read/read-request.ts';
+import { filled } from '../stream/event-index/filled-stream.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
+import { until } from '../support/until.ts';
+import { readWith, streamOf } from './read-fixture.ts';
 
 const FILTER = { subtrees: ['/a/1'] };
 const BATCHES = Array.from({ length: 40 }, () => ({

@@ -2,17 +2,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { actorId, type Caller, counter, LIMITS } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import { RelayedCalls } from '../../src/service/context/relayed-calls.js';
-import { unrestricted } from '../../src/service/index.js';
-import { ReadResources } from '../../src/service/read/read-resources.js';
-import { StreamUseCases } from '../../src/service/streams/stream-use-cases.js';
-import { TraceUseCases } from '../../src/service/traces.js';
-import { singleNodeDispatcher } from '../support/fakes/calls.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
-import { until } from '../support/until.js';
-import { readWith } from './read-fixture.js';
+import { actorId, type Caller, counter, LIMITS } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import { RelayedCalls } from '../../src/service/context/relayed-calls.ts';
+import { unrestricted } from '../../src/service/index.ts';
+import { ReadResources } from '../../src/service/read/read-resources.ts';
+import { StreamUseCases } from '../../src/service/streams/stream-use-cases.ts';
+import { TraceUseCases } from '../../src/service/traces.ts';
+import { singleNodeDispatcher } from '../support/fakes/calls.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
+import { until } from '../support/until.ts';
+import { readWith } from './read-fixture.ts';
 
 const keyOf = (name: string): Caller => ({ ...unrestricted(name), account: { kind: 'key', name, fingerprint: '' } });
 const [SLOW, OTHER] = [keyOf('slow'), keyOf('other')];

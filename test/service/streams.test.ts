@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { requireIncarnation } from '../../src/service/context/streams.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { requireIncarnation } from '../../src/service/context/streams.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 test('a node without a leader may be stale, so it returns NO_LEADER for an incarnation mismatch', async () => {
   const cluster = new TestCluster();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { before, describe, it } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
+import { LIMITS } from '../../src/base/index.ts';
 import {
   compressBody,
   eventsOf,
@@ -10,13 +10,13 @@ import {
   runScan,
   type ScanResult,
   type ScanTask,
-} from '../../src/codecs/index.js';
-import { BATCH_HEADER_BYTES, compileNamespaces, type Event, readBatch } from '../../src/event/index.js';
-import { planRead, type ReadPart, type ReadRequest } from '../../src/service/read/read-request.js';
-import { Reader, ReadResources, type ScanThreads } from '../../src/service/read/read-resources.js';
-import { ReadSession } from '../../src/service/read/read-session.js';
-import type { Stream } from '../../src/stream/index.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+} from '../../src/codecs/index.ts';
+import { BATCH_HEADER_BYTES, compileNamespaces, type Event, readBatch } from '../../src/event/index.ts';
+import { planRead, type ReadPart, type ReadRequest } from '../../src/service/read/read-request.ts';
+import { Reader, ReadResources, type ScanThreads } from '../../src/service/read/read-resources.ts';
+import { ReadSession } from '../../src/service/read/read-session.ts';
+import type { Stream } from '../../src/stream/index.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 type Behavior = (task: ScanTask, number: number) => ScanResult | undefined;
 

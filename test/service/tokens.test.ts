@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, UNAUTHENTICATED_CALLER } from '../../src/base/index.js';
-import { ClusterKey, TokenKeys } from '../../src/security/index.js';
-import { LogIn } from '../../src/service/auth/log-in.js';
-import { TokenUseCases } from '../../src/service/tokens.js';
+import { LIMITS, UNAUTHENTICATED_CALLER } from '../../src/base/index.ts';
+import { ClusterKey, TokenKeys } from '../../src/security/index.ts';
+import { LogIn } from '../../src/service/auth/log-in.ts';
+import { TokenUseCases } from '../../src/service/tokens.ts';
 
 const ANN = { name: 'ann', passwordHash: 'right', permissions: [], createdMs: 0 };
 

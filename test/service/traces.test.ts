@@ -2,14 +2,14 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, type Caller, counter, LIMITS } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import type { NewEvent } from '../../src/event/index.js';
-import { unrestricted } from '../../src/service/index.js';
-import { ReadResources } from '../../src/service/read/read-resources.js';
-import { type TraceRequest, TraceUseCases } from '../../src/service/traces.js';
-import { singleNodeDispatcher } from '../support/fakes/calls.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, type Caller, counter, LIMITS } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import type { NewEvent } from '../../src/event/index.ts';
+import { unrestricted } from '../../src/service/index.ts';
+import { ReadResources } from '../../src/service/read/read-resources.ts';
+import { type TraceRequest, TraceUseCases } from '../../src/service/traces.ts';
+import { singleNodeDispatcher } from '../support/fakes/calls.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 /**
  * Creates a stream in which event n has the parent counter `parents[n - 1]`. 0 means no parent, and a fraction such as

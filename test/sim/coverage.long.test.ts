@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { addStats, emptyStats, type Outcome, type SimulationStats, STEPS_DEFAULT } from '../../src/sim/index.js';
-import { scaled } from '../support/scale.js';
+import { addStats, emptyStats, type Outcome, type SimulationStats, STEPS_DEFAULT } from '../../src/sim/index.ts';
+import { scaled } from '../support/scale.ts';
 
 const SEEDS = scaled(40, 300);
 const PROCESSES = scaled(1, 2);

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/base/index.js';
-import { corrupt } from '../../src/sim/faults/corruption.js';
-import { SimulatedDisk } from '../../src/sim/runtime/disk.js';
-import { EventQueue } from '../../src/sim/runtime/time.js';
+import { seededRandom } from '../../src/base/index.ts';
+import { corrupt } from '../../src/sim/faults/corruption.ts';
+import { SimulatedDisk } from '../../src/sim/runtime/disk.ts';
+import { EventQueue } from '../../src/sim/runtime/time.ts';
 
 /** Returns a simulated disk and a `done` function that runs its queue until an operation completes. */
 function newDisk(seed = 1): { disk: SimulatedDisk; done: <Result>(operation: Promise<Result>) => Promise<Result> } {

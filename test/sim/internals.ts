@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type ActorId, type LogIndex, logIndex, type Term } from '../../src/base/index.js';
+import { type ActorId, type LogIndex, logIndex, type Term } from '../../src/base/index.ts';
 import {
   type Configuration,
   committedIndex,
@@ -7,20 +7,20 @@ import {
   isJoint,
   leaveJoint,
   RaftCore,
-} from '../../src/raft/index.js';
-import { appendConfiguration } from '../../src/raft/leader.js';
-import { isQuorum } from '../../src/raft/quorum.js';
-import { ServerState } from '../../src/raft/server-state.js';
-import type { GroupParts } from '../../src/raft-group/group-parts.js';
-import { AdmissionQueue } from '../../src/raft-group/requests/admission-queue.js';
-import { Proposer } from '../../src/raft-group/requests/proposer.js';
-import { HostClock } from '../../src/sim/runtime/time.js';
-import type { Admission } from '../../src/state-machines/index.js';
-import { STREAM_KIND, type StreamCommand, type StreamMachine } from '../../src/state-machines/stream/index.js';
-import { TwoSlotFile } from '../../src/storage/disk/two-slot-file.js';
-import { GroupStore } from '../../src/storage/log/group-store.js';
-import type { GroupWrite } from '../../src/storage/log/write-queue.js';
-import type { Stream } from '../../src/stream/index.js';
+} from '../../src/raft/index.ts';
+import { appendConfiguration } from '../../src/raft/leader.ts';
+import { isQuorum } from '../../src/raft/quorum.ts';
+import { ServerState } from '../../src/raft/server-state.ts';
+import type { GroupParts } from '../../src/raft-group/group-parts.ts';
+import { AdmissionQueue } from '../../src/raft-group/requests/admission-queue.ts';
+import { Proposer } from '../../src/raft-group/requests/proposer.ts';
+import { HostClock } from '../../src/sim/runtime/time.ts';
+import type { Admission } from '../../src/state-machines/index.ts';
+import { STREAM_KIND, type StreamCommand, type StreamMachine } from '../../src/state-machines/stream/index.ts';
+import { TwoSlotFile } from '../../src/storage/disk/two-slot-file.ts';
+import { GroupStore } from '../../src/storage/log/group-store.ts';
+import type { GroupWrite } from '../../src/storage/log/write-queue.ts';
+import type { Stream } from '../../src/stream/index.ts';
 
 /*
  * Access to a node's internals for planting bugs. These helpers depend on private field names and assert if they

@@ -1,4 +1,4 @@
-import type { PlantedBug } from '../../src/sim/index.js';
+import type { PlantedBug } from '../../src/sim/index.ts';
 
 /**
  * A bug and the seed that last found it. The seed is only a hint that saves time: if it misses, the test searches from

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { afterEach, test } from 'node:test';
-import { collectGarbage } from '../../src/platform/index.js';
-import { runSeed, SimulationFailure } from '../../src/sim/index.js';
-import type { Planted } from './planted-bug.js';
-import { PLANTED_BUGS } from './planted-bugs.js';
+import { collectGarbage } from '../../src/platform/index.ts';
+import { runSeed, SimulationFailure } from '../../src/sim/index.ts';
+import type { Planted } from './planted-bug.ts';
+import { PLANTED_BUGS } from './planted-bugs.ts';
 
 const SEEDS_MAX = 2000;
 const STEPS = 2000;

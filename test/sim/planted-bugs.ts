@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Stream } from '../../src/stream/index.js';
+import type { Stream } from '../../src/stream/index.ts';
 import {
   admissionOf,
   commit,
@@ -10,17 +10,17 @@ import {
   partsOf,
   serverOf,
   utcMsOf,
-} from './internals.js';
-import type { Planted } from './planted-bug.js';
-import { PLANTED_CONDITION_BUGS } from './planted-condition-bugs.js';
-import { PLANTED_COPY_BUGS } from './planted-copy-bugs.js';
-import { PLANTED_ERASURE_BUGS } from './planted-erasure-bugs.js';
-import { PLANTED_GROUP_BUGS } from './planted-group-bugs.js';
-import { PLANTED_PRODUCER_BUGS } from './planted-producer-bugs.js';
-import { PLANTED_QUARANTINE_BUGS } from './planted-quarantine-bugs.js';
-import { PLANTED_READ_BUGS } from './planted-read-bugs.js';
-import { PLANTED_SNAPSHOT_BUGS } from './planted-snapshot-bugs.js';
-import { PLANTED_STALE_FILE_BUGS } from './planted-stale-file-bugs.js';
+} from './internals.ts';
+import type { Planted } from './planted-bug.ts';
+import { PLANTED_CONDITION_BUGS } from './planted-condition-bugs.ts';
+import { PLANTED_COPY_BUGS } from './planted-copy-bugs.ts';
+import { PLANTED_ERASURE_BUGS } from './planted-erasure-bugs.ts';
+import { PLANTED_GROUP_BUGS } from './planted-group-bugs.ts';
+import { PLANTED_PRODUCER_BUGS } from './planted-producer-bugs.ts';
+import { PLANTED_QUARANTINE_BUGS } from './planted-quarantine-bugs.ts';
+import { PLANTED_READ_BUGS } from './planted-read-bugs.ts';
+import { PLANTED_SNAPSHOT_BUGS } from './planted-snapshot-bugs.ts';
+import { PLANTED_STALE_FILE_BUGS } from './planted-stale-file-bugs.ts';
 
 /** Turns every settings change into an age limit. Other limits would delete the events first, and hide a clock bug. */
 function retainByAgeOnly(stream: Stream): void {

@@ -1,10 +1,10 @@
-import { FlotillaError, type LogIndex, logIndex } from '../../src/base/index.js';
-import { batchesOf, eventsOf } from '../../src/codecs/index.js';
-import { formatEventId } from '../../src/event/index.js';
-import type { Guard } from '../../src/state-machines/stream/index.js';
-import type { Stream } from '../../src/stream/index.js';
-import { admissionOf, partsOf } from './internals.js';
-import type { Planted } from './planted-bug.js';
+import { FlotillaError, type LogIndex, logIndex } from '../../src/base/index.ts';
+import { batchesOf, eventsOf } from '../../src/codecs/index.ts';
+import { formatEventId } from '../../src/event/index.ts';
+import type { Guard } from '../../src/state-machines/stream/index.ts';
+import type { Stream } from '../../src/stream/index.ts';
+import { admissionOf, partsOf } from './internals.ts';
+import type { Planted } from './planted-bug.ts';
 
 /** Bugs in checking append conditions against the log. */
 export const PLANTED_CONDITION_BUGS: Readonly<Record<string, Planted>> = {

@@ -1,8 +1,8 @@
-import type { PlantedBug } from '../../src/sim/index.js';
-import type { GroupStore } from '../../src/storage/log/group-store.js';
-import type { StagedCopy } from '../../src/storage/log/staged-copy.js';
-import { DEFAULT_GROUP } from '../../src/stream/index.js';
-import type { Planted } from './planted-bug.js';
+import type { PlantedBug } from '../../src/sim/index.ts';
+import type { GroupStore } from '../../src/storage/log/group-store.ts';
+import type { StagedCopy } from '../../src/storage/log/staged-copy.ts';
+import { DEFAULT_GROUP } from '../../src/stream/index.ts';
+import type { Planted } from './planted-bug.ts';
 
 const STEPS = 8000;
 

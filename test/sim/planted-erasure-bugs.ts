@@ -1,13 +1,13 @@
-import { CounterSet } from '../../src/base/index.js';
-import { partsOf, withPurgedPayload } from '../../src/codecs/index.js';
-import { DIGESTS_FLAG } from '../../src/event/index.js';
-import type { PlantedBug } from '../../src/sim/index.js';
-import { Removal } from '../../src/state-machines/stream/index.js';
-import type { LevelStorage } from '../../src/storage/index.js';
-import type { GroupStore } from '../../src/storage/log/group-store.js';
-import { recordPurgeOf } from '../../src/stream/erasure/purged-record.js';
-import { DEFAULT_GROUP, type StoredPurge } from '../../src/stream/index.js';
-import type { Planted } from './planted-bug.js';
+import { CounterSet } from '../../src/base/index.ts';
+import { partsOf, withPurgedPayload } from '../../src/codecs/index.ts';
+import { DIGESTS_FLAG } from '../../src/event/index.ts';
+import type { PlantedBug } from '../../src/sim/index.ts';
+import { Removal } from '../../src/state-machines/stream/index.ts';
+import type { LevelStorage } from '../../src/storage/index.ts';
+import type { GroupStore } from '../../src/storage/log/group-store.ts';
+import { recordPurgeOf } from '../../src/stream/erasure/purged-record.ts';
+import { DEFAULT_GROUP, type StoredPurge } from '../../src/stream/index.ts';
+import type { Planted } from './planted-bug.ts';
 
 const STEPS = 6000;
 

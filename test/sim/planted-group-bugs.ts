@@ -1,7 +1,7 @@
-import type { PlantedBug } from '../../src/sim/index.js';
-import { decodeProgress, encodeProgress } from '../../src/state-machines/stream/index.js';
-import type { Runner } from '../../src/stream/consumers/running/runner.js';
-import type { Planted } from './planted-bug.js';
+import type { PlantedBug } from '../../src/sim/index.ts';
+import { decodeProgress, encodeProgress } from '../../src/state-machines/stream/index.ts';
+import type { Runner } from '../../src/stream/consumers/running/runner.ts';
+import type { Planted } from './planted-bug.ts';
 
 /** Bugs in consumer group delivery. */
 export const PLANTED_GROUP_BUGS: Readonly<Record<string, Planted>> = {

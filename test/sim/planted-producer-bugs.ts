@@ -1,8 +1,8 @@
-import { FlotillaError } from '../../src/base/index.js';
-import type { ProducerStamp } from '../../src/event/index.js';
-import type { Proposed } from '../../src/state-machines/index.js';
-import { admissionOf, coreOf, queueOf } from './internals.js';
-import type { Planted } from './planted-bug.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import type { ProducerStamp } from '../../src/event/index.ts';
+import type { Proposed } from '../../src/state-machines/index.ts';
+import { admissionOf, coreOf, queueOf } from './internals.ts';
+import type { Planted } from './planted-bug.ts';
 
 /** Bugs in producer deduplication and in the outcomes reported to producers. */
 export const PLANTED_PRODUCER_BUGS: Readonly<Record<string, Planted>> = {

@@ -1,6 +1,6 @@
-import type { Message } from '../../src/raft/index.js';
-import type { PlantedBug } from '../../src/sim/index.js';
-import type { Planted } from './planted-bug.js';
+import type { Message } from '../../src/raft/index.ts';
+import type { PlantedBug } from '../../src/sim/index.ts';
+import type { Planted } from './planted-bug.ts';
 
 /** Skips the check of replica ids for some message types. */
 function ignoresIdsIn(...types: Message['type'][]): PlantedBug {

@@ -1,5 +1,5 @@
-import { logIndex } from '../../src/base/index.js';
-import type { Planted } from './planted-bug.js';
+import { logIndex } from '../../src/base/index.ts';
+import type { Planted } from './planted-bug.ts';
 
 /** Bugs in searching the log for events that match a glob. */
 export const PLANTED_READ_BUGS: Readonly<Record<string, Planted>> = {

@@ -1,7 +1,7 @@
-import type { Checkpoint } from '../../src/codecs/index.js';
-import type { PlantedBug } from '../../src/sim/index.js';
-import { DEFAULT_GROUP } from '../../src/stream/index.js';
-import type { Planted } from './planted-bug.js';
+import type { Checkpoint } from '../../src/codecs/index.ts';
+import type { PlantedBug } from '../../src/sim/index.ts';
+import { DEFAULT_GROUP } from '../../src/stream/index.ts';
+import type { Planted } from './planted-bug.ts';
 
 /**
  * With fewer steps, snapshots are so rare that any change to the simulator would force a search of minutes for a new

@@ -1,7 +1,7 @@
-import type { PlantedBug } from '../../src/sim/index.js';
-import { readSlots, TwoSlotFile } from '../../src/storage/disk/index.js';
-import { type JournalMarker, journalMarkerPath } from '../../src/storage/log/journal-file.js';
-import type { Planted } from './planted-bug.js';
+import type { PlantedBug } from '../../src/sim/index.ts';
+import { readSlots, TwoSlotFile } from '../../src/storage/disk/index.ts';
+import { type JournalMarker, journalMarkerPath } from '../../src/storage/log/journal-file.ts';
+import type { Planted } from './planted-bug.ts';
 
 /** Returns a bug that disables one stale-file check by rewriting the journal's marker before each start. */
 function rewritesJournalMarker(rewrite: (marker: JournalMarker, boot: number) => JournalMarker): PlantedBug {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, FlotillaError, LIMITS } from '../../src/base/index.js';
-import { ProducerHistory } from '../../src/sim/checks/producer-history.js';
-import { Violation } from '../../src/sim/checks/violation.js';
-import { UNNAMED_EPOCH } from '../../src/state-machines/stream/index.js';
+import { actorId, counter, FlotillaError, LIMITS } from '../../src/base/index.ts';
+import { ProducerHistory } from '../../src/sim/checks/producer-history.ts';
+import { Violation } from '../../src/sim/checks/violation.ts';
+import { UNNAMED_EPOCH } from '../../src/state-machines/stream/index.ts';
 
 test('the checker allows PRODUCER_EXPIRED only for batches older than the deduplication window', () => {
   const history = new ProducerHistory();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { runSeed, SimulationFailure } from '../../src/sim/index.js';
+import { runSeed, SimulationFailure } from '../../src/sim/index.ts';
 
 test('the same seed always produces the same history', async () => {
   const options = { seed: 4711, steps: 3000 };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { EVENTS, fill, startConsumers } from '../support/clients/billing-consumers.js';
-import { withReadyCluster } from '../support/processes/cluster.js';
-import { until } from '../support/until.js';
+import { EVENTS, fill, startConsumers } from '../support/clients/billing-consumers.ts';
+import { withReadyCluster } from '../support/processes/cluster.ts';
+import { until } from '../support/until.ts';
 
 test(
   "consumers share a group's events in namespace order, even if the leader dies",

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RecordedProducers } from '../support/clients/recorded-producers.js';
-import { withReadyCluster } from '../support/processes/cluster.js';
-import { scaled } from '../support/scale.js';
+import { RecordedProducers } from '../support/clients/recorded-producers.ts';
+import { withReadyCluster } from '../support/processes/cluster.ts';
+import { scaled } from '../support/scale.ts';
 
 const KILLS = scaled(2, 10);
 const WORKERS = 8;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withReadyCluster } from '../support/processes/cluster.js';
-import type { ClusterNode } from '../support/processes/cluster-node.js';
-import { until } from '../support/until.js';
+import { withReadyCluster } from '../support/processes/cluster.ts';
+import type { ClusterNode } from '../support/processes/cluster-node.ts';
+import { until } from '../support/until.ts';
 
 /** Repeats the request while the cluster is electing a leader. Sends a POST if there is a body. */
 async function request(node: ClusterNode, path: string, body?: unknown, headers: Record<string, string> = {}) {

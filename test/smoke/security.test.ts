@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
-import { ACTIONS, type Action, type FlotillaError } from '../../src/base/index.js';
-import type { ClientOptions, FlotillaClient, Grant, ReadOptions } from '../../src/client/index.js';
-import { proto } from '../../src/codecs/index.js';
-import { channelSecurity, RpcClient } from '../../src/grpc-transport/index.js';
-import { Cluster } from '../support/processes/cluster.js';
-import { getOverTls } from '../support/processes/secure-cluster.js';
-import { until } from '../support/until.js';
+import { ACTIONS, type Action, type FlotillaError } from '../../src/base/index.ts';
+import type { ClientOptions, FlotillaClient, Grant, ReadOptions } from '../../src/client/index.ts';
+import { proto } from '../../src/codecs/index.ts';
+import { channelSecurity, RpcClient } from '../../src/grpc-transport/index.ts';
+import { Cluster } from '../support/processes/cluster.ts';
+import { getOverTls } from '../support/processes/secure-cluster.ts';
+import { until } from '../support/until.ts';
 
 async function securedCluster(context: TestContext, nodes = 3): Promise<Cluster> {
   const cluster = await Cluster.plan({ nodes, isSecure: true });

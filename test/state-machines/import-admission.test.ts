@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, logIndex } from '../../src/base/index.js';
-import { ImportAdmission } from '../../src/state-machines/stream/imports.js';
+import { LIMITS, logIndex } from '../../src/base/index.ts';
+import { ImportAdmission } from '../../src/state-machines/stream/imports.ts';
 
 for (const [scope, limit] of [
   [undefined, LIMITS.imports],

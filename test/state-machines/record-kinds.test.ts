@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7, VERSION_9 } from '../../src/base/index.js';
-import { RECORD_KINDS, recordKindOf, rejectionOfKind } from '../../src/state-machines/index.js';
+import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7, VERSION_9 } from '../../src/base/index.ts';
+import { RECORD_KINDS, recordKindOf, rejectionOfKind } from '../../src/state-machines/index.ts';
 
 test('a record kind is rejected until its version is active', () => {
   const refusal = rejectionOfKind('log-begin', 1, { since: 2 });

@@ -4,16 +4,15 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { seededRandom } from '../../src/base/index.js';
-import { programArguments } from '../support/processes/program.js';
-import { scaled } from '../support/scale.js';
-import { append, GROUP, newNode, openNode, RecordChain, readAll, scratchDirectory } from './fixture.js';
+import { seededRandom } from '../../src/base/index.ts';
+import { scaled } from '../support/scale.ts';
+import { append, GROUP, newNode, openNode, RecordChain, readAll, scratchDirectory } from './fixture.ts';
 
 const WRITER = fileURLToPath(new URL('./writer.ts', import.meta.url));
 
 /** Runs the writer, kills it after `killAfter` lines of output, and returns all lines. */
 async function runWriter(t: TestContext, dir: string, options: { seed: number; killAfter: number }): Promise<string[]> {
-  const child = spawn(process.execPath, [...programArguments(WRITER), dir, String(options.seed)], {
+  const child = spawn(process.execPath, [WRITER, dir, String(options.seed)], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   t.after(() => child.kill('SIGKILL'));
@@ -63,16 +62,7 @@ test('a full disk reports one failure and loses no acknowledged record', async (
   // A file size limit simulates a full disk: LevelDB's write fails partway through.
   const child = spawn(
     'bash',
-    [
-      '-c',
-      'ulimit -f 200; trap "" XFSZ; exec "$0" "$@"',
-      process.execPath,
-      ...programArguments(WRITER),
-      dir,
-      '5',
-      'no',
-      String(1 << 20),
-    ],
+    ['-c', 'ulimit -f 200; trap "" XFSZ; exec "$0" "$@"', process.execPath, WRITER, dir, '5', 'no', String(1 << 20)],
     {
       stdio: ['ignore', 'pipe', 'inherit'],
     },

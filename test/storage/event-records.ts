@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { actorId, counter, seededRandom, term } from '../../src/base/index.js';
+import { actorId, counter, seededRandom, term } from '../../src/base/index.ts';
 import {
   EMPTY_LOG_TAIL,
   type LogRecord,
@@ -7,9 +7,9 @@ import {
   packBody,
   sealRecord,
   tailAfter,
-} from '../../src/codecs/index.js';
-import { BATCH_HEADER_BYTES, type NewEvent, writeBatchHeader } from '../../src/event/index.js';
-import type { RecordKind } from '../../src/state-machines/index.js';
+} from '../../src/codecs/index.ts';
+import { BATCH_HEADER_BYTES, type NewEvent, writeBatchHeader } from '../../src/event/index.ts';
+import type { RecordKind } from '../../src/state-machines/index.ts';
 
 export interface TestBatch {
   readonly events: readonly NewEvent[];

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { groupId, term, VERSION_5, VERSION_6 } from '../../src/base/index.js';
-import { readIdentity } from '../../src/storage/directory/index.js';
-import type { Disk } from '../../src/storage/disk/index.js';
-import { nodeDisk } from '../../src/storage/level/index.js';
-import { INCARNATION, membershipOf, newNode, openNode, RecordChain, scratchDirectory } from './fixture.js';
+import { groupId, term, VERSION_5, VERSION_6 } from '../../src/base/index.ts';
+import { readIdentity } from '../../src/storage/directory/index.ts';
+import type { Disk } from '../../src/storage/disk/index.ts';
+import { nodeDisk } from '../../src/storage/level/index.ts';
+import { INCARNATION, membershipOf, newNode, openNode, RecordChain, scratchDirectory } from './fixture.ts';
 
 const STREAM = { incarnation: INCARNATION, machine: 'stream', membership: membershipOf(1) };
 

@@ -1,5 +1,5 @@
-import type { Disk, DiskDatabase, DiskFile } from '../../src/storage/disk/disk.js';
-import { nodeDisk } from '../../src/storage/level/node-disk.js';
+import type { Disk, DiskDatabase, DiskFile } from '../../src/storage/disk/disk.ts';
+import { nodeDisk } from '../../src/storage/level/node-disk.ts';
 
 /** Wraps the real disk and simulates a crash: after `changesLeft` modifications, all further ones fail. */
 export class FailingDisk implements Disk {

@@ -10,8 +10,8 @@ import {
   type Member,
   seededRandom,
   term,
-} from '../../src/base/index.js';
-import { MACHINES } from '../../src/cluster/index.js';
+} from '../../src/base/index.ts';
+import { MACHINES } from '../../src/cluster/index.ts';
 import {
   EMPTY_LOG_TAIL,
   encodeMembership,
@@ -21,20 +21,20 @@ import {
   sealRecord,
   sha256Hex,
   tailAfter,
-} from '../../src/codecs/index.js';
-import type { PersistRequest } from '../../src/raft-group/index.js';
-import { systemClock } from '../../src/raft-group/time/system-clock.js';
-import type { RecordKind } from '../../src/state-machines/index.js';
-import { StreamMachine } from '../../src/state-machines/stream/index.js';
-import type { Disk } from '../../src/storage/disk/disk.js';
+} from '../../src/codecs/index.ts';
+import type { PersistRequest } from '../../src/raft-group/index.ts';
+import { systemClock } from '../../src/raft-group/time/system-clock.ts';
+import type { RecordKind } from '../../src/state-machines/index.ts';
+import { StreamMachine } from '../../src/state-machines/stream/index.ts';
+import type { Disk } from '../../src/storage/disk/disk.ts';
 import {
   type LevelStorage,
   type NodeDirectory,
   openNodeDirectory,
   openStorage,
   type StorageOptions,
-} from '../../src/storage/index.js';
-import { scratchRoot } from '../support/scratch-root.js';
+} from '../../src/storage/index.ts';
+import { scratchRoot } from '../support/scratch-root.ts';
 
 export const GROUP: GroupId = groupId(1);
 export const INCARNATION = '0123456789abcdef0123456789abcdef';

@@ -7,9 +7,9 @@ import { readdir, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { actorId, FlotillaError, groupId, logIndex, term } from '../../src/base/index.js';
-import type { NewGroup } from '../../src/raft-group/index.js';
-import { FailingDisk } from './failing-disk.js';
+import { actorId, FlotillaError, groupId, logIndex, term } from '../../src/base/index.ts';
+import type { NewGroup } from '../../src/raft-group/index.ts';
+import { FailingDisk } from './failing-disk.ts';
 import {
   append,
   checksums,
@@ -21,7 +21,7 @@ import {
   RecordChain,
   readAll,
   scratchDirectory,
-} from './fixture.js';
+} from './fixture.ts';
 
 const SEGMENT_BYTES = 8 * 1024;
 const COMING: NewGroup = {

@@ -3,12 +3,12 @@
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { actorId, logIndex } from '../../src/base/index.js';
-import type { LogRecord } from '../../src/codecs/index.js';
-import type { MachineKinds } from '../../src/raft-group/index.js';
-import { systemClock } from '../../src/raft-group/time/system-clock.js';
-import { openNodeDirectory, openStorage, type StorageOptions } from '../../src/storage/index.js';
-import { append, CLUSTER, GROUP, INCARNATION, membershipOf, RecordChain, scratchDirectory } from './fixture.js';
+import { actorId, logIndex } from '../../src/base/index.ts';
+import type { LogRecord } from '../../src/codecs/index.ts';
+import type { MachineKinds } from '../../src/raft-group/index.ts';
+import { systemClock } from '../../src/raft-group/time/system-clock.ts';
+import { openNodeDirectory, openStorage, type StorageOptions } from '../../src/storage/index.ts';
+import { append, CLUSTER, GROUP, INCARNATION, membershipOf, RecordChain, scratchDirectory } from './fixture.ts';
 
 /** A state machine that only counts events. */
 class EventCount {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { type TestContext, test } from 'node:test';
-import { logIndex } from '../../src/base/index.js';
-import { fc } from '../support/fast-check.js';
-import { scaled } from '../support/scale.js';
+import { logIndex } from '../../src/base/index.ts';
+import { fc } from '../support/fast-check.ts';
+import { scaled } from '../support/scale.ts';
 import {
   append,
   checksums,
@@ -15,7 +15,7 @@ import {
   RecordChain,
   readAll,
   scratchDirectory,
-} from './fixture.js';
+} from './fixture.ts';
 
 type Step =
   | { readonly kind: 'append'; readonly counts: readonly number[]; readonly bytes: number }

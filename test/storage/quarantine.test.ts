@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { FlotillaError, groupId, seededRandom } from '../../src/base/index.js';
-import { readJournal } from '../../src/storage/log/index.js';
-import { checksums, groupPath, newNode, openNode, RecordChain, scratchDirectory } from './fixture.js';
-import { SimulatedNode } from './log/simulated-node.js';
+import { FlotillaError, groupId, seededRandom } from '../../src/base/index.ts';
+import { readJournal } from '../../src/storage/log/index.ts';
+import { checksums, groupPath, newNode, openNode, RecordChain, scratchDirectory } from './fixture.ts';
+import { SimulatedNode } from './log/simulated-node.ts';
 
 const GROUPS = [2, 3, 4, 5].map(groupId);
 const VICTIM = groupId(5);

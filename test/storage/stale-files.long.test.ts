@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { cp, readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { actorId, groupId, logIndex, seededRandom, term } from '../../src/base/index.js';
-import { verifyNode } from '../../src/offline/index.js';
-import { ReplicaCopy } from '../../src/offline/repair/salvage/replica-copy.js';
-import { openReplicaFolder } from '../../src/offline/repair/salvage/replica-folder.js';
-import { isDataLoss, TwoSlotFile, unlessDataLoss } from '../../src/storage/disk/index.js';
-import { nodeDisk } from '../../src/storage/index.js';
+import { actorId, groupId, logIndex, seededRandom, term } from '../../src/base/index.ts';
+import { verifyNode } from '../../src/offline/index.ts';
+import { ReplicaCopy } from '../../src/offline/repair/salvage/replica-copy.ts';
+import { openReplicaFolder } from '../../src/offline/repair/salvage/replica-folder.ts';
+import { isDataLoss, TwoSlotFile, unlessDataLoss } from '../../src/storage/disk/index.ts';
+import { nodeDisk } from '../../src/storage/index.ts';
 import {
   CLUSTER,
   checksums,
@@ -19,8 +19,8 @@ import {
   openNode,
   RecordChain,
   scratchDirectory,
-} from './fixture.js';
-import { SimulatedNode } from './log/simulated-node.js';
+} from './fixture.ts';
+import { SimulatedNode } from './log/simulated-node.ts';
 
 const SEGMENT_BYTES = 8 * 1024;
 const [TRUNCATED, MOVED, DELETED] = [groupId(2), groupId(3), groupId(4)];

@@ -4,7 +4,7 @@
 import assert from 'node:assert/strict';
 import { readdir, rename } from 'node:fs/promises';
 import { test } from 'node:test';
-import { actorId, FlotillaError, groupId, term } from '../../src/base/index.js';
+import { actorId, FlotillaError, groupId, term } from '../../src/base/index.ts';
 import {
   append,
   checksums,
@@ -16,7 +16,7 @@ import {
   readAll,
   scratchDirectory,
   segmentsPath,
-} from './fixture.js';
+} from './fixture.ts';
 
 const KiB = 1024;
 

@@ -6,9 +6,9 @@
  */
 import { writeSync } from 'node:fs';
 import { setTimeout } from 'node:timers/promises';
-import { logIndex, seededRandom } from '../../src/base/index.js';
-import { preventExitDeadlock } from '../../src/platform/index.js';
-import { append, GROUP, openNode, RecordChain } from './fixture.js';
+import { logIndex, seededRandom } from '../../src/base/index.ts';
+import { preventExitDeadlock } from '../../src/platform/index.ts';
+import { append, GROUP, openNode, RecordChain } from './fixture.ts';
 
 preventExitDeadlock();
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, consecutive, counter, LIMITS, logIndex, term } from '../../src/base/index.js';
-import { compileErasureSelector, eventsInRows, packBody } from '../../src/codecs/index.js';
-import { type ConditionTerms, compileConditions, compileQuery, type QueryTerms } from '../../src/event/index.js';
-import { linkCommand, STREAM_KIND } from '../../src/state-machines/stream/index.js';
-import { readWith } from '../service/read-fixture.js';
-import { batch, TestCluster } from '../support/fakes/test-cluster.js';
-import { deposit, filled } from './event-index/filled-stream.js';
+import { actorId, consecutive, counter, LIMITS, logIndex, term } from '../../src/base/index.ts';
+import { compileErasureSelector, eventsInRows, packBody } from '../../src/codecs/index.ts';
+import { type ConditionTerms, compileConditions, compileQuery, type QueryTerms } from '../../src/event/index.ts';
+import { linkCommand, STREAM_KIND } from '../../src/state-machines/stream/index.ts';
+import { readWith } from '../service/read-fixture.ts';
+import { batch, TestCluster } from '../support/fakes/test-cluster.ts';
+import { deposit, filled } from './event-index/filled-stream.ts';
 
 const idOf = (at: number) => ({ counter: counter(at), actor: actorId(1) });
 const IDLE_MS = LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { present } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import { type AggregateSnapshot, type StreamSettings, snapshotCommand } from '../../src/state-machines/stream/index.js';
-import type { SaveOutcome, Stream } from '../../src/stream/index.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { present } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import { type AggregateSnapshot, type StreamSettings, snapshotCommand } from '../../src/state-machines/stream/index.ts';
+import type { SaveOutcome, Stream } from '../../src/stream/index.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 class Harness {
   readonly cluster = new TestCluster({ segmentBytes: 64 * 1024 });

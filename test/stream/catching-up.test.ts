@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, LIMITS } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import { memberOf } from '../support/fakes/group-parts.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, LIMITS } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import { memberOf } from '../support/fakes/group-parts.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 async function append(cluster: TestCluster, records: number): Promise<void> {
   for (let at = 0; at < records; at++) {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { compileConditions } from '../../src/event/index.js';
-import { CommandTurns } from '../../src/stream/append/command-turns.js';
-import { ManualClock } from '../support/fakes/manual-clock.js';
+import { FlotillaError, LIMITS } from '../../src/base/index.ts';
+import { compileConditions } from '../../src/event/index.ts';
+import { CommandTurns } from '../../src/stream/append/command-turns.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
 
 function commandOf(reads: string, writes: string, id = 0, durationMs = id && 300, patienceMs = 2 ** 31) {
   const turn = { commandId: id, durationMs, patienceMs };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, logIndex } from '../../src/base/index.js';
-import { batchesOf, compressBody, type LogRecord, packBody, plainSizeOf } from '../../src/codecs/index.js';
-import { compileGlob, isCompressed } from '../../src/event/index.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { LIMITS, logIndex } from '../../src/base/index.ts';
+import { batchesOf, compressBody, type LogRecord, packBody, plainSizeOf } from '../../src/codecs/index.ts';
+import { compileGlob, isCompressed } from '../../src/event/index.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 test('log entries and chunks of a read are limited by their decompressed size', async () => {
   const cluster = new TestCluster();

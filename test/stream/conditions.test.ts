@@ -1,12 +1,12 @@
 /** Append conditions: of several conflicting appends, exactly one commits, whichever node receives them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, logIndex } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import { type ConditionTerms, compileConditions, type EventId } from '../../src/event/index.js';
-import type { BatchOptions } from '../../src/stream/index.js';
-import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, counter, logIndex } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import { type ConditionTerms, compileConditions, type EventId } from '../../src/event/index.ts';
+import type { BatchOptions } from '../../src/stream/index.ts';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 type AppendState = PromiseState<{ firstCounter: number }>;
 

@@ -1,12 +1,12 @@
 /** Consumer group delivery on in-memory nodes, including retries and failovers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError, LIMITS } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import type { GroupSettings } from '../../src/state-machines/stream/index.js';
-import type { ConsumerHandle, Delivery } from '../../src/stream/index.js';
-import { GROUP_SETTINGS } from '../support/fakes/consumer-group.js';
-import { batch, TestCluster } from '../support/fakes/test-cluster.js';
+import { FlotillaError, LIMITS } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import type { GroupSettings } from '../../src/state-machines/stream/index.ts';
+import type { ConsumerHandle, Delivery } from '../../src/stream/index.ts';
+import { GROUP_SETTINGS } from '../support/fakes/consumer-group.ts';
+import { batch, TestCluster } from '../support/fakes/test-cluster.ts';
 
 const MiB = 2 ** 20;
 const NOTHING = { acknowledged: [], refused: [], extended: [] };

@@ -1,10 +1,10 @@
 /** Tests the times that a single node stored while its clock was wrong. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { checkRecurring } from '../../src/node/diagnostics/recurring-checks.js';
-import { isRecentLoss } from '../../src/stream/consumers/dispatch/loss-notices.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { checkRecurring } from '../../src/node/diagnostics/recurring-checks.ts';
+import { isRecentLoss } from '../../src/stream/consumers/dispatch/loss-notices.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 const HOUR = 3_600_000;
 const TARGET = { name: 'job', isAccessible: () => true };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, logIndex, term } from '../../src/base/index.js';
-import { compileQuery } from '../../src/event/index.js';
-import { ErasedKeys } from '../../src/stream/append/erased-keys.js';
+import { LIMITS, logIndex, term } from '../../src/base/index.ts';
+import { compileQuery } from '../../src/event/index.ts';
+import { ErasedKeys } from '../../src/stream/append/erased-keys.ts';
 
 test('a leader rules out only the erasures that it has run in this term and still remembers', () => {
   const keys = new ErasedKeys();

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CounterSet, logIndex } from '../../src/base/index.js';
-import type { LogRecord } from '../../src/codecs/index.js';
-import { directoryAfter, type LinkDirectory } from '../../src/state-machines/stream/index.js';
-import { findErasedLinks } from '../../src/stream/erasure/erased-links.js';
-import { encodeLinks } from '../../src/stream/event-index/links/links.js';
+import { CounterSet, logIndex } from '../../src/base/index.ts';
+import type { LogRecord } from '../../src/codecs/index.ts';
+import { directoryAfter, type LinkDirectory } from '../../src/state-machines/stream/index.ts';
+import { findErasedLinks } from '../../src/stream/erasure/erased-links.ts';
+import { encodeLinks } from '../../src/stream/event-index/links/links.ts';
 
 /** Record `1000 n` adds a tag to the events `n` and `n + 1000`, so that all extents overlap. */
 async function find(counter: number, missingIndex = 0): Promise<CounterSet> {

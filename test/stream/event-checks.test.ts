@@ -1,13 +1,13 @@
 /** The leader validates events against the stream's schemas, whichever node receives them. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { batchesOf, openStoredBatch, packBody } from '../../src/codecs/index.js';
-import type { ProducerStamp } from '../../src/event/index.js';
-import type { ValidationChanges } from '../../src/state-machines/stream/index.js';
-import type { OpenedProducer } from '../../src/stream/index.js';
-import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { batchesOf, openStoredBatch, packBody } from '../../src/codecs/index.ts';
+import type { ProducerStamp } from '../../src/event/index.ts';
+import type { ValidationChanges } from '../../src/state-machines/stream/index.ts';
+import type { OpenedProducer } from '../../src/stream/index.ts';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 const ORDER = '{"type":"object","required":["total"],"properties":{"total":{"minimum":0}}}';
 const body = (namespace: string, data: string, contentType?: string) =>

@@ -1,8 +1,8 @@
 /** The index and the commit matcher skip namespaces by what a filter says about them. None may skip a match. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { finish, seededRandom } from '../../src/base/index.js';
-import { compileFilter, type Filter } from '../../src/codecs/index.js';
+import { finish, seededRandom } from '../../src/base/index.ts';
+import { compileFilter, type Filter } from '../../src/codecs/index.ts';
 import {
   compileNamespaces,
   type Event,
@@ -10,19 +10,19 @@ import {
   NAME_END,
   type NamespaceFilter,
   narrowed,
-} from '../../src/event/index.js';
+} from '../../src/event/index.ts';
 import {
   ComponentPattern,
   componentKeysOf,
   UNLISTED_COMPONENTS,
-} from '../../src/stream/event-index/keys/component-keys.js';
-import { keyOf, keyRangesOf } from '../../src/stream/event-index/keys/keys.js';
-import { Shapes, shapeOfGlob } from '../../src/stream/event-index/keys/shapes.js';
-import { dueCopiesOf, withDueCopies } from '../../src/stream/lookup/due-copies.js';
-import { FilterTrie } from '../../src/stream/matching/filter-trie.js';
-import { scaled } from '../support/scale.js';
-import { RandomInputs } from '../support/selection/random-inputs.js';
-import { asDelivered, referenceFilter, scheduledNamespaceOf } from '../support/selection/reference-filter.js';
+} from '../../src/stream/event-index/keys/component-keys.ts';
+import { keyOf, keyRangesOf } from '../../src/stream/event-index/keys/keys.ts';
+import { Shapes, shapeOfGlob } from '../../src/stream/event-index/keys/shapes.ts';
+import { dueCopiesOf, withDueCopies } from '../../src/stream/lookup/due-copies.ts';
+import { FilterTrie } from '../../src/stream/matching/filter-trie.ts';
+import { scaled } from '../support/scale.ts';
+import { RandomInputs } from '../support/selection/random-inputs.ts';
+import { asDelivered, referenceFilter, scheduledNamespaceOf } from '../support/selection/reference-filter.ts';
 
 /** Each returns false if it would skip the name. */
 const SHORTCUTS: Record<string, (filter: NamespaceFilter, name: string) => boolean> = {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, groupId, LIMITS, logIndex, seededRandom, term } from '../../src/base/index.js';
-import { STREAM_KIND } from '../../src/state-machines/stream/index.js';
-import { RecordingObserver, trackPromise } from '../support/fakes/group-parts.js';
-import { emptyGroupDisk } from '../support/fakes/memory-storage.js';
-import { batch, SETTINGS, TestCluster, type TestClusterOptions } from '../support/fakes/test-cluster.js';
+import { actorId, groupId, LIMITS, logIndex, seededRandom, term } from '../../src/base/index.ts';
+import { STREAM_KIND } from '../../src/state-machines/stream/index.ts';
+import { RecordingObserver, trackPromise } from '../support/fakes/group-parts.ts';
+import { emptyGroupDisk } from '../support/fakes/memory-storage.ts';
+import { batch, SETTINGS, TestCluster, type TestClusterOptions } from '../support/fakes/test-cluster.ts';
 
 const GROUPS = 20;
 

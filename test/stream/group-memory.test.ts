@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { GroupShare } from '../../src/stream/consumers/base/group-share.js';
-import { GroupMemory } from '../../src/stream/context/group-memory.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { GroupShare } from '../../src/stream/consumers/base/group-share.ts';
+import { GroupMemory } from '../../src/stream/context/group-memory.ts';
 
 test('wakes only as many waiting consumer groups as the released memory allows', async () => {
   const memory = new GroupMemory();

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { LIMITS, logIndex } from '../../src/base/index.js';
-import { trackPromise } from '../support/fakes/group-parts.js';
-import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.js';
+import { LIMITS, logIndex } from '../../src/base/index.ts';
+import { trackPromise } from '../support/fakes/group-parts.ts';
+import { batch, GROUP, TestCluster } from '../support/fakes/test-cluster.ts';
 
 async function elected(leader = 1, actors = [1, 2, 3]): Promise<TestCluster> {
   const cluster = new TestCluster({ founders: actors });

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CounterSet, counter, finish, logIndex, present } from '../../src/base/index.js';
-import { compileErasureSelector, compressBody, sealRecord } from '../../src/codecs/index.js';
-import { Removal } from '../../src/state-machines/stream/index.js';
-import { BlankCheck } from '../../src/stream/erasure/blank-check.js';
-import { HiddenEvents } from '../../src/stream/erasure/hidden-events.js';
-import { asRestored, findingBlanks, purgeRecord } from '../../src/stream/erasure/purged-record.js';
-import { UNSLICED } from '../../src/stream/index.js';
-import { batch, TestCluster } from '../support/fakes/test-cluster.js';
+import { CounterSet, counter, finish, logIndex, present } from '../../src/base/index.ts';
+import { compileErasureSelector, compressBody, sealRecord } from '../../src/codecs/index.ts';
+import { Removal } from '../../src/state-machines/stream/index.ts';
+import { BlankCheck } from '../../src/stream/erasure/blank-check.ts';
+import { HiddenEvents } from '../../src/stream/erasure/hidden-events.ts';
+import { asRestored, findingBlanks, purgeRecord } from '../../src/stream/erasure/purged-record.ts';
+import { UNSLICED } from '../../src/stream/index.ts';
+import { batch, TestCluster } from '../support/fakes/test-cluster.ts';
 
 /** One compressed batch of five events. The second and then the fourth are erased. */
 async function withErasures() {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ConsumerState } from '../../src/stream/consumers/base/consumer.js';
-import type { OpenEvent } from '../../src/stream/consumers/base/open-event.js';
-import { Lanes } from '../../src/stream/consumers/dispatch/lanes.js';
-import { DeliveryLeases } from '../../src/stream/consumers/dispatch/leases.js';
-import { openEvent } from '../support/fakes/consumer-group.js';
-import { fc } from '../support/fast-check.js';
+import { ConsumerState } from '../../src/stream/consumers/base/consumer.ts';
+import type { OpenEvent } from '../../src/stream/consumers/base/open-event.ts';
+import { Lanes } from '../../src/stream/consumers/dispatch/lanes.ts';
+import { DeliveryLeases } from '../../src/stream/consumers/dispatch/leases.ts';
+import { openEvent } from '../support/fakes/consumer-group.ts';
+import { fc } from '../support/fast-check.ts';
 
 const FIRST_ID = 2 ** 40;
 const STEPS = fc.array(fc.tuple(fc.constantFrom('give', 'give', 'extend', 'end'), fc.nat()), { size: 'large' });

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { compileFilter, packBody } from '../../src/codecs/index.js';
-import type { Listener, ListenerDelivery, Stream } from '../../src/stream/index.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { compileFilter, packBody } from '../../src/codecs/index.ts';
+import type { Listener, ListenerDelivery, Stream } from '../../src/stream/index.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 const DATA = Buffer.alloc(LIMITS.publishedBytes / 2);
 /** The number of two-event batches that fit in the listener buffer. */

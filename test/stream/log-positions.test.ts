@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, logIndex } from '../../src/base/index.js';
-import { LogPositions } from '../../src/stream/base/log-positions.js';
-import { fc } from '../support/fast-check.js';
+import { LIMITS, logIndex } from '../../src/base/index.ts';
+import { LogPositions } from '../../src/stream/base/log-positions.ts';
+import { fc } from '../support/fast-check.ts';
 
 test('never overestimates the log index at a past time, even after discarding samples', async () => {
   const step = fc.record({ afterMs: fc.oneof(fc.nat(50), fc.nat(1000), fc.nat(100_000)), records: fc.nat(5) });

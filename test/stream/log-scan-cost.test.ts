@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import { term } from '../../src/base/index.js';
-import { batchesOf, EMPTY_LOG_TAIL, eventsOf, packBody, sealRecord, tailAfter } from '../../src/codecs/index.js';
-import { compileGlob } from '../../src/event/index.js';
-import { type CommittedLog, UNSLICED } from '../../src/stream/base/ports.js';
-import type { LinkReader } from '../../src/stream/event-index/links/link-reader.js';
-import type { Links } from '../../src/stream/event-index/links/links.js';
-import { applyAddedTags } from '../../src/stream/event-index/links/tagged-records.js';
-import { ForwardScan } from '../../src/stream/event-index/query/forward-scan.js';
-import { storedBatch } from '../codecs/event-arbitrary.js';
+import { term } from '../../src/base/index.ts';
+import { batchesOf, EMPTY_LOG_TAIL, eventsOf, packBody, sealRecord, tailAfter } from '../../src/codecs/index.ts';
+import { compileGlob } from '../../src/event/index.ts';
+import { type CommittedLog, UNSLICED } from '../../src/stream/base/ports.ts';
+import type { LinkReader } from '../../src/stream/event-index/links/link-reader.ts';
+import type { Links } from '../../src/stream/event-index/links/links.ts';
+import { applyAddedTags } from '../../src/stream/event-index/links/tagged-records.ts';
+import { ForwardScan } from '../../src/stream/event-index/query/forward-scan.ts';
+import { storedBatch } from '../codecs/event-arbitrary.ts';
 
 /** Each record has two events, of which the second uses every optional column. */
 function recordsOf(length: number) {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, FlotillaError } from '../../src/base/index.js';
-import { memberOf, trackPromise } from '../support/fakes/group-parts.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, FlotillaError } from '../../src/base/index.ts';
+import { memberOf, trackPromise } from '../support/fakes/group-parts.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 const voter = (actor: number) => ({ actor: actorId(actor), to: 'voter' }) as const;
 const learner = (actor: number) => ({ actor: actorId(actor), to: 'learner' }) as const;

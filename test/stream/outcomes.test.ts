@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, term } from '../../src/base/index.js';
-import type { Proposed } from '../../src/state-machines/index.js';
-import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
-import { batch, TestCluster } from '../support/fakes/test-cluster.js';
+import { LIMITS, term } from '../../src/base/index.ts';
+import type { Proposed } from '../../src/state-machines/index.ts';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.ts';
+import { batch, TestCluster } from '../support/fakes/test-cluster.ts';
 
 async function elected(leader = 1): Promise<TestCluster> {
   const cluster = new TestCluster();

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { packBody } from '../../src/codecs/index.js';
-import { compileConditions } from '../../src/event/index.js';
-import { trackPromise } from '../support/fakes/group-parts.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { packBody } from '../../src/codecs/index.ts';
+import { compileConditions } from '../../src/event/index.ts';
+import { trackPromise } from '../support/fakes/group-parts.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 const data = new Uint8Array(0);
 const LOOKUP_MS = 100;

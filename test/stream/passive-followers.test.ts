@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, LIMITS, logIndex } from '../../src/base/index.js';
-import { trackPromise } from '../support/fakes/group-parts.js';
-import { batch, GROUP, SETTINGS, TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, LIMITS, logIndex } from '../../src/base/index.ts';
+import { trackPromise } from '../support/fakes/group-parts.ts';
+import { batch, GROUP, SETTINGS, TestCluster } from '../support/fakes/test-cluster.ts';
 
 /** Appends through the leader, and requires each append to commit without any time passing. */
 async function append(cluster: TestCluster, count: number, gapMs: number): Promise<void> {

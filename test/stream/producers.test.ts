@@ -1,11 +1,11 @@
 /** Responses to producers depend only on committed records, under any leader, and no batch is stored twice. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, logIndex } from '../../src/base/index.js';
-import type { ProducerStamp } from '../../src/event/index.js';
-import type { OpenedProducer } from '../../src/stream/index.js';
-import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
-import { batch, TestCluster } from '../support/fakes/test-cluster.js';
+import { LIMITS, logIndex } from '../../src/base/index.ts';
+import type { ProducerStamp } from '../../src/event/index.ts';
+import type { OpenedProducer } from '../../src/stream/index.ts';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.ts';
+import { batch, TestCluster } from '../support/fakes/test-cluster.ts';
 
 async function elected(leader = 1): Promise<TestCluster> {
   const cluster = new TestCluster();

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, FlotillaError, logIndex, term } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import { systemClock } from '../../src/raft-group/index.js';
-import { decodeProgress, type GroupProgress, type Progress } from '../../src/state-machines/stream/index.js';
-import { DeferredProgress } from '../../src/stream/base/deferred-progress.js';
-import type { OpenEvent } from '../../src/stream/consumers/base/open-event.js';
-import { ProgressCommitter } from '../../src/stream/consumers/base/progress-committer.js';
-import { groupAt, openEvent } from '../support/fakes/consumer-group.js';
+import { actorId, counter, FlotillaError, logIndex, term } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import { systemClock } from '../../src/raft-group/index.ts';
+import { decodeProgress, type GroupProgress, type Progress } from '../../src/state-machines/stream/index.ts';
+import { DeferredProgress } from '../../src/stream/base/deferred-progress.ts';
+import type { OpenEvent } from '../../src/stream/consumers/base/open-event.ts';
+import { ProgressCommitter } from '../../src/stream/consumers/base/progress-committer.ts';
+import { groupAt, openEvent } from '../support/fakes/consumer-group.ts';
 
 const deferred = new DeferredProgress(systemClock);
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, term } from '../../src/base/index.js';
-import { appendCommand, encodeProgress, type GroupProgress, NO_EVENTS } from '../../src/state-machines/stream/index.js';
-import { mayQuoteEvents } from '../../src/stream/erasure/quoting-records.js';
-import { sealedCommand } from './sealed-command.js';
+import { actorId, term } from '../../src/base/index.ts';
+import { appendCommand, encodeProgress, type GroupProgress, NO_EVENTS } from '../../src/state-machines/stream/index.ts';
+import { mayQuoteEvents } from '../../src/stream/erasure/quoting-records.ts';
+import { sealedCommand } from './sealed-command.ts';
 
 function quotes(fields: Partial<GroupProgress>): boolean {
   const group = { group: 'mail', generation: 1 };

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, LIMITS, type LogIndex, logIndex } from '../../src/base/index.js';
-import { batchesOf, eventsOf, packBody } from '../../src/codecs/index.js';
-import { Deadlines } from '../../src/raft-group/index.js';
-import { ReadIndexes } from '../../src/raft-group/requests/read-indexes.js';
-import { IndexWaiters, RoleWaiters } from '../../src/raft-group/requests/waiters.js';
-import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
-import { ManualClock } from '../support/fakes/manual-clock.js';
-import { batch, SETTINGS, TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, LIMITS, type LogIndex, logIndex } from '../../src/base/index.ts';
+import { batchesOf, eventsOf, packBody } from '../../src/codecs/index.ts';
+import { Deadlines } from '../../src/raft-group/index.ts';
+import { ReadIndexes } from '../../src/raft-group/requests/read-indexes.ts';
+import { IndexWaiters, RoleWaiters } from '../../src/raft-group/requests/waiters.ts';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.ts';
+import { ManualClock } from '../support/fakes/manual-clock.ts';
+import { batch, SETTINGS, TestCluster } from '../support/fakes/test-cluster.ts';
 
 async function elected(leader = 1): Promise<TestCluster> {
   const cluster = new TestCluster();

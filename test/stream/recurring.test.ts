@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, LIMITS, logIndex, term } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
+import { actorId, counter, LIMITS, logIndex, term } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
 import {
   appendCommand,
   encodeScheduleUpdate,
   StreamAdmission,
   StreamMachine,
-} from '../../src/state-machines/stream/index.js';
-import { firstOccurrence, occurrencesAround } from '../../src/stream/schedule/occurrences.js';
-import { requireRoom } from '../../src/stream/schedule/recurring-definition.js';
-import { expectedTimes, RULES, ZONES } from '../support/clock-changes.js';
+} from '../../src/state-machines/stream/index.ts';
+import { firstOccurrence, occurrencesAround } from '../../src/stream/schedule/occurrences.ts';
+import { requireRoom } from '../../src/stream/schedule/recurring-definition.ts';
+import { expectedTimes, RULES, ZONES } from '../support/clock-changes.ts';
 
 const HOUR = 3_600_000;
 

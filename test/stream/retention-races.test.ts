@@ -2,22 +2,22 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { type TestContext, test } from 'node:test';
-import { actorId, counter, present } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
+import { actorId, counter, present } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
 import {
   type ConditionTerms,
   compileConditions,
   compileGlob,
   type EventId,
   formatEventId,
-} from '../../src/event/index.js';
-import { eventAt, startPosition } from '../../src/service/read/read-position.js';
-import { GroupFeed } from '../../src/stream/consumers/reading/feed.js';
-import { type Stream, UNSLICED } from '../../src/stream/index.js';
-import { readWith } from '../service/read-fixture.js';
-import { groupAt } from '../support/fakes/consumer-group.js';
-import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+} from '../../src/event/index.ts';
+import { eventAt, startPosition } from '../../src/service/read/read-position.ts';
+import { GroupFeed } from '../../src/stream/consumers/reading/feed.ts';
+import { type Stream, UNSLICED } from '../../src/stream/index.ts';
+import { readWith } from '../service/read-fixture.ts';
+import { groupAt } from '../support/fakes/consumer-group.ts';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 const data = new Uint8Array(0);
 const idOf = (place: number): EventId => ({ counter: counter(place), actor: actorId(1) });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NO_BOUND, type SettingsChanges } from '../../src/state-machines/stream/index.js';
-import { trackPromise } from '../support/fakes/group-parts.js';
-import { batch, TestCluster } from '../support/fakes/test-cluster.js';
+import { NO_BOUND, type SettingsChanges } from '../../src/state-machines/stream/index.ts';
+import { trackPromise } from '../support/fakes/group-parts.ts';
+import { batch, TestCluster } from '../support/fakes/test-cluster.ts';
 
 /** Returns a cluster led by node 1, with ten events in ten records. */
 async function filled(settings?: SettingsChanges): Promise<TestCluster> {

@@ -1,15 +1,15 @@
 /** Scheduled delivery on in-memory nodes with simulated clocks. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, LIMITS, present } from '../../src/base/index.js';
-import { packBody } from '../../src/codecs/index.js';
-import type { Event, NewEvent, ScheduleKey } from '../../src/event/index.js';
-import { type GroupSettings, StreamMachine } from '../../src/state-machines/stream/index.js';
-import { type Stream, UNSLICED } from '../../src/stream/index.js';
-import { GROUP_SETTINGS } from '../support/fakes/consumer-group.js';
-import { GROUP, TestCluster } from '../support/fakes/test-cluster.js';
-import { fc } from '../support/fast-check.js';
-import { scaled } from '../support/scale.js';
+import { actorId, counter, LIMITS, present } from '../../src/base/index.ts';
+import { packBody } from '../../src/codecs/index.ts';
+import type { Event, NewEvent, ScheduleKey } from '../../src/event/index.ts';
+import { type GroupSettings, StreamMachine } from '../../src/state-machines/stream/index.ts';
+import { type Stream, UNSLICED } from '../../src/stream/index.ts';
+import { GROUP_SETTINGS } from '../support/fakes/consumer-group.ts';
+import { GROUP, TestCluster } from '../support/fakes/test-cluster.ts';
+import { fc } from '../support/fast-check.ts';
+import { scaled } from '../support/scale.ts';
 
 const HOUR_MS = 3_600_000;
 

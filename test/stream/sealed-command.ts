@@ -1,6 +1,6 @@
-import { term } from '../../src/base/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord, sealRecord } from '../../src/codecs/index.js';
-import { STREAM_KIND } from '../../src/state-machines/stream/index.js';
+import { term } from '../../src/base/index.ts';
+import { EMPTY_LOG_TAIL, type LogRecord, sealRecord } from '../../src/codecs/index.ts';
+import { STREAM_KIND } from '../../src/state-machines/stream/index.ts';
 
 /** The first record of a log, with one command. */
 export function sealedCommand(command: Parameters<typeof STREAM_KIND.write>[1][number]): LogRecord {

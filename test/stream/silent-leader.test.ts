@@ -1,9 +1,9 @@
 /** Tests how a node handles requests while it cannot receive from the leader or send to it. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { logIndex } from '../../src/base/index.js';
-import { trackPromise } from '../support/fakes/group-parts.js';
-import { batch, SETTINGS, TestCluster } from '../support/fakes/test-cluster.js';
+import { logIndex } from '../../src/base/index.ts';
+import { trackPromise } from '../support/fakes/group-parts.ts';
+import { batch, SETTINGS, TestCluster } from '../support/fakes/test-cluster.ts';
 
 const { electionTimeoutMs } = SETTINGS;
 /** The time to elect a new leader: one election timeout, up to 25% jitter, and the test's step size. */

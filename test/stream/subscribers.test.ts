@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
-import { type ChannelChange, channelCommand } from '../../src/state-machines/stream/index.js';
-import { Subscribers } from '../../src/stream/matching/subscribers.js';
-import { type PromiseState, trackPromise } from '../support/fakes/group-parts.js';
-import { TestCluster } from '../support/fakes/test-cluster.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { type ChannelChange, channelCommand } from '../../src/state-machines/stream/index.ts';
+import { Subscribers } from '../../src/stream/matching/subscribers.ts';
+import { type PromiseState, trackPromise } from '../support/fakes/group-parts.ts';
+import { TestCluster } from '../support/fakes/test-cluster.ts';
 
 const FILTER = { globs: ['/a'], exclude: [], types: [], where: [], ignoreCase: false };
 const CREATE: ChannelChange = { action: 'create', name: 'a', filter: FILTER };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { systemCopy } from '../../src/stream/base/system-copy.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { systemCopy } from '../../src/stream/base/system-copy.ts';
 
 const data = Buffer.from('data');
 

@@ -1,13 +1,13 @@
 /** Webhook delivery on in-memory nodes, with various responses and failovers. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { compileErasureSelector } from '../../src/codecs/index.js';
-import { parseEventId } from '../../src/event/index.js';
-import type { GroupSettings, Webhook } from '../../src/state-machines/stream/index.js';
-import type { WebhookResponse, WebhookTransport } from '../../src/stream/index.js';
-import { GROUP_SETTINGS, WEBHOOK } from '../support/fakes/consumer-group.js';
-import { batch, TestCluster } from '../support/fakes/test-cluster.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { compileErasureSelector } from '../../src/codecs/index.ts';
+import { parseEventId } from '../../src/event/index.ts';
+import type { GroupSettings, Webhook } from '../../src/state-machines/stream/index.ts';
+import type { WebhookResponse, WebhookTransport } from '../../src/stream/index.ts';
+import { GROUP_SETTINGS, WEBHOOK } from '../support/fakes/consumer-group.ts';
+import { batch, TestCluster } from '../support/fakes/test-cluster.ts';
 
 interface Sent {
   /** The event's counter. */

@@ -1,9 +1,9 @@
 /** Retention, timestamps and log time corrections when clocks are wrong by days. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, LIMITS } from '../../src/base/index.js';
-import { batchesOf, type LogRecord } from '../../src/codecs/index.js';
-import { batch, TestCluster } from '../support/fakes/test-cluster.js';
+import { actorId, LIMITS } from '../../src/base/index.ts';
+import { batchesOf, type LogRecord } from '../../src/codecs/index.ts';
+import { batch, TestCluster } from '../support/fakes/test-cluster.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

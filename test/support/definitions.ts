@@ -1,4 +1,4 @@
-import type { Definition } from '../../src/state-machines/stream/index.js';
+import type { Definition } from '../../src/state-machines/stream/index.ts';
 
 export function definitionWith(fields: Partial<Definition>): Definition {
   return {

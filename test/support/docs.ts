@@ -7,9 +7,9 @@ import { mock } from 'node:test';
 import { format, promisify } from 'node:util';
 import { transform } from 'esbuild';
 import { slug } from 'github-slugger';
-import type { ClusterNode } from './processes/cluster-node.js';
-import { CommandProcess, ROOT } from './processes/command-process.js';
-import { assertNoWarnings, captureCodedWarnings } from './warnings.js';
+import type { ClusterNode } from './processes/cluster-node.ts';
+import { CommandProcess, ROOT } from './processes/command-process.ts';
+import { assertNoWarnings, captureCodedWarnings } from './warnings.ts';
 
 /** A fenced code block. */
 export interface Block {

@@ -1,5 +1,5 @@
 /** Random metadata and tags that are likely to collide with the syntax or the names of some format. */
-import { fc } from './fast-check.js';
+import { fc } from './fast-check.ts';
 
 const piece = fc.constantFrom(...'aZ:, %"\\é😀\u00a0', '%20', '%2C', '%25');
 const NAMES = 'user userId get size __proto__ constructor toJSON then id type data flotillaversion flotillametadata';

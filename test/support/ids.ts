@@ -1,8 +1,8 @@
 /** The ids in test clusters, which resemble those of a cluster with a past. See docs/internals/testing.md. */
 import assert from 'node:assert/strict';
-import { actorId, counter } from '../../src/base/index.js';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { formatEventId, parseEventId } from '../../src/event/index.js';
+import { actorId, counter } from '../../src/base/index.ts';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { formatEventId, parseEventId } from '../../src/event/index.ts';
 
 export interface IdOptions {
   /** The reason why this test needs actor ids from 1, events with their receiver's actor id, and no gap. */

@@ -1,8 +1,8 @@
 import { Readable } from 'node:stream';
-import { entriesIn } from '../../cli/import/entries.js';
-import type { Entry, InputOptions } from '../../cli/import/input.js';
-import { mapRulesOf } from '../../cli/import/map-rules.js';
-import { Omissions } from '../../cli/import/omissions.js';
+import { entriesIn } from '../../cli/import/entries.ts';
+import type { Entry, InputOptions } from '../../cli/import/input.ts';
+import { mapRulesOf } from '../../cli/import/map-rules.ts';
+import { Omissions } from '../../cli/import/omissions.ts';
 
 /** Reads a file's content as `flotilla import` does. A list arrives in separate chunks. */
 export function entriesOf(

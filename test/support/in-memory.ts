@@ -1,8 +1,8 @@
 import type { TestContext } from 'node:test';
-import type { TestCluster, TestClusterOptions } from '../../src/testing/index.js';
-import { MemoryCluster } from '../../src/testing/memory-cluster.js';
-import { firstActorOf, type IdOptions } from './ids.js';
-import './varied-ids.js';
+import type { TestCluster, TestClusterOptions } from '../../src/testing/index.ts';
+import { MemoryCluster } from '../../src/testing/memory-cluster.ts';
+import { firstActorOf, type IdOptions } from './ids.ts';
+import './varied-ids.ts';
 
 /** Like `createTestCluster`, but with varied ids. Its methods take a node's actor id, or its number from 1. */
 export async function startTestCluster({

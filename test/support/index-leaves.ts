@@ -1,4 +1,4 @@
-import { isRunName, Run } from '../../src/stream/event-index/tree/run.js';
+import { isRunName, Run } from '../../src/stream/event-index/tree/run.ts';
 
 /** The decompressed leaves of an index file. `names` lists its directory, which has the manifest that describes it. */
 export async function leavesOf(name: string, names: string[], contentOf: (name: string) => Buffer): Promise<Buffer[]> {

@@ -1,4 +1,4 @@
-import type { ObjectInfo, ObjectStore } from '../../src/object-store/index.js';
+import type { ObjectInfo, ObjectStore } from '../../src/object-store/index.ts';
 
 type Hook = (operation: Exclude<keyof ObjectStore, 'url'>, key: string) => void | Promise<void>;
 

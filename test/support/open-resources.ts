@@ -1,6 +1,6 @@
 import { readdirSync, readlinkSync } from 'node:fs';
 import { setImmediate as turn } from 'node:timers/promises';
-import { until } from './until.js';
+import { until } from './until.ts';
 
 /** Counts the resources that keep this process alive, by type, and all its sockets, including unreferenced ones. */
 export function openResources(): Record<string, number> {

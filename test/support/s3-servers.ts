@@ -5,8 +5,8 @@ import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:
 import { devNull, tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import type { TestContext } from 'node:test';
-import { freePortRange } from './processes/free-ports.js';
-import { until } from './until.js';
+import { freePortRange } from './processes/free-ports.ts';
+import { until } from './until.ts';
 
 export const S3_SERVERS = ['seaweedfs', 'rclone'] as const;
 

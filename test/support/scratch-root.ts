@@ -1,6 +1,6 @@
 import { accessSync, constants, statfsSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { IS_SOAK } from './scale.js';
+import { IS_SOAK } from './scale.ts';
 
 const IN_MEMORY = '/dev/shm';
 /** The free space required in /dev/shm. Containers often have only 64 MiB there. */

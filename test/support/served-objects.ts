@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
 import { buffer } from 'node:stream/consumers';
 import type { TestContext } from 'node:test';
-import type { ObjectStore } from '../../src/object-store/index.js';
-import { loopbackVariables } from './s3-servers.js';
+import type { ObjectStore } from '../../src/object-store/index.ts';
+import { loopbackVariables } from './s3-servers.ts';
 
 /**
  * Serves a store as a bucket on loopback, and points this process at it until the test ends. An error of the store

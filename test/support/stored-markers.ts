@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { basename, dirname, join, relative } from 'node:path';
-import { batchesOf, eventsOf, type LogRecord, openRecord, RECORD_HEADER_BYTES } from '../../src/codecs/index.js';
-import { recordsInDatabase } from '../../src/offline/repair/salvage/found-records.js';
-import { piecesOfDatabase } from '../../src/storage/level/raw-scan.js';
-import { leavesOf } from './index-leaves.js';
+import { batchesOf, eventsOf, type LogRecord, openRecord, RECORD_HEADER_BYTES } from '../../src/codecs/index.ts';
+import { recordsInDatabase } from '../../src/offline/repair/salvage/found-records.ts';
+import { piecesOfDatabase } from '../../src/storage/level/raw-scan.ts';
+import { leavesOf } from './index-leaves.ts';
 
 /** A text that no compressor shortens and that occurs nowhere by chance. */
 export function newMarker(): string {

@@ -3,10 +3,10 @@
  * leader writes the records that several receiving nodes and a restore would have left, at the cost of neither.
  */
 import { randomBytes } from 'node:crypto';
-import { counter } from '../../src/base/index.js';
-import { encodeAncestry } from '../../src/state-machines/stream/index.js';
-import { type Stream, StreamHost } from '../../src/stream/index.js';
-import { FIRST_ACTOR, GAP } from './ids.js';
+import { counter } from '../../src/base/index.ts';
+import { encodeAncestry } from '../../src/state-machines/stream/index.ts';
+import { type Stream, StreamHost } from '../../src/stream/index.ts';
+import { FIRST_ACTOR, GAP } from './ids.ts';
 
 const NODES_MAX = 9;
 const RECEIVERS = 3;

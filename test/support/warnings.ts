@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { EmittedWarnings } from '../../src/client/options/warnings.js';
+import { EmittedWarnings } from '../../src/client/options/warnings.ts';
 
 /** Collects the process warnings of a test instead of printing them. */
 export function captureWarnings(context: TestContext): string[] {

@@ -4,10 +4,10 @@ import { closeSync, constants, mkdtempSync, openSync, readSync, rmSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { LogSink } from '../../src/telemetry/log-sink.js';
-import { mockedTime } from '../support/fakes/mocked-time.js';
-import { needsLinux } from '../support/needs.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { LogSink } from '../../src/telemetry/log-sink.ts';
+import { mockedTime } from '../support/fakes/mocked-time.ts';
+import { needsLinux } from '../support/needs.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-sink-'));
 after(() => rmSync(directory, { recursive: true, force: true }));

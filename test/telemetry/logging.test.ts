@@ -3,10 +3,10 @@ import { closeSync, mkdtempSync, openSync, readFileSync, renameSync, rmSync } fr
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import { FlotillaError } from '../../src/base/index.js';
-import { permissionsOf } from '../../src/platform/index.js';
-import { createLogging, LOG_MODULES, type LogLevels } from '../../src/telemetry/index.js';
-import { needsLinux } from '../support/needs.js';
+import { FlotillaError } from '../../src/base/index.ts';
+import { permissionsOf } from '../../src/platform/index.ts';
+import { createLogging, LOG_MODULES, type LogLevels } from '../../src/telemetry/index.ts';
+import { needsLinux } from '../support/needs.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'flotilla-log-'));
 after(() => rmSync(directory, { recursive: true, force: true }));

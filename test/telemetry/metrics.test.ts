@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { metricDefinitions } from '../../scripts/metric-docs.js';
-import { ERRORS } from '../../src/base/index.js';
-import { EventLoopMonitor } from '../../src/telemetry/event-loop-delay.js';
-import { createMetrics, type Metrics, RAFT_ROLES } from '../../src/telemetry/index.js';
-import { mockedTime } from '../support/fakes/mocked-time.js';
+import { metricDefinitions } from '../../scripts/metric-docs.ts';
+import { ERRORS } from '../../src/base/index.ts';
+import { EventLoopMonitor } from '../../src/telemetry/event-loop-delay.ts';
+import { createMetrics, type Metrics, RAFT_ROLES } from '../../src/telemetry/index.ts';
+import { mockedTime } from '../support/fakes/mocked-time.ts';
 
 interface Family {
   readonly name: string;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../src/base/index.js';
-import { createTestCluster } from '../../src/testing/index.js';
-import { textsOf } from '../support/in-memory.js';
-import { scaled } from '../support/scale.js';
+import { seededRandom } from '../../src/base/index.ts';
+import { createTestCluster } from '../../src/testing/index.ts';
+import { textsOf } from '../support/in-memory.ts';
+import { scaled } from '../support/scale.ts';
 
 test('clusters in one process share neither data nor time', async () => {
   await using one = await createTestCluster();

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SkippingClock } from '../../src/testing/skipping-clock.js';
+import { SkippingClock } from '../../src/testing/skipping-clock.ts';
 
 test('a clock that is waiting for a late timer returns the same time on every reading', (t) => {
   let realMs = 0.1;

@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ConsumerGroup, Delivery } from '../../src/client/index.js';
-import { createTestCluster } from '../../src/testing/index.js';
-import { Receiver } from '../support/clients/receiver.js';
-import { FUTURE_ID } from '../support/ids.js';
-import { textsOf, withTestCluster } from '../support/in-memory.js';
-import { until } from '../support/until.js';
+import type { ConsumerGroup, Delivery } from '../../src/client/index.ts';
+import { createTestCluster } from '../../src/testing/index.ts';
+import { Receiver } from '../support/clients/receiver.ts';
+import { FUTURE_ID } from '../support/ids.ts';
+import { textsOf, withTestCluster } from '../support/in-memory.ts';
+import { until } from '../support/until.ts';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { until } from '../support/until.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { until } from '../support/until.ts';
 
 /** Fails if the fixture of a new release has an expected property that no test checks yet. */
 export function assertNoOtherKeys(others: object): void {

@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { backUp, restoreFrom, restoreInto } from '../../src/offline/index.js';
-import { untilUploaded } from '../offline/restore-fixture.js';
-import { EmbeddedNode } from '../support/processes/embedded-node.js';
-import { freePort } from '../support/processes/free-ports.js';
-import { callCli } from '../support/processes/in-process-cli.js';
-import { assertStream, expectedOf } from './expected.js';
-import { Unpacked } from './fixtures.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { backUp, restoreFrom, restoreInto } from '../../src/offline/index.ts';
+import { untilUploaded } from '../offline/restore-fixture.ts';
+import { EmbeddedNode } from '../support/processes/embedded-node.ts';
+import { freePort } from '../support/processes/free-ports.ts';
+import { callCli } from '../support/processes/in-process-cli.ts';
+import { assertStream, expectedOf } from './expected.ts';
+import { Unpacked } from './fixtures.ts';
 
 const EVENT = { namespace: '/after/upgrade' };
 

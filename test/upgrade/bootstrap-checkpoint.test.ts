@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId } from '../../src/base/index.js';
-import { ClusterMachine } from '../../src/state-machines/cluster/index.js';
-import { bootstrapCheckpoint } from '../../src/upgrade/index.js';
-import { memberOf } from '../support/fakes/group-parts.js';
+import { actorId } from '../../src/base/index.ts';
+import { ClusterMachine } from '../../src/state-machines/cluster/index.ts';
+import { bootstrapCheckpoint } from '../../src/upgrade/index.ts';
+import { memberOf } from '../support/fakes/group-parts.ts';
 
 const actors = (...ids: number[]) => ids.map((id) => actorId(id));
 

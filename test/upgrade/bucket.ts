@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { renameSync } from 'node:fs';
 import { join } from 'node:path';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { listBackupHistories, verifyBackupHistory } from '../../src/offline/index.js';
-import { assertContains, assertNoOtherKeys } from './assertions.js';
-import type { Expected, ExpectedIncomplete } from './expected.js';
-import type { Unpacked } from './fixtures.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { listBackupHistories, verifyBackupHistory } from '../../src/offline/index.ts';
+import { assertContains, assertNoOtherKeys } from './assertions.ts';
+import type { Expected, ExpectedIncomplete } from './expected.ts';
+import type { Unpacked } from './fixtures.ts';
 
 function locationOf({ bucketUrl, folder }: Unpacked, key?: string): { url: string; backupKey: string | undefined } {
   return { url: bucketUrl, backupKey: key && join(folder, key) };

@@ -3,9 +3,9 @@
  * events.
  */
 import assert from 'node:assert/strict';
-import type { CheckpointStore, Event, FlotillaClient } from '../../src/client/index.js';
-import { assertDelivers, assertNoOtherKeys } from './assertions.js';
-import { type ExpectedAggregate, type ExpectedDerived, type ExpectedProjection, summaryOf } from './expected.js';
+import type { CheckpointStore, Event, FlotillaClient } from '../../src/client/index.ts';
+import { assertDelivers, assertNoOtherKeys } from './assertions.ts';
+import { type ExpectedAggregate, type ExpectedDerived, type ExpectedProjection, summaryOf } from './expected.ts';
 
 /** Checks the whole section. It runs the consumer groups and projections, so it can be called only once. */
 export async function assertDerived(client: FlotillaClient, derived: ExpectedDerived): Promise<void> {

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { actorId } from '../../src/base/index.js';
-import { dumpNode, inspectNode, inspectSurvivor, recoverSurvivor, verifyNode } from '../../src/offline/index.js';
-import { readIdentity, readKnownMembers } from '../../src/storage/directory/index.js';
-import { nodeDisk } from '../../src/storage/index.js';
-import { migrateDirectory } from '../../src/upgrade/index.js';
-import { FailingDisk } from '../storage/failing-disk.js';
-import { freePort } from '../support/processes/free-ports.js';
-import { assertStream, expectedOf } from './expected.js';
-import { filesIn, Unpacked } from './fixtures.js';
+import { actorId } from '../../src/base/index.ts';
+import { dumpNode, inspectNode, inspectSurvivor, recoverSurvivor, verifyNode } from '../../src/offline/index.ts';
+import { readIdentity, readKnownMembers } from '../../src/storage/directory/index.ts';
+import { nodeDisk } from '../../src/storage/index.ts';
+import { migrateDirectory } from '../../src/upgrade/index.ts';
+import { FailingDisk } from '../storage/failing-disk.ts';
+import { freePort } from '../support/processes/free-ports.ts';
+import { assertStream, expectedOf } from './expected.ts';
+import { filesIn, Unpacked } from './fixtures.ts';
 
 const actor = actorId(1);
 

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Event, EventInput, FlotillaClient, ReadOptions, StreamInfo } from '../../src/client/index.js';
-import { assertContains, assertNoOtherKeys } from './assertions.js';
-import { FIXTURES } from './fixtures.js';
-import type { ExpectedLenient } from './lenient.js';
-import type { ExpectedVersion8 } from './version-8.js';
+import type { Event, EventInput, FlotillaClient, ReadOptions, StreamInfo } from '../../src/client/index.ts';
+import { assertContains, assertNoOtherKeys } from './assertions.ts';
+import { FIXTURES } from './fixtures.ts';
+import type { ExpectedLenient } from './lenient.ts';
+import type { ExpectedVersion8 } from './version-8.ts';
 
 /**
  * The properties of a stream that need special handling. All others are compared directly; see test/fixtures/README.md.

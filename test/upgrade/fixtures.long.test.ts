@@ -2,24 +2,24 @@ import assert from 'node:assert/strict';
 import { appendFileSync, cpSync, existsSync, readFileSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { releases } from '../../scripts/compat/records.js';
-import type { ClientOptions, FlotillaClient, FlotillaError } from '../../src/client/index.js';
-import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
-import { open } from '../../src/node/index.js';
-import { verifyNode } from '../../src/offline/index.js';
-import { storedClusterState } from '../../src/offline/inspect/dump.js';
-import { withLockedNode } from '../../src/offline/locked-node.js';
-import { systemClock } from '../../src/raft-group/index.js';
-import { copyOf } from '../storage/fixture.js';
-import { Receiver, verified } from '../support/clients/receiver.js';
-import { flotilla } from '../support/processes/command-process.js';
-import { EmbeddedNode } from '../support/processes/embedded-node.js';
-import { freePort, isReserved } from '../support/processes/free-ports.js';
-import { TestKey } from '../support/processes/secure-cluster.js';
-import { until } from '../support/until.js';
-import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
-import { assertHistories, assertIncomplete, assertUploaded } from './bucket.js';
-import { assertDerived, assertDerivedAgain } from './derived.js';
+import { releases } from '../../scripts/compat/records.ts';
+import type { ClientOptions, FlotillaClient, FlotillaError } from '../../src/client/index.ts';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.ts';
+import { open } from '../../src/node/index.ts';
+import { verifyNode } from '../../src/offline/index.ts';
+import { storedClusterState } from '../../src/offline/inspect/dump.ts';
+import { withLockedNode } from '../../src/offline/locked-node.ts';
+import { systemClock } from '../../src/raft-group/index.ts';
+import { copyOf } from '../storage/fixture.ts';
+import { Receiver, verified } from '../support/clients/receiver.ts';
+import { flotilla } from '../support/processes/command-process.ts';
+import { EmbeddedNode } from '../support/processes/embedded-node.ts';
+import { freePort, isReserved } from '../support/processes/free-ports.ts';
+import { TestKey } from '../support/processes/secure-cluster.ts';
+import { until } from '../support/until.ts';
+import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.ts';
+import { assertHistories, assertIncomplete, assertUploaded } from './bucket.ts';
+import { assertDerived, assertDerivedAgain } from './derived.ts';
 import {
   assertStream,
   currentSettings,
@@ -29,14 +29,14 @@ import {
   type ExpectedPermit,
   type ExpectedStream,
   expectedOf,
-} from './expected.js';
-import { ARCHIVES, filesIn, fixturesEndingIn, Unpacked } from './fixtures.js';
-import { assertLenient, changeOtherSettings } from './lenient.js';
-import { assertWaitsForRemoval } from './missing-member.js';
-import { assertTagged, assertTaggedAgain } from './tagged.js';
-import { assertVersion6, assertVersion6Again } from './version-6.js';
-import { assertQuotaUsed, assertVersion7, assertVersion7Again } from './version-7.js';
-import { assertFinishes, assertUnfinished, firstLongDelivery } from './version-8.js';
+} from './expected.ts';
+import { ARCHIVES, filesIn, fixturesEndingIn, Unpacked } from './fixtures.ts';
+import { assertLenient, changeOtherSettings } from './lenient.ts';
+import { assertWaitsForRemoval } from './missing-member.ts';
+import { assertTagged, assertTaggedAgain } from './tagged.ts';
+import { assertVersion6, assertVersion6Again } from './version-6.ts';
+import { assertQuotaUsed, assertVersion7, assertVersion7Again } from './version-7.ts';
+import { assertFinishes, assertUnfinished, firstLongDelivery } from './version-8.ts';
 
 /** The credentials that were generated for a fixture. */
 interface Secrets {

@@ -5,11 +5,11 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:f
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { type ClientOptions, FlotillaClient } from '../../src/client/index.js';
-import { ClusterNode } from '../support/processes/cluster-node.js';
-import { ROOT } from '../support/processes/command-process.js';
-import { scratchRoot } from '../support/scratch-root.js';
-import { until } from '../support/until.js';
+import { type ClientOptions, FlotillaClient } from '../../src/client/index.ts';
+import { ClusterNode } from '../support/processes/cluster-node.ts';
+import { ROOT } from '../support/processes/command-process.ts';
+import { scratchRoot } from '../support/scratch-root.ts';
+import { until } from '../support/until.ts';
 
 export const FIXTURES = join(ROOT, 'test', 'fixtures');
 

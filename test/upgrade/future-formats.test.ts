@@ -3,13 +3,13 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import { present } from '../../src/base/index.js';
-import { restoreFrom, verifyBackup, verifyNode } from '../../src/offline/index.js';
-import { decodeChecked, encodeChecked } from '../../src/storage/disk/index.js';
-import { openLevelDatabase } from '../../src/storage/level/index.js';
-import { requireKnownFormats } from '../../src/upgrade/index.js';
-import { freePort } from '../support/processes/free-ports.js';
-import { filesIn, Unpacked } from './fixtures.js';
+import { present } from '../../src/base/index.ts';
+import { restoreFrom, verifyBackup, verifyNode } from '../../src/offline/index.ts';
+import { decodeChecked, encodeChecked } from '../../src/storage/disk/index.ts';
+import { openLevelDatabase } from '../../src/storage/level/index.ts';
+import { requireKnownFormats } from '../../src/upgrade/index.ts';
+import { freePort } from '../support/processes/free-ports.ts';
+import { filesIn, Unpacked } from './fixtures.ts';
 
 const FUTURE = encodeChecked({ format: 9 });
 const METADATA = [

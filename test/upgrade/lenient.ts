@@ -4,10 +4,10 @@
  */
 import assert from 'node:assert/strict';
 import { z } from 'zod';
-import { defineEvents, type EventInput, type FlotillaClient } from '../../src/client/index.js';
-import { Receiver } from '../support/clients/receiver.js';
-import { until } from '../support/until.js';
-import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
+import { defineEvents, type EventInput, type FlotillaClient } from '../../src/client/index.ts';
+import { Receiver } from '../support/clients/receiver.ts';
+import { until } from '../support/until.ts';
+import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.ts';
 
 type Ids = readonly string[];
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
-import { SUPPORTED_VERSIONS } from '../../src/codecs/index.js';
-import { flotilla } from '../support/processes/command-process.js';
-import { until } from '../support/until.js';
-import type { Unpacked } from './fixtures.js';
+import { SUPPORTED_VERSIONS } from '../../src/codecs/index.ts';
+import { flotilla } from '../support/processes/command-process.ts';
+import { until } from '../support/until.ts';
+import type { Unpacked } from './fixtures.ts';
 
 /** Starts an old cluster without one member, and follows the advice of its errors until it serves. */
 export async function assertWaitsForRemoval(fixture: Unpacked, missing: number): Promise<void> {

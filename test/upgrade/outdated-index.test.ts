@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { EmbeddedNode } from '../support/processes/embedded-node.js';
-import { freePort } from '../support/processes/free-ports.js';
-import { until } from '../support/until.js';
-import { assertDerivedAgain } from './derived.js';
-import { assertStream, expectedOf } from './expected.js';
-import { filesIn, Unpacked } from './fixtures.js';
-import { assertTaggedAgain } from './tagged.js';
+import { EmbeddedNode } from '../support/processes/embedded-node.ts';
+import { freePort } from '../support/processes/free-ports.ts';
+import { until } from '../support/until.ts';
+import { assertDerivedAgain } from './derived.ts';
+import { assertStream, expectedOf } from './expected.ts';
+import { filesIn, Unpacked } from './fixtures.ts';
+import { assertTaggedAgain } from './tagged.ts';
 
 for (const name of ['1e824f7/indexed', 'd3fca2f/indexed', '68dee4a/converting'])
   test(`no file remains of the index of the fixture ${name}`, async (context) => {

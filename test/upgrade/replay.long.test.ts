@@ -6,20 +6,20 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { importBuilt } from '../../scripts/compat/cli-flags.js';
-import { actorId, groupId } from '../../src/base/index.js';
-import { MACHINES } from '../../src/cluster/index.js';
-import { type LogRecord, sha256Hex } from '../../src/codecs/index.js';
-import { withStoppedGroup } from '../../src/offline/inspect/dump.js';
-import { withLockedNode } from '../../src/offline/locked-node.js';
-import { recordsBetween } from '../../src/offline/new-cluster-membership.js';
-import type { GroupLog } from '../../src/raft-group/index.js';
-import type { StateMachine } from '../../src/state-machines/index.js';
-import { actorsIn } from '../../src/storage/directory/index.js';
-import { migrateDirectory } from '../../src/upgrade/index.js';
-import { LAST_RELEASE, releaseBuild } from '../cluster/compat/release-build.js';
-import { expectedOf } from './expected.js';
-import { ARCHIVES, Unpacked } from './fixtures.js';
+import { importBuilt } from '../../scripts/compat/cli-flags.ts';
+import { actorId, groupId } from '../../src/base/index.ts';
+import { MACHINES } from '../../src/cluster/index.ts';
+import { type LogRecord, sha256Hex } from '../../src/codecs/index.ts';
+import { withStoppedGroup } from '../../src/offline/inspect/dump.ts';
+import { withLockedNode } from '../../src/offline/locked-node.ts';
+import { recordsBetween } from '../../src/offline/new-cluster-membership.ts';
+import type { GroupLog } from '../../src/raft-group/index.ts';
+import type { StateMachine } from '../../src/state-machines/index.ts';
+import { actorsIn } from '../../src/storage/directory/index.ts';
+import { migrateDirectory } from '../../src/upgrade/index.ts';
+import { LAST_RELEASE, releaseBuild } from '../cluster/compat/release-build.ts';
+import { expectedOf } from './expected.ts';
+import { ARCHIVES, Unpacked } from './fixtures.ts';
 
 const released = await importBuilt<{ MACHINES: typeof MACHINES }>(
   await releaseBuild(LAST_RELEASE),

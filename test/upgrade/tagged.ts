@@ -7,10 +7,10 @@ import {
   type EventInput,
   type FlotillaClient,
   type ReadOptions,
-} from '../../src/client/index.js';
-import { until } from '../support/until.js';
-import { asJson, assertContains, assertNoOtherKeys } from './assertions.js';
-import { digest } from './expected.js';
+} from '../../src/client/index.ts';
+import { until } from '../support/until.ts';
+import { asJson, assertContains, assertNoOtherKeys } from './assertions.ts';
+import { digest } from './expected.ts';
 
 /** All other keys are compared with the projection's `info()`. */
 interface ExpectedProjection {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { actorId } from '../../src/base/index.js';
-import { open } from '../../src/node/index.js';
-import { inspectSurvivor, recoverSurvivor, verifyNode } from '../../src/offline/index.js';
-import { migrateDirectory } from '../../src/upgrade/index.js';
-import { Unpacked } from './fixtures.js';
+import { actorId } from '../../src/base/index.ts';
+import { open } from '../../src/node/index.ts';
+import { inspectSurvivor, recoverSurvivor, verifyNode } from '../../src/offline/index.ts';
+import { migrateDirectory } from '../../src/upgrade/index.ts';
+import { Unpacked } from './fixtures.ts';
 
 test("a member of the first release's cluster migrates, and recovers alone with all events", async (context) => {
   const { dataDir } = new Unpacked(context, 'a8c31cb/cluster');

@@ -1,10 +1,10 @@
 /** Checks the `version6` section of a fixture's expected data, which describes the features of 0.4.0. */
 import assert from 'node:assert/strict';
-import { defineEvents, type EventInput, type FlotillaClient, type ReadOptions } from '../../src/client/index.js';
-import type { StandardSchema } from '../../src/client/typed/standard-schema.js';
-import { until } from '../support/until.js';
-import { asJson, assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
-import { digest } from './expected.js';
+import { defineEvents, type EventInput, type FlotillaClient, type ReadOptions } from '../../src/client/index.ts';
+import type { StandardSchema } from '../../src/client/typed/standard-schema.ts';
+import { until } from '../support/until.ts';
+import { asJson, assertContains, assertDelivers, assertNoOtherKeys } from './assertions.ts';
+import { digest } from './expected.ts';
 
 interface Pending {
   readonly group: string;

@@ -1,9 +1,9 @@
 /** Checks the `version7` section of a fixture's expected data, which describes the state that 0.5.0 added. */
 import assert from 'node:assert/strict';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { until } from '../support/until.js';
-import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
-import { digest, type ExpectedQuota } from './expected.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { until } from '../support/until.ts';
+import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.ts';
+import { digest, type ExpectedQuota } from './expected.ts';
 
 interface ExpectedJobs {
   readonly group: string;

@@ -1,8 +1,8 @@
 /** Checks the `version8` section of a fixture's expected data, which describes the state that 0.7.0 added. */
 import assert from 'node:assert/strict';
-import type { FlotillaClient } from '../../src/client/index.js';
-import { until } from '../support/until.js';
-import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.js';
+import type { FlotillaClient } from '../../src/client/index.ts';
+import { until } from '../support/until.ts';
+import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.ts';
 
 interface Holder {
   readonly group: string;

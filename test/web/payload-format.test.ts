@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { formatHex, formatJson, paginate, type Token } from '../../web/events/payload-format.js';
-import { fc } from '../support/fast-check.js';
+import { formatHex, formatJson, paginate, type Token } from '../../web/events/payload-format.ts';
+import { fc } from '../support/fast-check.ts';
 
 const textOf = (tokens: Iterable<Token>): string => [...tokens].map(({ text }) => text).join('');
 

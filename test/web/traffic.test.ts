@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Counters, trafficBetween } from '../../web/overview/traffic.js';
+import { type Counters, trafficBetween } from '../../web/overview/traffic.ts';
 
 function node(actorId: number, uptimeMs: number, eventsIn: number, counts = [0, 0, 0]): Counters {
   const appendLatency = [1000, 5000, null].map((maxUs, at) => ({ maxUs, count: counts[at] ?? 0 }));

@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { get } from 'node:http';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { WebhookConnections } from '../../src/webhook/webhook-connections.js';
-import { Receiver } from '../support/clients/receiver.js';
+import { WebhookConnections } from '../../src/webhook/webhook-connections.ts';
+import { Receiver } from '../support/clients/receiver.ts';
 
 test('active and idle sockets stay within the limit, however many webhooks and targets there are', async (t) => {
   const receivers = await Promise.all(Array.from({ length: 20 }, () => Receiver.start()));

@@ -1,14 +1,14 @@
 /** Tests the format of webhook requests, the allowed destinations and the handling of responses. */
 import assert from 'node:assert/strict';
 import { afterEach, describe, it } from 'node:test';
-import { LIMITS } from '../../src/base/index.js';
-import { NameLookups } from '../../src/blocking-io/index.js';
-import type { EventJson } from '../../src/codecs/index.js';
-import type { Webhook } from '../../src/state-machines/stream/index.js';
-import type { WebhookResponse } from '../../src/stream/index.js';
-import { AddressGuard, checkHeaders, newSecret, parseNetwork, WebhookSender } from '../../src/webhook/index.js';
-import { Receiver, verified } from '../support/clients/receiver.js';
-import { until } from '../support/until.js';
+import { LIMITS } from '../../src/base/index.ts';
+import { NameLookups } from '../../src/blocking-io/index.ts';
+import type { EventJson } from '../../src/codecs/index.ts';
+import type { Webhook } from '../../src/state-machines/stream/index.ts';
+import type { WebhookResponse } from '../../src/stream/index.ts';
+import { AddressGuard, checkHeaders, newSecret, parseNetwork, WebhookSender } from '../../src/webhook/index.ts';
+import { Receiver, verified } from '../support/clients/receiver.ts';
+import { until } from '../support/until.ts';
 
 const SECRET = newSecret();
 const EVENT: EventJson = {

@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
 import { useContext } from 'preact/hooks';
-import { Banner, Empty } from '../ui/feedback.js';
-import { Page } from '../ui/layout.js';
-import { KeysCard } from './keys-card.js';
-import { Session, useRights } from './session.js';
-import { UsersCard } from './users-card.js';
+import { Banner, Empty } from '../ui/feedback.tsx';
+import { Page } from '../ui/layout.tsx';
+import { KeysCard } from './keys-card.tsx';
+import { Session, useRights } from './session.ts';
+import { UsersCard } from './users-card.tsx';
 
 export function AccessPage(): VNode {
   const { account } = useContext(Session);

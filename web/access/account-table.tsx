@@ -1,8 +1,8 @@
 import type { VNode } from 'preact';
-import type { Account } from '../api/types.js';
-import { Time } from '../ui/layout.js';
-import { type Column, Table } from '../ui/table.js';
-import { PermissionSummary } from './permissions.js';
+import type { Account } from '../api/types.ts';
+import { Time } from '../ui/layout.tsx';
+import { type Column, Table } from '../ui/table.tsx';
+import { PermissionSummary } from './permissions.tsx';
 
 const COLUMNS: readonly Column<Account>[] = [
   { title: 'Name', class: 'lead', cell: ({ name }) => <strong>{name}</strong> },

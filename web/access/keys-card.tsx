@@ -1,15 +1,15 @@
 import type { VNode } from 'preact';
-import { api, dataOf, listAll } from '../api/client.js';
-import { SLOW_POLL_MS, useQuery } from '../state/query.js';
-import { Secret, Snippet } from '../ui/copy.js';
-import { FormButton } from '../ui/dialog.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { TextField } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
-import { Card } from '../ui/layout.js';
-import { AccountTable } from './account-table.js';
-import { accountOf, PermissionFields } from './permissions.js';
-import { type OnRevoked, PauseWebhooksField, revocationQueryOf, useRevocationDialog } from './revocation.js';
+import { api, dataOf, listAll } from '../api/client.ts';
+import { SLOW_POLL_MS, useQuery } from '../state/query.ts';
+import { Secret, Snippet } from '../ui/copy.tsx';
+import { FormButton } from '../ui/dialog.tsx';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { TextField } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
+import { Card } from '../ui/layout.tsx';
+import { AccountTable } from './account-table.tsx';
+import { accountOf, PermissionFields } from './permissions.tsx';
+import { type OnRevoked, PauseWebhooksField, revocationQueryOf, useRevocationDialog } from './revocation.tsx';
 
 export function KeysCard(): VNode {
   const [dialog, onRevoked] = useRevocationDialog();

@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { api, dataOf, sessionExpired, token } from '../api/client.js';
-import { useStore } from '../state/store.js';
-import { Segments } from '../ui/button.js';
-import { Banner } from '../ui/feedback.js';
-import { PasswordField, TextField } from '../ui/fields.js';
-import { Form, type Values } from '../ui/form.js';
+import { api, dataOf, sessionExpired, token } from '../api/client.ts';
+import { useStore } from '../state/store.ts';
+import { Segments } from '../ui/button.tsx';
+import { Banner } from '../ui/feedback.tsx';
+import { PasswordField, TextField } from '../ui/fields.tsx';
+import { Form, type Values } from '../ui/form.tsx';
 
 /** An API key is exchanged for a token too, so that the browser holds only a credential that expires. */
 async function logIn(values: Values): Promise<void> {

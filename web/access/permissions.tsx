@@ -1,8 +1,8 @@
 import type { VNode } from 'preact';
-import type { Account, Action, Permission } from '../api/types.js';
-import { Checkbox, TextArea, TextField } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
-import { Badge } from '../ui/layout.js';
+import type { Account, Action, Permission } from '../api/types.ts';
+import { Checkbox, TextArea, TextField } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
+import { Badge } from '../ui/layout.tsx';
 
 const ACTIONS: Readonly<Record<Action, string>> = {
   read: 'Read events',

@@ -1,13 +1,13 @@
 import type { MethodResponse } from 'openapi-fetch';
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { api } from '../api/client.js';
-import { Button } from '../ui/button.js';
-import { ActionButton, Dialog } from '../ui/dialog.js';
-import { Banner } from '../ui/feedback.js';
-import { Checkbox } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
-import { type Column, Table } from '../ui/table.js';
+import { api } from '../api/client.ts';
+import { Button } from '../ui/button.tsx';
+import { ActionButton, Dialog } from '../ui/dialog.tsx';
+import { Banner } from '../ui/feedback.tsx';
+import { Checkbox } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
+import { type Column, Table } from '../ui/table.tsx';
 
 type Revocation = MethodResponse<typeof api, 'delete', '/v1/keys/{name}'>;
 type AccountWebhook = NonNullable<Revocation['webhooks']>[number];

@@ -1,6 +1,6 @@
 import { createContext } from 'preact';
 import { useContext } from 'preact/hooks';
-import type { Action, Identity } from '../api/types.js';
+import type { Action, Identity } from '../api/types.ts';
 
 export const Session = createContext<Identity>({ permissions: [] });
 

@@ -1,9 +1,9 @@
 import createClient from 'openapi-fetch';
 import type { paths } from '../gen/openapi.js';
-import { loadItem, saveItem } from '../state/storage.js';
-import { Store } from '../state/store.js';
-import { ApiError, type Problem } from './error.js';
-import { addNotice, clearNotices, warningsIn } from './notices.js';
+import { loadItem, saveItem } from '../state/storage.ts';
+import { Store } from '../state/store.ts';
+import { ApiError, type Problem } from './error.ts';
+import { addNotice, clearNotices, warningsIn } from './notices.ts';
 
 /** The URL that /v1 is relative to, including any proxy prefix. */
 export const BASE_URL = new URL('.', location.href).href.slice(0, -1);

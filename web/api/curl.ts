@@ -1,4 +1,4 @@
-import { BASE_URL, token } from './client.js';
+import { BASE_URL, token } from './client.ts';
 
 interface CurlOptions {
   readonly query?: object;

@@ -1,4 +1,4 @@
-import { Store } from '../state/store.js';
+import { Store } from '../state/store.ts';
 
 export interface Notice {
   readonly tone: 'warning' | 'bad';

@@ -1,6 +1,6 @@
 import type { MethodResponse } from 'openapi-fetch';
 import type { paths } from '../gen/openapi.js';
-import type { api } from './client.js';
+import type { api } from './client.ts';
 
 type ReadablePath = { [Path in keyof paths]: paths[Path] extends { get: object } ? Path : never }[keyof paths];
 type Get<Path extends ReadablePath> = MethodResponse<typeof api, 'get', Path>;

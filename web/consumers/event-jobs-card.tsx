@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
-import { useRights } from '../access/session.js';
-import { api, dataOf } from '../api/client.js';
-import type { JobFailure } from '../api/types.js';
-import { POLL_MS, useQuery } from '../state/query.js';
-import { href } from '../state/route.js';
-import { Banner } from '../ui/feedback.js';
-import { Card, Facts, Time } from '../ui/layout.js';
-import { ATTEMPT_COLUMN, ERROR_COLUMN, JobActions, STATE_COLUMN } from './job-parts.js';
-import { JobResponse } from './job-response.js';
+import { useRights } from '../access/session.ts';
+import { api, dataOf } from '../api/client.ts';
+import type { JobFailure } from '../api/types.ts';
+import { POLL_MS, useQuery } from '../state/query.ts';
+import { href } from '../state/route.ts';
+import { Banner } from '../ui/feedback.tsx';
+import { Card, Facts, Time } from '../ui/layout.tsx';
+import { ATTEMPT_COLUMN, ERROR_COLUMN, JobActions, STATE_COLUMN } from './job-parts.tsx';
+import { JobResponse } from './job-response.tsx';
 
 /** An event's job in each consumer group that selects it. */
 export function EventJobsCard({ path }: { path: { stream: string; id: string } }): VNode | null {

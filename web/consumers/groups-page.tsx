@@ -1,19 +1,19 @@
 import type { VNode } from 'preact';
-import { useRights } from '../access/session.js';
-import { api, dataOf, listAll } from '../api/client.js';
-import type { Group } from '../api/types.js';
-import { POLL_MS, useQuery } from '../state/query.js';
-import { href } from '../state/route.js';
-import { FilterFields, FilterSummary, filterOf } from '../streams/filter.js';
-import { FormButton } from '../ui/dialog.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { NumberField, TextField } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
-import { Page } from '../ui/layout.js';
-import { type Column, Table } from '../ui/table.js';
-import { LimitFields, limitsOf } from './limit-fields.js';
-import { GroupStatus, PROGRESS_COLUMNS } from './progress.js';
-import { StartFields, startOf } from './start-fields.js';
+import { useRights } from '../access/session.ts';
+import { api, dataOf, listAll } from '../api/client.ts';
+import type { Group } from '../api/types.ts';
+import { POLL_MS, useQuery } from '../state/query.ts';
+import { href } from '../state/route.ts';
+import { FilterFields, FilterSummary, filterOf } from '../streams/filter.tsx';
+import { FormButton } from '../ui/dialog.tsx';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { NumberField, TextField } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
+import { Page } from '../ui/layout.tsx';
+import { type Column, Table } from '../ui/table.tsx';
+import { LimitFields, limitsOf } from './limit-fields.tsx';
+import { GroupStatus, PROGRESS_COLUMNS } from './progress.tsx';
+import { StartFields, startOf } from './start-fields.tsx';
 
 const GROUPS = '/v1/streams/{stream}/groups';
 

@@ -1,7 +1,7 @@
-import { api, dataOf } from '../api/client.js';
-import { toApiError } from '../api/error.js';
-import type { JobInfo, Named } from '../api/types.js';
-import { plural, shortId } from '../ui/format.js';
+import { api, dataOf } from '../api/client.ts';
+import { toApiError } from '../api/error.ts';
+import type { JobInfo, Named } from '../api/types.ts';
+import { plural, shortId } from '../ui/format.ts';
 
 const DESCRIBED_JOBS = 5;
 

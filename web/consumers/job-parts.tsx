@@ -1,13 +1,13 @@
 /** The columns and actions that all tables of jobs share. */
 
 import type { VNode } from 'preact';
-import { api, dataOf } from '../api/client.js';
-import type { JobInfo, Named } from '../api/types.js';
-import { ActionButton, ConfirmButton } from '../ui/dialog.js';
-import { formatDuration, NO_VALUE, shortId } from '../ui/format.js';
-import { Status } from '../ui/layout.js';
-import type { Column } from '../ui/table.js';
-import { outcomeOf } from './job-outcomes.js';
+import { api, dataOf } from '../api/client.ts';
+import type { JobInfo, Named } from '../api/types.ts';
+import { ActionButton, ConfirmButton } from '../ui/dialog.tsx';
+import { formatDuration, NO_VALUE, shortId } from '../ui/format.ts';
+import { Status } from '../ui/layout.tsx';
+import type { Column } from '../ui/table.tsx';
+import { outcomeOf } from './job-outcomes.ts';
 
 const JOBS = '/v1/streams/{stream}/groups/{name}/jobs';
 

@@ -1,8 +1,8 @@
 import type { VNode } from 'preact';
-import { api, dataOf } from '../api/client.js';
-import { EventLink } from '../events/event-table.js';
-import { Namespace } from '../events/namespace.js';
-import { useQuery } from '../state/query.js';
+import { api, dataOf } from '../api/client.ts';
+import { EventLink } from '../events/event-table.tsx';
+import { Namespace } from '../events/namespace.tsx';
+import { useQuery } from '../state/query.ts';
 
 const SHOWN_EVENTS = 10;
 

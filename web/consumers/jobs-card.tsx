@@ -1,16 +1,16 @@
 import type { VNode } from 'preact';
-import { useRights } from '../access/session.js';
-import { api, dataOf } from '../api/client.js';
-import type { Job, Named, Webhook } from '../api/types.js';
-import { EventLink } from '../events/event-table.js';
-import { Namespace } from '../events/namespace.js';
-import { POLL_MS, useQuery } from '../state/query.js';
-import { ActionButton } from '../ui/dialog.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { formatCount, plural } from '../ui/format.js';
-import { Card } from '../ui/layout.js';
-import { type Column, Table } from '../ui/table.js';
-import { ATTEMPT_COLUMN, ERROR_COLUMN, JobActions, STATE_COLUMN } from './job-parts.js';
+import { useRights } from '../access/session.ts';
+import { api, dataOf } from '../api/client.ts';
+import type { Job, Named, Webhook } from '../api/types.ts';
+import { EventLink } from '../events/event-table.tsx';
+import { Namespace } from '../events/namespace.tsx';
+import { POLL_MS, useQuery } from '../state/query.ts';
+import { ActionButton } from '../ui/dialog.tsx';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { formatCount, plural } from '../ui/format.ts';
+import { Card } from '../ui/layout.tsx';
+import { type Column, Table } from '../ui/table.tsx';
+import { ATTEMPT_COLUMN, ERROR_COLUMN, JobActions, STATE_COLUMN } from './job-parts.tsx';
 
 const JOBS = '/v1/streams/{stream}/groups/{name}/jobs';
 const SHOWN = 25;

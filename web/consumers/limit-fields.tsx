@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
-import type { Group } from '../api/types.js';
-import { Checkbox, NumberField } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
+import type { Group } from '../api/types.ts';
+import { Checkbox, NumberField } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
 
 type Limits = Pick<Group['settings'], 'rateLimit' | 'holdOnPark'>;
 

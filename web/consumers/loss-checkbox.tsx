@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
-import { Checkbox } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
+import { Checkbox } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
 
 /** Without this confirmation, the server refuses a change after which retention would delete unfinished jobs. */
 export function LossCheckbox(): VNode {

@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
-import { useRights } from '../access/session.js';
-import { api, dataOf } from '../api/client.js';
-import type { Group, Named } from '../api/types.js';
-import { ConfirmButton } from '../ui/dialog.js';
-import { plural } from '../ui/format.js';
-import { Card } from '../ui/layout.js';
+import { useRights } from '../access/session.ts';
+import { api, dataOf } from '../api/client.ts';
+import type { Group, Named } from '../api/types.ts';
+import { ConfirmButton } from '../ui/dialog.tsx';
+import { plural } from '../ui/format.ts';
+import { Card } from '../ui/layout.tsx';
 
 const MISSED = '/v1/streams/{stream}/groups/{name}/missed';
 

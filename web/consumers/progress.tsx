@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
-import type { Group, Webhook } from '../api/types.js';
-import { Banner } from '../ui/feedback.js';
-import { formatCount, formatDuration, NO_VALUE, plural } from '../ui/format.js';
-import { Badge, Stat, Status } from '../ui/layout.js';
-import type { Column } from '../ui/table.js';
+import type { Group, Webhook } from '../api/types.ts';
+import { Banner } from '../ui/feedback.tsx';
+import { formatCount, formatDuration, NO_VALUE, plural } from '../ui/format.ts';
+import { Badge, Stat, Status } from '../ui/layout.tsx';
+import type { Column } from '../ui/table.tsx';
 
 type Progress = Group | Webhook;
 

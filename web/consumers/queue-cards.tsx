@@ -1,12 +1,12 @@
 /** The backlog of a consumer group or webhook by priority and by tenant. */
 import type { VNode } from 'preact';
-import type { Group, Webhook } from '../api/types.js';
-import { FilterSummary } from '../streams/filter.js';
-import { Banner, Empty } from '../ui/feedback.js';
-import { formatCount, plural } from '../ui/format.js';
-import { Card, Status } from '../ui/layout.js';
-import { type Column, Table } from '../ui/table.js';
-import { rateOf, ruleOf } from './progress.js';
+import type { Group, Webhook } from '../api/types.ts';
+import { FilterSummary } from '../streams/filter.tsx';
+import { Banner, Empty } from '../ui/feedback.tsx';
+import { formatCount, plural } from '../ui/format.ts';
+import { Card, Status } from '../ui/layout.tsx';
+import { type Column, Table } from '../ui/table.tsx';
+import { rateOf, ruleOf } from './progress.tsx';
 
 type Settings = Pick<Webhook, 'priorities' | 'fairness'>;
 type Priorities = NonNullable<Settings['priorities']>;

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { SelectField, TextField } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
+import { SelectField, TextField } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
 
 const FIRST = { first: 'The first event' };
 const NOW = { now: 'Now (skip existing events)' };

@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
-import { api, dataOf } from '../api/client.js';
-import type { TracedEvent } from '../api/types.js';
-import { POLL_MS, useQuery } from '../state/query.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { Card } from '../ui/layout.js';
-import { EventLink, TypeBadge } from './event-table.js';
-import { Namespace } from './namespace.js';
+import { api, dataOf } from '../api/client.ts';
+import type { TracedEvent } from '../api/types.ts';
+import { POLL_MS, useQuery } from '../state/query.ts';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { Card } from '../ui/layout.tsx';
+import { EventLink, TypeBadge } from './event-table.tsx';
+import { Namespace } from './namespace.tsx';
 
 const ANCESTORS = 20;
 const DESCENDANTS = 200;

@@ -5,12 +5,12 @@ import {
   type LabeledEvent,
   missingVersionText,
   versionLackedBy,
-} from '../../src/event/definition-check.js';
-import { useRights } from '../access/session.js';
-import { api, dataOf } from '../api/client.js';
-import { useQuery } from '../state/query.js';
-import { Banner } from '../ui/feedback.js';
-import { Values } from '../ui/form.js';
+} from '../../src/event/definition-check.ts';
+import { useRights } from '../access/session.ts';
+import { api, dataOf } from '../api/client.ts';
+import { useQuery } from '../state/query.ts';
+import { Banner } from '../ui/feedback.tsx';
+import { Values } from '../ui/form.tsx';
 
 /** The form is blocked while the definitions load, so it does without them after this time. */
 const WAIT_MS = 3000;

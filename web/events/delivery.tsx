@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
-import { api, dataOf } from '../api/client.js';
-import { Badge, Time } from '../ui/layout.js';
+import { api, dataOf } from '../api/client.ts';
+import { Badge, Time } from '../ui/layout.tsx';
 
 /** `unknown` if the request for the state failed. */
 export type DeliveryState = 'pending' | 'due' | 'cancelled' | 'unknown';

@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact';
-import { useRights } from '../access/session.js';
-import { useRoute } from '../state/route.js';
+import { useRights } from '../access/session.ts';
+import { useRoute } from '../state/route.ts';
 
 interface Props {
   readonly href: string;

@@ -1,22 +1,22 @@
 import type { VNode } from 'preact';
-import { api, dataOf } from '../api/client.js';
-import { curl } from '../api/curl.js';
-import type { StoredEvent } from '../api/types.js';
-import { EventJobsCard } from '../consumers/event-jobs-card.js';
-import { POLL_MS, SLOW_POLL_MS, useQuery } from '../state/query.js';
-import { navigate, useRoute, withQuery } from '../state/route.js';
-import { Button } from '../ui/button.js';
-import { CopyButton } from '../ui/copy.js';
-import { Dialog } from '../ui/dialog.js';
-import { Loaded } from '../ui/feedback.js';
-import { shortId } from '../ui/format.js';
-import { Card, Facts } from '../ui/layout.js';
-import { CausationTree } from './causation-tree.js';
-import { Delivery, deliveryStateOf } from './delivery.js';
-import { entityOf } from './entity.js';
-import { EventLink, TagLink, TypeBadge } from './event-table.js';
-import { timelineHref } from './namespace.js';
-import { Payload } from './payload.js';
+import { api, dataOf } from '../api/client.ts';
+import { curl } from '../api/curl.ts';
+import type { StoredEvent } from '../api/types.ts';
+import { EventJobsCard } from '../consumers/event-jobs-card.tsx';
+import { POLL_MS, SLOW_POLL_MS, useQuery } from '../state/query.ts';
+import { navigate, useRoute, withQuery } from '../state/route.ts';
+import { Button } from '../ui/button.tsx';
+import { CopyButton } from '../ui/copy.tsx';
+import { Dialog } from '../ui/dialog.tsx';
+import { Loaded } from '../ui/feedback.tsx';
+import { shortId } from '../ui/format.ts';
+import { Card, Facts } from '../ui/layout.tsx';
+import { CausationTree } from './causation-tree.tsx';
+import { Delivery, deliveryStateOf } from './delivery.tsx';
+import { entityOf } from './entity.ts';
+import { EventLink, TagLink, TypeBadge } from './event-table.tsx';
+import { timelineHref } from './namespace.tsx';
+import { Payload } from './payload.tsx';
 
 /** Shows the event named by the `event` parameter, on any page of a stream. */
 export function EventDrawer(): VNode | null {

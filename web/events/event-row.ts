@@ -1,5 +1,5 @@
-import type { StoredEvent } from '../api/types.js';
-import { formatBytes } from '../ui/format.js';
+import type { StoredEvent } from '../api/types.ts';
+import { formatBytes } from '../ui/format.ts';
 
 const PREVIEW_LENGTH = 200;
 

@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
-import { href, useRoute, withQuery } from '../state/route.js';
-import { shortId } from '../ui/format.js';
-import { Time } from '../ui/layout.js';
-import { type Column, Table } from '../ui/table.js';
-import { EventAnchor } from './event-anchor.js';
-import type { EventRow } from './event-row.js';
-import { Namespace } from './namespace.js';
+import { href, useRoute, withQuery } from '../state/route.ts';
+import { shortId } from '../ui/format.ts';
+import { Time } from '../ui/layout.tsx';
+import { type Column, Table } from '../ui/table.tsx';
+import { EventAnchor } from './event-anchor.tsx';
+import type { EventRow } from './event-row.ts';
+import { Namespace } from './namespace.tsx';
 
 export const CONTENT_COLUMNS: readonly Column<EventRow>[] = [
   { title: 'Namespace', class: 'namespace', cell: ({ namespace }) => <Namespace name={namespace} /> },

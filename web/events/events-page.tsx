@@ -1,18 +1,18 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { useRights } from '../access/session.js';
-import { navigate, useRoute, withQuery } from '../state/route.js';
-import { Segments } from '../ui/button.js';
-import { Empty } from '../ui/feedback.js';
-import { Page } from '../ui/layout.js';
-import { FilterBar } from './filter-bar.js';
-import { FindEventButton } from './find-event-button.js';
-import { LiveEvents } from './live-events.js';
-import { NamespaceTree } from './namespace-tree.js';
-import { ProduceButton } from './produce-button.js';
-import { filterIn, isFiltered, NEWEST } from './read.js';
-import { StoredEvents } from './stored-events.js';
-import { TimelinePage } from './timeline-page.js';
+import { useRights } from '../access/session.ts';
+import { navigate, useRoute, withQuery } from '../state/route.ts';
+import { Segments } from '../ui/button.tsx';
+import { Empty } from '../ui/feedback.tsx';
+import { Page } from '../ui/layout.tsx';
+import { FilterBar } from './filter-bar.tsx';
+import { FindEventButton } from './find-event-button.tsx';
+import { LiveEvents } from './live-events.tsx';
+import { NamespaceTree } from './namespace-tree.tsx';
+import { ProduceButton } from './produce-button.tsx';
+import { filterIn, isFiltered, NEWEST } from './read.ts';
+import { StoredEvents } from './stored-events.tsx';
+import { TimelinePage } from './timeline-page.tsx';
 
 export function EventsPage({ stream }: { stream: string }): VNode {
   const rights = useRights();

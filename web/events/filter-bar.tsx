@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef } from 'preact/hooks';
-import { href, navigate, useRoute, withQuery } from '../state/route.js';
-import { Button } from '../ui/button.js';
-import { TextField } from '../ui/fields.js';
-import { Values } from '../ui/form.js';
-import { filterIn, isFiltered, NEWEST } from './read.js';
+import { href, navigate, useRoute, withQuery } from '../state/route.ts';
+import { Button } from '../ui/button.tsx';
+import { TextField } from '../ui/fields.tsx';
+import { Values } from '../ui/form.tsx';
+import { filterIn, isFiltered, NEWEST } from './read.ts';
 
 /** The filter fields. One with `isRare` appears only if the URL has its parameter. */
 const FIELDS = [

@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
-import { api, dataOf } from '../api/client.js';
-import { navigate, withQuery } from '../state/route.js';
-import { FormButton } from '../ui/dialog.js';
-import { TextField } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
-import { shortId } from '../ui/format.js';
+import { api, dataOf } from '../api/client.ts';
+import { navigate, withQuery } from '../state/route.ts';
+import { FormButton } from '../ui/dialog.tsx';
+import { TextField } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
+import { shortId } from '../ui/format.ts';
 
 export function FindEventButton({ stream }: { stream: string }): VNode {
   const find = async (values: Values): Promise<string> => {

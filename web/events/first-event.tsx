@@ -1,8 +1,8 @@
 import type { VNode } from 'preact';
-import { useRights } from '../access/session.js';
-import { curl } from '../api/curl.js';
-import { Snippet } from '../ui/copy.js';
-import { Empty } from '../ui/feedback.js';
+import { useRights } from '../access/session.ts';
+import { curl } from '../api/curl.ts';
+import { Snippet } from '../ui/copy.tsx';
+import { Empty } from '../ui/feedback.tsx';
 
 export function FirstEvent({ stream }: { stream: string }): VNode {
   const mayAppend = useRights().all('append', stream);

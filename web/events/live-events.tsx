@@ -1,17 +1,17 @@
 import type { VNode } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { curl } from '../api/curl.js';
-import type { ReadQuery } from '../api/types.js';
-import { pageVisible } from '../state/query.js';
-import { useStore } from '../state/store.js';
-import { Button } from '../ui/button.js';
-import { CopyButton } from '../ui/copy.js';
-import { Banner, Empty } from '../ui/feedback.js';
-import { plural } from '../ui/format.js';
-import { Card, Status } from '../ui/layout.js';
-import { EventTable } from './event-table.js';
-import { PAGE_SIZE } from './read.js';
-import { Tail } from './tail.js';
+import { curl } from '../api/curl.ts';
+import type { ReadQuery } from '../api/types.ts';
+import { pageVisible } from '../state/query.ts';
+import { useStore } from '../state/store.ts';
+import { Button } from '../ui/button.tsx';
+import { CopyButton } from '../ui/copy.tsx';
+import { Banner, Empty } from '../ui/feedback.tsx';
+import { plural } from '../ui/format.ts';
+import { Card, Status } from '../ui/layout.tsx';
+import { EventTable } from './event-table.tsx';
+import { PAGE_SIZE } from './read.ts';
+import { Tail } from './tail.ts';
 
 const STATUSES = {
   connecting: { tone: 'neutral', label: 'Connecting' },

@@ -1,16 +1,16 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { api, dataOf } from '../api/client.js';
-import type { NamespaceChild } from '../api/types.js';
-import { refresh, useQuery } from '../state/query.js';
-import { useRoute, withQuery } from '../state/route.js';
-import { Button } from '../ui/button.js';
-import { Loaded } from '../ui/feedback.js';
-import { formatCompact, plural } from '../ui/format.js';
-import { Icon } from '../ui/icon.js';
-import { Card } from '../ui/layout.js';
-import { literalGlob } from './entity.js';
-import { NEWEST } from './read.js';
+import { api, dataOf } from '../api/client.ts';
+import type { NamespaceChild } from '../api/types.ts';
+import { refresh, useQuery } from '../state/query.ts';
+import { useRoute, withQuery } from '../state/route.ts';
+import { Button } from '../ui/button.tsx';
+import { Loaded } from '../ui/feedback.tsx';
+import { formatCompact, plural } from '../ui/format.ts';
+import { Icon } from '../ui/icon.tsx';
+import { Card } from '../ui/layout.tsx';
+import { literalGlob } from './entity.ts';
+import { NEWEST } from './read.ts';
 
 const LEVEL_SIZE = 50;
 /** Counting a branch costs a step per namespace, so a larger one shows a lower bound. */

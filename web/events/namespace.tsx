@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
-import { href, useRoute } from '../state/route.js';
-import { entityOf } from './entity.js';
-import { EventAnchor } from './event-anchor.js';
+import { href, useRoute } from '../state/route.ts';
+import { entityOf } from './entity.ts';
+import { EventAnchor } from './event-anchor.tsx';
 
 /** Namespaces longer than this may need to be shortened. */
 const SHORT_LENGTH = 20;

@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
-import type { StoredEvent } from '../api/types.js';
-import { navigate, useRoute, withQuery } from '../state/route.js';
-import { Button, Segments } from '../ui/button.js';
-import { CopyButton } from '../ui/copy.js';
-import { Empty } from '../ui/feedback.js';
-import { formatBytes, shortId } from '../ui/format.js';
-import { Card } from '../ui/layout.js';
-import { formatHex, formatJson, isJson, paginate, type Token } from './payload-format.js';
+import type { StoredEvent } from '../api/types.ts';
+import { navigate, useRoute, withQuery } from '../state/route.ts';
+import { Button, Segments } from '../ui/button.tsx';
+import { CopyButton } from '../ui/copy.tsx';
+import { Empty } from '../ui/feedback.tsx';
+import { formatBytes, shortId } from '../ui/format.ts';
+import { Card } from '../ui/layout.tsx';
+import { formatHex, formatJson, isJson, paginate, type Token } from './payload-format.ts';
 
 /** The number of characters shown at a time. Laying out a megabyte of text at once would freeze the page. */
 const PART_LENGTH = 16_000;

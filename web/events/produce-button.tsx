@@ -1,15 +1,15 @@
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
-import { api, dataOf } from '../api/client.js';
-import { curl } from '../api/curl.js';
-import { toApiError } from '../api/error.js';
-import type { StoredEvent } from '../api/types.js';
-import { CopyButton } from '../ui/copy.js';
-import { FormButton } from '../ui/dialog.js';
-import { NumberField, SelectField, TextArea, TextField } from '../ui/fields.js';
-import { Values } from '../ui/form.js';
-import { shortId, TIME_UNITS } from '../ui/format.js';
-import { DefinitionNotice } from './definition-notice.js';
+import { api, dataOf } from '../api/client.ts';
+import { curl } from '../api/curl.ts';
+import { toApiError } from '../api/error.ts';
+import type { StoredEvent } from '../api/types.ts';
+import { CopyButton } from '../ui/copy.tsx';
+import { FormButton } from '../ui/dialog.tsx';
+import { NumberField, SelectField, TextArea, TextField } from '../ui/fields.tsx';
+import { Values } from '../ui/form.tsx';
+import { shortId, TIME_UNITS } from '../ui/format.ts';
+import { DefinitionNotice } from './definition-notice.tsx';
 
 const FORMATS = { 'application/json': 'JSON', 'text/plain': 'Text', 'application/octet-stream': 'Binary (Base64)' };
 

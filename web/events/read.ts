@@ -1,6 +1,6 @@
-import { api, dataOf } from '../api/client.js';
-import type { ReadQuery } from '../api/types.js';
-import { type EventRow, rowOf } from './event-row.js';
+import { api, dataOf } from '../api/client.ts';
+import type { ReadQuery } from '../api/types.ts';
+import { type EventRow, rowOf } from './event-row.ts';
 
 export const PAGE_SIZE = 50;
 

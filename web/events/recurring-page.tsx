@@ -1,15 +1,15 @@
 import type { VNode } from 'preact';
-import { useRights } from '../access/session.js';
-import { api, dataOf } from '../api/client.js';
-import { SLOW_POLL_MS, useQuery } from '../state/query.js';
-import { useRoute, withQuery } from '../state/route.js';
-import { ActionButton, FormButton } from '../ui/dialog.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { formatDuration, shortId } from '../ui/format.js';
-import { Card, Page, Status, Time } from '../ui/layout.js';
-import { type Column, Pager, Table } from '../ui/table.js';
-import { EventLink } from './event-table.js';
-import { Namespace } from './namespace.js';
+import { useRights } from '../access/session.ts';
+import { api, dataOf } from '../api/client.ts';
+import { SLOW_POLL_MS, useQuery } from '../state/query.ts';
+import { useRoute, withQuery } from '../state/route.ts';
+import { ActionButton, FormButton } from '../ui/dialog.tsx';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { formatDuration, shortId } from '../ui/format.ts';
+import { Card, Page, Status, Time } from '../ui/layout.tsx';
+import { type Column, Pager, Table } from '../ui/table.tsx';
+import { EventLink } from './event-table.tsx';
+import { Namespace } from './namespace.tsx';
 
 const RECURRING = '/v1/streams/{stream}/recurring';
 const PAGE_SIZE = 25;

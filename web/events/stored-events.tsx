@@ -1,18 +1,18 @@
 import type { VNode } from 'preact';
 import { useRef } from 'preact/hooks';
-import { curl } from '../api/curl.js';
-import type { ReadQuery } from '../api/types.js';
-import { POLL_MS, refresh, useQuery } from '../state/query.js';
-import { useRoute, withQuery } from '../state/route.js';
-import { Button } from '../ui/button.js';
-import { CopyButton } from '../ui/copy.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { shortId } from '../ui/format.js';
-import { Card } from '../ui/layout.js';
-import { Pager } from '../ui/table.js';
-import { EventTable } from './event-table.js';
-import { FirstEvent } from './first-event.js';
-import { type EventPage, isFiltered, NEWEST, PAGE_SIZE, positionIn, readPage, START } from './read.js';
+import { curl } from '../api/curl.ts';
+import type { ReadQuery } from '../api/types.ts';
+import { POLL_MS, refresh, useQuery } from '../state/query.ts';
+import { useRoute, withQuery } from '../state/route.ts';
+import { Button } from '../ui/button.tsx';
+import { CopyButton } from '../ui/copy.tsx';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { shortId } from '../ui/format.ts';
+import { Card } from '../ui/layout.tsx';
+import { Pager } from '../ui/table.tsx';
+import { EventTable } from './event-table.tsx';
+import { FirstEvent } from './first-event.tsx';
+import { type EventPage, isFiltered, NEWEST, PAGE_SIZE, positionIn, readPage, START } from './read.ts';
 
 export function StoredEvents({ stream, filter }: { stream: string; filter: ReadQuery }): VNode {
   const query = { ...filter, ...positionIn(useRoute().query), limit: PAGE_SIZE };

@@ -1,9 +1,9 @@
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
-import { type ApiError, toApiError } from '../api/error.js';
-import type { ReadQuery } from '../api/types.js';
-import { Store } from '../state/store.js';
-import { type EventRow, rowOf } from './event-row.js';
-import { PAGE_SIZE, readText } from './read.js';
+import { type ApiError, toApiError } from '../api/error.ts';
+import type { ReadQuery } from '../api/types.ts';
+import { Store } from '../state/store.ts';
+import { type EventRow, rowOf } from './event-row.ts';
+import { PAGE_SIZE, readText } from './read.ts';
 
 const TAIL_ROWS = 100;
 const RENDER_MS = 250;

@@ -1,18 +1,18 @@
 import type { VNode } from 'preact';
-import type { ReadQuery } from '../api/types.js';
-import { refresh, SLOW_POLL_MS, useQuery } from '../state/query.js';
-import { href, navigate, useRoute, withQuery } from '../state/route.js';
-import { Button } from '../ui/button.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { formatDuration, shortId } from '../ui/format.js';
-import { Card, Page, Time } from '../ui/layout.js';
-import { Pager } from '../ui/table.js';
-import { Delivery, type DeliveryState, deliveryStateOf } from './delivery.js';
-import { literalGlob } from './entity.js';
-import type { EventRow } from './event-row.js';
-import { EventLink, TypeBadge } from './event-table.js';
-import { timelineHref } from './namespace.js';
-import { readPage } from './read.js';
+import type { ReadQuery } from '../api/types.ts';
+import { refresh, SLOW_POLL_MS, useQuery } from '../state/query.ts';
+import { href, navigate, useRoute, withQuery } from '../state/route.ts';
+import { Button } from '../ui/button.tsx';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { formatDuration, shortId } from '../ui/format.ts';
+import { Card, Page, Time } from '../ui/layout.tsx';
+import { Pager } from '../ui/table.tsx';
+import { Delivery, type DeliveryState, deliveryStateOf } from './delivery.tsx';
+import { literalGlob } from './entity.ts';
+import type { EventRow } from './event-row.ts';
+import { EventLink, TypeBadge } from './event-table.tsx';
+import { timelineHref } from './namespace.tsx';
+import { readPage } from './read.ts';
 
 type Row = EventRow & { readonly delivery?: DeliveryState };
 

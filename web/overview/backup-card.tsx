@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
-import { api, dataOf } from '../api/client.js';
-import { useQuery } from '../state/query.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { formatDuration, formatTime, NO_VALUE, plural } from '../ui/format.js';
-import { Card, Status } from '../ui/layout.js';
-import { Table } from '../ui/table.js';
+import { api, dataOf } from '../api/client.ts';
+import { useQuery } from '../state/query.ts';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { formatDuration, formatTime, NO_VALUE, plural } from '../ui/format.ts';
+import { Card, Status } from '../ui/layout.tsx';
+import { Table } from '../ui/table.tsx';
 
 const CHECK_MS = 10_000;
 const SHOWN_STREAMS = 5;

@@ -1,11 +1,11 @@
-import { useRights } from '../access/session.js';
-import { api, dataOf } from '../api/client.js';
-import { toApiError } from '../api/error.js';
-import type { Activity, ClusterStatus } from '../api/types.js';
-import { POLL_MS, type Query, useQuery } from '../state/query.js';
-import { withPoint } from '../ui/chart.js';
-import type { Tone } from '../ui/layout.js';
-import { type Traffic, trafficBetween } from './traffic.js';
+import { useRights } from '../access/session.ts';
+import { api, dataOf } from '../api/client.ts';
+import { toApiError } from '../api/error.ts';
+import type { Activity, ClusterStatus } from '../api/types.ts';
+import { POLL_MS, type Query, useQuery } from '../state/query.ts';
+import { withPoint } from '../ui/chart.tsx';
+import type { Tone } from '../ui/layout.tsx';
+import { type Traffic, trafficBetween } from './traffic.ts';
 
 export type ClusterNode = ClusterStatus['nodes'][number] & { readonly activity?: Activity['nodes'][number] };
 

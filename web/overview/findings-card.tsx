@@ -1,15 +1,15 @@
 import type { VNode } from 'preact';
-import { useRights } from '../access/session.js';
-import { api, dataOf } from '../api/client.js';
-import type { Finding } from '../api/types.js';
-import { type Query, refresh, useQuery } from '../state/query.js';
-import { href } from '../state/route.js';
-import { Button } from '../ui/button.js';
-import { Snippet } from '../ui/copy.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { plural } from '../ui/format.js';
-import { Card, Status } from '../ui/layout.js';
-import { type ClusterNode, healthOf } from './cluster.js';
+import { useRights } from '../access/session.ts';
+import { api, dataOf } from '../api/client.ts';
+import type { Finding } from '../api/types.ts';
+import { type Query, refresh, useQuery } from '../state/query.ts';
+import { href } from '../state/route.ts';
+import { Button } from '../ui/button.tsx';
+import { Snippet } from '../ui/copy.tsx';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { plural } from '../ui/format.ts';
+import { Card, Status } from '../ui/layout.tsx';
+import { type ClusterNode, healthOf } from './cluster.ts';
 
 const CHECK_MS = 60_000;
 const SHOWN_FINDINGS = 50;

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
-import { Banner } from '../ui/feedback.js';
-import { plural } from '../ui/format.js';
-import { type Cluster, type ClusterNode, isDiskFull } from './cluster.js';
+import { Banner } from '../ui/feedback.tsx';
+import { plural } from '../ui/format.ts';
+import { type Cluster, type ClusterNode, isDiskFull } from './cluster.ts';
 
 const LIST = new Intl.ListFormat('en');
 

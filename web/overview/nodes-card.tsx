@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
-import { formatBytes, formatCount, NO_VALUE, plural } from '../ui/format.js';
-import { Card, Status } from '../ui/layout.js';
-import { type Column, Table } from '../ui/table.js';
-import { type ClusterNode, healthOf } from './cluster.js';
-import { Topology } from './topology.js';
+import { formatBytes, formatCount, NO_VALUE, plural } from '../ui/format.ts';
+import { Card, Status } from '../ui/layout.tsx';
+import { type Column, Table } from '../ui/table.tsx';
+import { type ClusterNode, healthOf } from './cluster.ts';
+import { Topology } from './topology.tsx';
 
 const COLUMNS: readonly Column<ClusterNode>[] = [
   {

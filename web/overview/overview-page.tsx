@@ -1,18 +1,18 @@
 import type { VNode } from 'preact';
-import type { StreamSummary } from '../api/types.js';
-import { FirstEvent } from '../events/first-event.js';
-import type { Query } from '../state/query.js';
-import { useStream } from '../streams/queries.js';
-import { Chart } from '../ui/chart.js';
-import { Loaded } from '../ui/feedback.js';
-import { formatBytes, formatCompact, formatCount, formatDuration, NO_VALUE, plural } from '../ui/format.js';
-import { Card, Page, Stat } from '../ui/layout.js';
-import { BackupCard } from './backup-card.js';
-import type { Cluster } from './cluster.js';
-import { FindingsCard, FindingsStatus, useFindings } from './findings-card.js';
-import { NodesCard } from './nodes-card.js';
-import { QuarantineCard } from './quarantine-card.js';
-import type { Traffic } from './traffic.js';
+import type { StreamSummary } from '../api/types.ts';
+import { FirstEvent } from '../events/first-event.tsx';
+import type { Query } from '../state/query.ts';
+import { useStream } from '../streams/queries.ts';
+import { Chart } from '../ui/chart.tsx';
+import { Loaded } from '../ui/feedback.tsx';
+import { formatBytes, formatCompact, formatCount, formatDuration, NO_VALUE, plural } from '../ui/format.ts';
+import { Card, Page, Stat } from '../ui/layout.tsx';
+import { BackupCard } from './backup-card.tsx';
+import type { Cluster } from './cluster.ts';
+import { FindingsCard, FindingsStatus, useFindings } from './findings-card.tsx';
+import { NodesCard } from './nodes-card.tsx';
+import { QuarantineCard } from './quarantine-card.tsx';
+import type { Traffic } from './traffic.ts';
 
 const THROUGHPUT = {
   Appended: (point: Traffic) => point.appendedPerSecond,

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
-import { Card, Status, Time } from '../ui/layout.js';
-import { type Column, Table } from '../ui/table.js';
-import type { ClusterNode } from './cluster.js';
+import { Card, Status, Time } from '../ui/layout.tsx';
+import { type Column, Table } from '../ui/table.tsx';
+import type { ClusterNode } from './cluster.ts';
 
 type Row = ClusterNode['quarantinedReplicas'][number] & { readonly actorId: number };
 

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import { type ClusterNode, healthOf } from './cluster.js';
+import { type ClusterNode, healthOf } from './cluster.ts';
 
 const RING_RADIUS = 82;
 

@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
-import { api } from '../api/client.js';
-import type { Named } from '../api/types.js';
-import { href, navigate } from '../state/route.js';
-import { FormButton } from '../ui/dialog.js';
-import { Checkbox, TextField } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
-import { shortId } from '../ui/format.js';
+import { api } from '../api/client.ts';
+import type { Named } from '../api/types.ts';
+import { href, navigate } from '../state/route.ts';
+import { FormButton } from '../ui/dialog.tsx';
+import { Checkbox, TextField } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
+import { shortId } from '../ui/format.ts';
 
 export const PROJECTION = '/v1/streams/{stream}/projections/{name}';
 

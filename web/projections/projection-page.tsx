@@ -1,17 +1,17 @@
 import type { VNode } from 'preact';
-import { useRights } from '../access/session.js';
-import { api, dataOf } from '../api/client.js';
-import type { Named, Projection } from '../api/types.js';
-import { EventLink } from '../events/event-table.js';
-import { Namespace } from '../events/namespace.js';
-import { POLL_MS, useQuery } from '../state/query.js';
-import { FilterSummary } from '../streams/filter.js';
-import { Chart, withPoint } from '../ui/chart.js';
-import { Banner, Loaded } from '../ui/feedback.js';
-import { formatCompact, formatCount, formatDuration, NO_VALUE, plural, shortId } from '../ui/format.js';
-import { Card, Facts, Page, Stat, Time } from '../ui/layout.js';
-import { MissedButtons, PROJECTION, ProjectionActions, SkipButton } from './projection-actions.js';
-import { isSlow, lacksRetries, ProjectionStatus, percentOf, sinceAttemptMs } from './projection-status.js';
+import { useRights } from '../access/session.ts';
+import { api, dataOf } from '../api/client.ts';
+import type { Named, Projection } from '../api/types.ts';
+import { EventLink } from '../events/event-table.tsx';
+import { Namespace } from '../events/namespace.tsx';
+import { POLL_MS, useQuery } from '../state/query.ts';
+import { FilterSummary } from '../streams/filter.tsx';
+import { Chart, withPoint } from '../ui/chart.tsx';
+import { Banner, Loaded } from '../ui/feedback.tsx';
+import { formatCompact, formatCount, formatDuration, NO_VALUE, plural, shortId } from '../ui/format.ts';
+import { Card, Facts, Page, Stat, Time } from '../ui/layout.tsx';
+import { MissedButtons, PROJECTION, ProjectionActions, SkipButton } from './projection-actions.tsx';
+import { isSlow, lacksRetries, ProjectionStatus, percentOf, sinceAttemptMs } from './projection-status.tsx';
 
 interface Point {
   readonly atMs: number;

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
-import type { Projection } from '../api/types.js';
-import { Status, type Tone } from '../ui/layout.js';
+import type { Projection } from '../api/types.ts';
+import { Status, type Tone } from '../ui/layout.tsx';
 
 /** The default of `flotilla doctor --stalled-after`. */
 const STALLED_MS = 60_000;

@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
-import { api, dataOf, listAll } from '../api/client.js';
-import type { Projection } from '../api/types.js';
-import { POLL_MS, useQuery } from '../state/query.js';
-import { href } from '../state/route.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { formatCount, NO_VALUE } from '../ui/format.js';
-import { Page } from '../ui/layout.js';
-import { type Column, Table } from '../ui/table.js';
-import { ProjectionStatus, percentOf } from './projection-status.js';
+import { api, dataOf, listAll } from '../api/client.ts';
+import type { Projection } from '../api/types.ts';
+import { POLL_MS, useQuery } from '../state/query.ts';
+import { href } from '../state/route.ts';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { formatCount, NO_VALUE } from '../ui/format.ts';
+import { Page } from '../ui/layout.tsx';
+import { type Column, Table } from '../ui/table.tsx';
+import { ProjectionStatus, percentOf } from './projection-status.tsx';
 
 const PROJECTIONS = '/v1/streams/{stream}/projections';
 const ERROR_LENGTH = 160;

@@ -1,12 +1,12 @@
 import type { VNode } from 'preact';
 import { useContext, useRef, useState } from 'preact/hooks';
-import { Session, useRights } from '../access/session.js';
-import { token } from '../api/client.js';
-import type { StreamSummary } from '../api/types.js';
-import { href, navigate, type Route, useRoute } from '../state/route.js';
-import { Icon, type IconName } from '../ui/icon.js';
-import { streamHref, streamPages } from './stream-pages.js';
-import { toggleTheme } from './theme.js';
+import { Session, useRights } from '../access/session.ts';
+import { token } from '../api/client.ts';
+import type { StreamSummary } from '../api/types.ts';
+import { href, navigate, type Route, useRoute } from '../state/route.ts';
+import { Icon, type IconName } from '../ui/icon.tsx';
+import { streamHref, streamPages } from './stream-pages.ts';
+import { toggleTheme } from './theme.ts';
 
 /** The maximum number of streams in the selector. The others can be found on the Streams page. */
 const SELECTABLE_STREAMS = 200;

@@ -1,6 +1,6 @@
-import type { Rights } from '../access/session.js';
-import { href } from '../state/route.js';
-import type { IconName } from '../ui/icon.js';
+import type { Rights } from '../access/session.ts';
+import { href } from '../state/route.ts';
+import type { IconName } from '../ui/icon.tsx';
 
 interface StreamPage {
   readonly section: string;

@@ -1,4 +1,4 @@
-import { loadItem, saveItem } from '../state/storage.js';
+import { loadItem, saveItem } from '../state/storage.ts';
 
 /** Without a saved choice, the style sheet follows the system's theme. */
 export function applyTheme(theme = loadItem('localStorage', 'theme')): void {

@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
-import { type ApiError, toApiError } from '../api/error.js';
-import { Store, useStore } from './store.js';
+import { type ApiError, toApiError } from '../api/error.ts';
+import { Store, useStore } from './store.ts';
 
 export const POLL_MS = 2000;
 export const SLOW_POLL_MS = 10_000;

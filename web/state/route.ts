@@ -1,4 +1,4 @@
-import { Store, useStore } from './store.js';
+import { Store, useStore } from './store.ts';
 
 /** Routes are stored in the URL's fragment, so they work under any proxy prefix. */
 export interface Route {

@@ -1,15 +1,15 @@
 import type { VNode } from 'preact';
-import { api, dataOf, listAll } from '../api/client.js';
-import type { Filter, Named } from '../api/types.js';
-import { SLOW_POLL_MS, useQuery } from '../state/query.js';
-import { href } from '../state/route.js';
-import { FormButton } from '../ui/dialog.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { TextField } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
-import { Card } from '../ui/layout.js';
-import { Table } from '../ui/table.js';
-import { FilterFields, FilterSummary, filterOf } from './filter.js';
+import { api, dataOf, listAll } from '../api/client.ts';
+import type { Filter, Named } from '../api/types.ts';
+import { SLOW_POLL_MS, useQuery } from '../state/query.ts';
+import { href } from '../state/route.ts';
+import { FormButton } from '../ui/dialog.tsx';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { TextField } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
+import { Card } from '../ui/layout.tsx';
+import { Table } from '../ui/table.tsx';
+import { FilterFields, FilterSummary, filterOf } from './filter.tsx';
 
 const CHANNELS = '/v1/streams/{stream}/channels';
 

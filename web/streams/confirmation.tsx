@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { Field } from '../ui/fields.js';
+import { Field } from '../ui/fields.tsx';
 
 /** Asks for the stream's name before a permanent change. */
 export function Confirmation({ onType }: { onType: (text: string) => void }): VNode {

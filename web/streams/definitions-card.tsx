@@ -1,10 +1,10 @@
 import type { VNode } from 'preact';
-import { api, dataOf } from '../api/client.js';
-import { SLOW_POLL_MS, useQuery } from '../state/query.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { NO_VALUE, shortId } from '../ui/format.js';
-import { Card } from '../ui/layout.js';
-import { Table } from '../ui/table.js';
+import { api, dataOf } from '../api/client.ts';
+import { SLOW_POLL_MS, useQuery } from '../state/query.ts';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { NO_VALUE, shortId } from '../ui/format.ts';
+import { Card } from '../ui/layout.tsx';
+import { Table } from '../ui/table.tsx';
 
 function tagText(tag: { name: string; completeThrough: string; pending: boolean; removed: boolean }): string {
   if (tag.removed) return `${tag.name} (no longer derived)`;

@@ -1,14 +1,14 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { api, dataOf } from '../api/client.js';
-import { refresh } from '../state/query.js';
-import { Button } from '../ui/button.js';
-import { Dialog } from '../ui/dialog.js';
-import { notify } from '../ui/feedback.js';
-import { TextArea, TextField } from '../ui/fields.js';
-import { Form, type Values } from '../ui/form.js';
-import { formatCount } from '../ui/format.js';
-import { Confirmation } from './confirmation.js';
+import { api, dataOf } from '../api/client.ts';
+import { refresh } from '../state/query.ts';
+import { Button } from '../ui/button.tsx';
+import { Dialog } from '../ui/dialog.tsx';
+import { notify } from '../ui/feedback.tsx';
+import { TextArea, TextField } from '../ui/fields.tsx';
+import { Form, type Values } from '../ui/form.tsx';
+import { formatCount } from '../ui/format.ts';
+import { Confirmation } from './confirmation.tsx';
 
 const ERASURES = '/v1/streams/{stream}/erasures';
 

@@ -1,12 +1,12 @@
 import type { VNode } from 'preact';
-import { api, dataOf } from '../api/client.js';
-import type { BackupPurge, Erasure, ReplicaPurge } from '../api/types.js';
-import { POLL_MS, useQuery } from '../state/query.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { formatBytes, formatCount, formatTime, NO_VALUE } from '../ui/format.js';
-import { Badge, Card } from '../ui/layout.js';
-import { Table } from '../ui/table.js';
-import { EraseButton } from './erase-button.js';
+import { api, dataOf } from '../api/client.ts';
+import type { BackupPurge, Erasure, ReplicaPurge } from '../api/types.ts';
+import { POLL_MS, useQuery } from '../state/query.ts';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { formatBytes, formatCount, formatTime, NO_VALUE } from '../ui/format.ts';
+import { Badge, Card } from '../ui/layout.tsx';
+import { Table } from '../ui/table.tsx';
+import { EraseButton } from './erase-button.tsx';
 
 const ERASURES = '/v1/streams/{stream}/erasures';
 

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
-import type { Filter } from '../api/types.js';
-import { Checkbox, TextArea } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
+import type { Filter } from '../api/types.ts';
+import { Checkbox, TextArea } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
 
 const LISTED_TEMPLATES = 8;
 

@@ -1,11 +1,11 @@
 import type { VNode } from 'preact';
-import { api, dataOf } from '../api/client.js';
-import type { Named, Stream } from '../api/types.js';
-import { loadJob } from '../consumers/job-outcomes.js';
-import { POLL_MS, useQuery } from '../state/query.js';
-import { href } from '../state/route.js';
-import { Banner } from '../ui/feedback.js';
-import { formatBytes, plural, shortId } from '../ui/format.js';
+import { api, dataOf } from '../api/client.ts';
+import type { Named, Stream } from '../api/types.ts';
+import { loadJob } from '../consumers/job-outcomes.ts';
+import { POLL_MS, useQuery } from '../state/query.ts';
+import { href } from '../state/route.ts';
+import { Banner } from '../ui/feedback.tsx';
+import { formatBytes, plural, shortId } from '../ui/format.ts';
 
 type Hold = NonNullable<Stream['retentionHold']>;
 

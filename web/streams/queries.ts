@@ -1,7 +1,7 @@
-import { useRights } from '../access/session.js';
-import { api, dataOf, listAll } from '../api/client.js';
-import type { Stream, StreamSummary } from '../api/types.js';
-import { POLL_MS, type Query, SLOW_POLL_MS, useQuery } from '../state/query.js';
+import { useRights } from '../access/session.ts';
+import { api, dataOf, listAll } from '../api/client.ts';
+import type { Stream, StreamSummary } from '../api/types.ts';
+import { POLL_MS, type Query, SLOW_POLL_MS, useQuery } from '../state/query.ts';
 
 export function useStreams(): Query<readonly StreamSummary[]> {
   const mayRead = useRights().group('read');

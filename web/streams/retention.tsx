@@ -1,17 +1,17 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { api, dataOf } from '../api/client.js';
-import type { Stream } from '../api/types.js';
-import { refresh } from '../state/query.js';
-import { Button } from '../ui/button.js';
-import { Dialog } from '../ui/dialog.js';
-import { Banner, notify } from '../ui/feedback.js';
-import { NumberField, SelectField } from '../ui/fields.js';
-import { Form, type Values } from '../ui/form.js';
-import { BYTE_UNITS, formatBytes, formatCount, formatDuration, plural, shortId, TIME_UNITS } from '../ui/format.js';
-import { Card, Facts } from '../ui/layout.js';
-import { Confirmation } from './confirmation.js';
-import { HoldBanner } from './hold-banner.js';
+import { api, dataOf } from '../api/client.ts';
+import type { Stream } from '../api/types.ts';
+import { refresh } from '../state/query.ts';
+import { Button } from '../ui/button.tsx';
+import { Dialog } from '../ui/dialog.tsx';
+import { Banner, notify } from '../ui/feedback.tsx';
+import { NumberField, SelectField } from '../ui/fields.tsx';
+import { Form, type Values } from '../ui/form.tsx';
+import { BYTE_UNITS, formatBytes, formatCount, formatDuration, plural, shortId, TIME_UNITS } from '../ui/format.ts';
+import { Card, Facts } from '../ui/layout.tsx';
+import { Confirmation } from './confirmation.tsx';
+import { HoldBanner } from './hold-banner.tsx';
 
 type Retention = Pick<Stream['settings'], 'maxAgeMs' | 'maxBytes' | 'maxEvents'> & { keepUnfinished?: boolean | null };
 

@@ -1,13 +1,13 @@
 import type { VNode } from 'preact';
-import { api } from '../api/client.js';
-import type { Stream } from '../api/types.js';
-import { href } from '../state/route.js';
-import { ActionButton, FormButton } from '../ui/dialog.js';
-import { Empty } from '../ui/feedback.js';
-import { TextArea, TextField } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
-import { Card } from '../ui/layout.js';
-import { Table } from '../ui/table.js';
+import { api } from '../api/client.ts';
+import type { Stream } from '../api/types.ts';
+import { href } from '../state/route.ts';
+import { ActionButton, FormButton } from '../ui/dialog.tsx';
+import { Empty } from '../ui/feedback.tsx';
+import { TextArea, TextField } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
+import { Card } from '../ui/layout.tsx';
+import { Table } from '../ui/table.tsx';
 
 export function SchemasCard({
   info: { name: stream, settings },

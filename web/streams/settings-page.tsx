@@ -1,23 +1,23 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { useRights } from '../access/session.js';
-import { api } from '../api/client.js';
-import type { Stream } from '../api/types.js';
-import { lagOf } from '../overview/nodes-card.js';
-import { href, navigate } from '../state/route.js';
-import { FormButton } from '../ui/dialog.js';
-import { Loaded } from '../ui/feedback.js';
-import { formatBytes, formatCount, NO_VALUE, shortId } from '../ui/format.js';
-import { Badge, Card, Page, Stat } from '../ui/layout.js';
-import { type Column, Table } from '../ui/table.js';
-import { ChannelsCard } from './channels-card.js';
-import { Confirmation } from './confirmation.js';
-import { DefinitionsCard } from './definitions-card.js';
-import { ErasuresCard } from './erasures-card.js';
-import { useStream } from './queries.js';
-import { RetentionCard } from './retention.js';
-import { SchemasCard } from './schemas-card.js';
-import { SnapshotsCard } from './snapshots-card.js';
+import { useRights } from '../access/session.ts';
+import { api } from '../api/client.ts';
+import type { Stream } from '../api/types.ts';
+import { lagOf } from '../overview/nodes-card.tsx';
+import { href, navigate } from '../state/route.ts';
+import { FormButton } from '../ui/dialog.tsx';
+import { Loaded } from '../ui/feedback.tsx';
+import { formatBytes, formatCount, NO_VALUE, shortId } from '../ui/format.ts';
+import { Badge, Card, Page, Stat } from '../ui/layout.tsx';
+import { type Column, Table } from '../ui/table.tsx';
+import { ChannelsCard } from './channels-card.tsx';
+import { Confirmation } from './confirmation.tsx';
+import { DefinitionsCard } from './definitions-card.tsx';
+import { ErasuresCard } from './erasures-card.tsx';
+import { useStream } from './queries.ts';
+import { RetentionCard } from './retention.tsx';
+import { SchemasCard } from './schemas-card.tsx';
+import { SnapshotsCard } from './snapshots-card.tsx';
 
 const REPLICA_COLUMNS: readonly Column<Stream['replicas'][number]>[] = [
   { title: 'Node', class: 'lead', cell: ({ actorId }) => <strong>Node {actorId}</strong> },

@@ -1,9 +1,9 @@
 import type { VNode } from 'preact';
-import { api } from '../api/client.js';
-import type { Stream } from '../api/types.js';
-import { FormButton } from '../ui/dialog.js';
-import { formatBytes } from '../ui/format.js';
-import { Card, Facts } from '../ui/layout.js';
+import { api } from '../api/client.ts';
+import type { Stream } from '../api/types.ts';
+import { FormButton } from '../ui/dialog.tsx';
+import { formatBytes } from '../ui/format.ts';
+import { Card, Facts } from '../ui/layout.tsx';
 
 export function SnapshotsCard({ info, mayManage }: { info: Stream; mayManage: boolean }): VNode {
   const { name: stream, snapshots } = info;

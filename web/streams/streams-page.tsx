@@ -1,20 +1,20 @@
 import type { VNode } from 'preact';
 import { useContext } from 'preact/hooks';
-import { Session, useRights } from '../access/session.js';
-import { api } from '../api/client.js';
-import type { Stream, StreamSummary } from '../api/types.js';
-import { streamHref } from '../shell/stream-pages.js';
-import { type Query, SLOW_POLL_MS, useQuery } from '../state/query.js';
-import { href, navigate, useRoute, withQuery } from '../state/route.js';
-import { FormButton } from '../ui/dialog.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { NumberField, TextField } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
-import { formatBytes, formatCount, NO_VALUE, plural } from '../ui/format.js';
-import { Card, Page, Status } from '../ui/layout.js';
-import { type Column, Pager, Table } from '../ui/table.js';
-import { loadStream } from './queries.js';
-import { describeRetention, RetentionFields, retentionOf } from './retention.js';
+import { Session, useRights } from '../access/session.ts';
+import { api } from '../api/client.ts';
+import type { Stream, StreamSummary } from '../api/types.ts';
+import { streamHref } from '../shell/stream-pages.ts';
+import { type Query, SLOW_POLL_MS, useQuery } from '../state/query.ts';
+import { href, navigate, useRoute, withQuery } from '../state/route.ts';
+import { FormButton } from '../ui/dialog.tsx';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { NumberField, TextField } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
+import { formatBytes, formatCount, NO_VALUE, plural } from '../ui/format.ts';
+import { Card, Page, Status } from '../ui/layout.tsx';
+import { type Column, Pager, Table } from '../ui/table.tsx';
+import { loadStream } from './queries.ts';
+import { describeRetention, RetentionFields, retentionOf } from './retention.tsx';
 
 const PAGE_SIZE = 20;
 

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import { Icon, type IconName } from './icon.js';
+import { Icon, type IconName } from './icon.tsx';
 
 export interface ButtonProps {
   readonly label: string;

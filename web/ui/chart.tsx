@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
 import { useEffect, useRef, useState } from 'preact/hooks';
 import Plot from 'uplot';
-import { formatTime, NO_VALUE } from './format.js';
+import { formatTime, NO_VALUE } from './format.ts';
 
 const HISTORY_MS = 5 * 60_000;
 const WINDOW_MIN_S = 30;

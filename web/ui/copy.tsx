@@ -1,6 +1,6 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { Button, type ButtonProps } from './button.js';
+import { Button, type ButtonProps } from './button.tsx';
 
 const CONFIRMATION_MS = 1500;
 

@@ -1,12 +1,12 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
-import { toApiError } from '../api/error.js';
-import { addNotice, clearNotices } from '../api/notices.js';
-import { refresh } from '../state/query.js';
-import { Store, useStore } from '../state/store.js';
-import { Button, type ButtonProps } from './button.js';
-import { Messages, notify, openDialogs } from './feedback.js';
-import { Form, type Values } from './form.js';
+import { toApiError } from '../api/error.ts';
+import { addNotice, clearNotices } from '../api/notices.ts';
+import { refresh } from '../state/query.ts';
+import { Store, useStore } from '../state/store.ts';
+import { Button, type ButtonProps } from './button.tsx';
+import { Messages, notify, openDialogs } from './feedback.tsx';
+import { Form, type Values } from './form.tsx';
 
 interface DialogProps {
   readonly title: string;

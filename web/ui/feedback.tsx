@@ -1,11 +1,11 @@
 import type { ComponentChildren, VNode } from 'preact';
-import { connected } from '../api/client.js';
-import { clearNotices, notices } from '../api/notices.js';
-import type { Query } from '../state/query.js';
-import { Store, useStore } from '../state/store.js';
-import { Button } from './button.js';
-import { Icon, type IconName } from './icon.js';
-import type { Tone } from './layout.js';
+import { connected } from '../api/client.ts';
+import { clearNotices, notices } from '../api/notices.ts';
+import type { Query } from '../state/query.ts';
+import { Store, useStore } from '../state/store.ts';
+import { Button } from './button.tsx';
+import { Icon, type IconName } from './icon.tsx';
+import type { Tone } from './layout.tsx';
 
 export function Banner({ tone, children }: { tone: Tone; children: ComponentChildren }): VNode {
   return (

@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useId, useState } from 'preact/hooks';
-import type { Units } from './format.js';
+import type { Units } from './format.ts';
 
 interface Labelled {
   readonly label: string;

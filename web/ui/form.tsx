@@ -1,8 +1,8 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useState } from 'preact/hooks';
-import { toApiError } from '../api/error.js';
-import { addNotice } from '../api/notices.js';
-import { Banner } from './feedback.js';
+import { toApiError } from '../api/error.ts';
+import { addNotice } from '../api/notices.ts';
+import { Banner } from './feedback.tsx';
 
 /** The values of a form, by field name. */
 export class Values {

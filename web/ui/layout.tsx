@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact';
 import { useEffect } from 'preact/hooks';
-import { formatTime } from './format.js';
+import { formatTime } from './format.ts';
 
 interface SectionProps {
   readonly title: string;

@@ -1,6 +1,6 @@
 import type { ComponentChildren, VNode } from 'preact';
-import { navigate } from '../state/route.js';
-import { Button } from './button.js';
+import { navigate } from '../state/route.ts';
+import { Button } from './button.tsx';
 
 export interface Column<Row> {
   readonly title: string;

@@ -1,14 +1,14 @@
 import type { VNode } from 'preact';
-import { api, dataOf } from '../api/client.js';
-import type { Attempt, Named } from '../api/types.js';
-import { EventLink } from '../events/event-table.js';
-import { POLL_MS, useQuery } from '../state/query.js';
-import { navigate, useRoute, withQuery } from '../state/route.js';
-import { Segments } from '../ui/button.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { formatDuration } from '../ui/format.js';
-import { Card, Status, Time } from '../ui/layout.js';
-import { type Column, Pager, Table } from '../ui/table.js';
+import { api, dataOf } from '../api/client.ts';
+import type { Attempt, Named } from '../api/types.ts';
+import { EventLink } from '../events/event-table.tsx';
+import { POLL_MS, useQuery } from '../state/query.ts';
+import { navigate, useRoute, withQuery } from '../state/route.ts';
+import { Segments } from '../ui/button.tsx';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { formatDuration } from '../ui/format.ts';
+import { Card, Status, Time } from '../ui/layout.tsx';
+import { type Column, Pager, Table } from '../ui/table.tsx';
 
 const PAGE_SIZE = 10;
 

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact';
-import type { Webhook } from '../api/types.js';
-import { FailingStatus, ParkedStatus } from '../consumers/progress.js';
-import { Status } from '../ui/layout.js';
+import type { Webhook } from '../api/types.ts';
+import { FailingStatus, ParkedStatus } from '../consumers/progress.tsx';
+import { Status } from '../ui/layout.tsx';
 
 export function WebhookStatus({ webhook }: { webhook: Webhook }): VNode {
   if (webhook.pausedFor) return <Status tone="warning" label="Paused" />;

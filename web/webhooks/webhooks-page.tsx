@@ -1,20 +1,20 @@
 import type { VNode } from 'preact';
-import { useRights } from '../access/session.js';
-import { api, dataOf, listAll } from '../api/client.js';
-import type { Webhook } from '../api/types.js';
-import { PROGRESS_COLUMNS } from '../consumers/progress.js';
-import { StartFields, startOf } from '../consumers/start-fields.js';
-import { POLL_MS, useQuery } from '../state/query.js';
-import { href } from '../state/route.js';
-import { FilterFields, filterOf } from '../streams/filter.js';
-import { Secret } from '../ui/copy.js';
-import { FormButton } from '../ui/dialog.js';
-import { Empty, Loaded } from '../ui/feedback.js';
-import { Checkbox, TextArea, TextField } from '../ui/fields.js';
-import type { Values } from '../ui/form.js';
-import { Page } from '../ui/layout.js';
-import { type Column, Table } from '../ui/table.js';
-import { WebhookStatus } from './webhook-status.js';
+import { useRights } from '../access/session.ts';
+import { api, dataOf, listAll } from '../api/client.ts';
+import type { Webhook } from '../api/types.ts';
+import { PROGRESS_COLUMNS } from '../consumers/progress.tsx';
+import { StartFields, startOf } from '../consumers/start-fields.tsx';
+import { POLL_MS, useQuery } from '../state/query.ts';
+import { href } from '../state/route.ts';
+import { FilterFields, filterOf } from '../streams/filter.tsx';
+import { Secret } from '../ui/copy.tsx';
+import { FormButton } from '../ui/dialog.tsx';
+import { Empty, Loaded } from '../ui/feedback.tsx';
+import { Checkbox, TextArea, TextField } from '../ui/fields.tsx';
+import type { Values } from '../ui/form.tsx';
+import { Page } from '../ui/layout.tsx';
+import { type Column, Table } from '../ui/table.tsx';
+import { WebhookStatus } from './webhook-status.tsx';
 
 const WEBHOOKS = '/v1/streams/{stream}/webhooks';
 

@@ -1,9 +1,9 @@
 import { randomInt, randomUUID } from 'node:crypto';
-import { messageOf } from '../../../src/base/index.js';
-import type { Event, FlotillaClient } from '../../../src/client/index.js';
-import { median, quantile } from '../../harness/figures.js';
-import { MAIL_GROUP, orderNamespace, REVENUE_PROJECTION, Shop } from '../shop.js';
-import type { Deployment } from './deployment.js';
+import { messageOf } from '../../../src/base/index.ts';
+import type { Event, FlotillaClient } from '../../../src/client/index.ts';
+import { median, quantile } from '../../harness/figures.ts';
+import { MAIL_GROUP, orderNamespace, REVENUE_PROJECTION, Shop } from '../shop.ts';
+import type { Deployment } from './deployment.ts';
 
 const SLOW_MS = 3000;
 /** How long the projection and the worker may take to catch up after the last command. */

@@ -5,12 +5,12 @@ import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { present } from '../../../src/base/index.js';
-import type * as Client from '../../../src/client/index.js';
-import { type S3Server, startS3 } from '../../../test/support/s3-servers.js';
-import { requireFree } from '../../harness/cluster.js';
-import { NodeProcess } from '../../harness/node-process.js';
-import { Meter } from './meter.js';
+import { present } from '../../../src/base/index.ts';
+import type * as Client from '../../../src/client/index.ts';
+import { type S3Server, startS3 } from '../../../test/support/s3-servers.ts';
+import { requireFree } from '../../harness/cluster.ts';
+import { NodeProcess } from '../../harness/node-process.ts';
+import { Meter } from './meter.ts';
 
 export const ACTORS = [1, 2, 3];
 const HTTP_OFFSET = 1000;

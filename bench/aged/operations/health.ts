@@ -1,6 +1,6 @@
 /** The conditions that an operator waits for. */
 import { readdir } from 'node:fs/promises';
-import { ACTORS, type Deployment } from './deployment.js';
+import { ACTORS, type Deployment } from './deployment.ts';
 
 /** A node indexes its latest events only when a query needs them. */
 const SMALL_LAG_EVENTS = 5000;

@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
-import { cpuTimeUs } from '../../harness/cpu-time.js';
-import { sum } from '../../harness/figures.js';
+import { cpuTimeUs } from '../../harness/cpu-time.ts';
+import { sum } from '../../harness/figures.ts';
 
 interface Usage {
   cpuMs: number;

@@ -3,9 +3,9 @@ import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFi
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { defaultSegmentBytes, messageOf } from '../../../src/base/index.js';
-import { requireFree } from '../../harness/cluster.js';
-import { print } from '../../harness/figures.js';
+import { defaultSegmentBytes, messageOf } from '../../../src/base/index.ts';
+import { requireFree } from '../../harness/cluster.ts';
+import { print } from '../../harness/figures.ts';
 import {
   checkout,
   choices,
@@ -15,12 +15,12 @@ import {
   type Settings,
   seconds,
   UsageError,
-} from '../../harness/options.js';
-import { cachedAgedStore } from '../store.js';
-import { Application } from './application.js';
-import { ACTORS, Deployment, type DeploymentState, statePathOf } from './deployment.js';
-import { cachedAgedCluster, copyFiles } from './seed.js';
-import { TASKS, type Trial } from './tasks.js';
+} from '../../harness/options.ts';
+import { cachedAgedStore } from '../store.ts';
+import { Application } from './application.ts';
+import { ACTORS, Deployment, type DeploymentState, statePathOf } from './deployment.ts';
+import { cachedAgedCluster, copyFiles } from './seed.ts';
+import { TASKS, type Trial } from './tasks.ts';
 
 type Task = keyof typeof TASKS;
 

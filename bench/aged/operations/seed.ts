@@ -1,7 +1,7 @@
 /** Turns an aged store into a stopped cluster of three voters, without replicating its history. */
 import { cpSync, existsSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
-import { forgetOrigin } from '../store.js';
-import { ACTORS, Deployment, type DeploymentOptions, type DeploymentState } from './deployment.js';
+import { forgetOrigin } from '../store.ts';
+import { ACTORS, Deployment, type DeploymentOptions, type DeploymentState } from './deployment.ts';
 
 const JOINING = ACTORS.slice(1);
 /** Everything in a replica except its term and vote. */

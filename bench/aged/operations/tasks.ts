@@ -4,9 +4,9 @@ import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileS
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
-import { present } from '../../../src/base/index.js';
-import type { Application } from './application.js';
-import { ACTORS, clientModuleOf, type Deployment } from './deployment.js';
+import { present } from '../../../src/base/index.ts';
+import type { Application } from './application.ts';
+import { ACTORS, clientModuleOf, type Deployment } from './deployment.ts';
 import {
   leaderOf,
   untilBackedUp,
@@ -15,8 +15,8 @@ import {
   untilPurged,
   untilSafeToStop,
   untilVoting,
-} from './health.js';
-import { copyFiles } from './seed.js';
+} from './health.ts';
+import { copyFiles } from './seed.ts';
 
 export interface Trial {
   readonly deployment: Deployment;

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
-import { digestsOf } from '../../../bench/aged/digests.js';
-import { Shop } from '../../../bench/aged/shop.js';
-import { type AgedStoreOptions, cachedAgedStore } from '../../../bench/aged/store.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import type { Cluster } from '../../../test/support/processes/cluster.js';
-import type { ClusterNode } from '../../../test/support/processes/cluster-node.js';
-import { until } from '../../../test/support/until.js';
-import { SETTLE_MS } from './settled.js';
-import type { Position } from './stream-ledger.js';
+import { digestsOf } from '../../../bench/aged/digests.ts';
+import { Shop } from '../../../bench/aged/shop.ts';
+import { type AgedStoreOptions, cachedAgedStore } from '../../../bench/aged/store.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import type { Cluster } from '../../../test/support/processes/cluster.ts';
+import type { ClusterNode } from '../../../test/support/processes/cluster-node.ts';
+import { until } from '../../../test/support/until.ts';
+import { SETTLE_MS } from './settled.ts';
+import type { Position } from './stream-ledger.ts';
 
 /** The additional time that the first two joins, or an index build, may take. */
 const MS_PER_COMMAND = 2;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import type { Random } from '../../../src/base/index.js';
-import type { Cluster } from '../../../test/support/processes/cluster.js';
-import type { ClusterNode } from '../../../test/support/processes/cluster-node.js';
-import type { AgedHistory } from './aged-history.js';
-import type { NetworkProcess } from './network-process.js';
-import type { Workload } from './workload.js';
+import type { Random } from '../../../src/base/index.ts';
+import type { Cluster } from '../../../test/support/processes/cluster.ts';
+import type { ClusterNode } from '../../../test/support/processes/cluster-node.ts';
+import type { AgedHistory } from './aged-history.ts';
+import type { NetworkProcess } from './network-process.ts';
+import type { Workload } from './workload.ts';
 
 /** The context in which a fault is injected. */
 export interface FaultContext {

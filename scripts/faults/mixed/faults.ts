@@ -2,10 +2,10 @@ import { closeSync, openSync, readdirSync, readSync, statSync, writeSync } from 
 import { connect } from 'node:net';
 import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { ClusterNode } from '../../../test/support/processes/cluster-node.js';
-import { type FaultContext, pick } from './fault-context.js';
-import { restoreStaleFile } from './stale-file.js';
-import { BUSY_STREAMS } from './workload.js';
+import type { ClusterNode } from '../../../test/support/processes/cluster-node.ts';
+import { type FaultContext, pick } from './fault-context.ts';
+import { restoreStaleFile } from './stale-file.ts';
+import { BUSY_STREAMS } from './workload.ts';
 
 export const OPEN_FILES = 1024;
 const FEW_OPEN_FILES = 512;

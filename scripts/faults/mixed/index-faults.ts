@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type FaultContext, pick } from './fault-context.js';
+import { type FaultContext, pick } from './fault-context.ts';
 
 const CORRUPTED_FILES = 3;
 /** A small store may need no merge. */

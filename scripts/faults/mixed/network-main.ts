@@ -1,6 +1,6 @@
 /** The entry point of a `NetworkProcess`. Its arguments are the nodes' ports, in the order of their actor ids. */
-import { Network } from '../../../test/support/faults/network.js';
-import type { NetworkChange } from './network-process.js';
+import { Network } from '../../../test/support/faults/network.ts';
+import type { NetworkChange } from './network-process.ts';
 
 const nodes = process.argv.slice(2).map((port, at) => ({ actor: at + 1, port: Number(port) }));
 const network = await Network.between(nodes);

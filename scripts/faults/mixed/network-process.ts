@@ -1,6 +1,6 @@
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import type { ProxyLaunchOptions } from '../../../test/support/faults/network.js';
+import type { ProxyLaunchOptions } from '../../../test/support/faults/network.ts';
 
 export type NetworkChange = { readonly how: 'isolate' | 'silence' | 'deafen'; readonly actor: number } | 'heal';
 

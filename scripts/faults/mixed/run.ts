@@ -5,15 +5,15 @@ import { tmpdir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Command, Option } from 'commander';
-import { DURATION_UNITS, parseQuantity, seededRandom } from '../../../src/base/index.js';
-import { Cluster } from '../../../test/support/processes/cluster.js';
-import { startOnAgedStore } from './aged-history.js';
-import { type FaultContext, pick } from './fault-context.js';
-import { FAULTS, OPEN_FILES } from './faults.js';
-import { INDEX_FAULTS } from './index-faults.js';
-import { NetworkProcess } from './network-process.js';
-import { atLeast, invalid } from './option-values.js';
-import { BUSY_STREAMS, Workload } from './workload.js';
+import { DURATION_UNITS, parseQuantity, seededRandom } from '../../../src/base/index.ts';
+import { Cluster } from '../../../test/support/processes/cluster.ts';
+import { startOnAgedStore } from './aged-history.ts';
+import { type FaultContext, pick } from './fault-context.ts';
+import { FAULTS, OPEN_FILES } from './faults.ts';
+import { INDEX_FAULTS } from './index-faults.ts';
+import { NetworkProcess } from './network-process.ts';
+import { atLeast, invalid } from './option-values.ts';
+import { BUSY_STREAMS, Workload } from './workload.ts';
 
 interface MixedOptions {
   readonly duration: number;

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { verifyNode } from '../../../src/offline/index.js';
-import type { ClusterNode } from '../../../test/support/processes/cluster-node.js';
-import { until } from '../../../test/support/until.js';
-import { fingerprint } from '../../damage/node-folder.js';
-import { type FaultContext, pick } from './fault-context.js';
-import { SETTLE_MS } from './settled.js';
-import { BUSY_STREAMS } from './workload.js';
+import { verifyNode } from '../../../src/offline/index.ts';
+import type { ClusterNode } from '../../../test/support/processes/cluster-node.ts';
+import { until } from '../../../test/support/until.ts';
+import { fingerprint } from '../../damage/node-folder.ts';
+import { type FaultContext, pick } from './fault-context.ts';
+import { SETTLE_MS } from './settled.ts';
+import { BUSY_STREAMS } from './workload.ts';
 
 /** Long enough for two nodes to elect leaders and overwrite events that both lack. */
 const WITHOUT_WITNESS_MS = 5000;

@@ -7,9 +7,9 @@ import {
   type FlotillaClient,
   FlotillaError,
   type ReadOptions,
-} from '../../../src/client/index.js';
-import { Ledger } from '../../../test/support/clients/ledger.js';
-import { settled } from './settled.js';
+} from '../../../src/client/index.ts';
+import { Ledger } from '../../../test/support/clients/ledger.ts';
+import { settled } from './settled.ts';
 
 export interface StoredEvent {
   readonly id: string;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ClientOptions, FlotillaClient, FlotillaError } from '../../../src/client/index.js';
-import type { Cluster } from '../../../test/support/processes/cluster.js';
-import { until } from '../../../test/support/until.js';
-import type { AgedHistory } from './aged-history.js';
-import { SETTLE_MS, settled } from './settled.js';
-import { eventsOf, StreamLedger } from './stream-ledger.js';
+import { type ClientOptions, FlotillaClient, FlotillaError } from '../../../src/client/index.ts';
+import type { Cluster } from '../../../test/support/processes/cluster.ts';
+import { until } from '../../../test/support/until.ts';
+import type { AgedHistory } from './aged-history.ts';
+import { SETTLE_MS, settled } from './settled.ts';
+import { eventsOf, StreamLedger } from './stream-ledger.ts';
 
 /**
  * Enough streams to keep the journal in use. The others are written in rotation, so their databases close and reopen.

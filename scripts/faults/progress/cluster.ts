@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { type ConnectOptions, guestConfig, LocalClients } from '../../../src/node/embedded/index.js';
-import type { Stream } from '../../../src/stream/index.js';
-import { until } from '../../../test/support/until.js';
-import { SETTLE_MS } from '../mixed/settled.js';
-import { Host, MIN_FREE_BYTES } from './host.js';
-import { Network } from './network.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { type ConnectOptions, guestConfig, LocalClients } from '../../../src/node/embedded/index.ts';
+import type { Stream } from '../../../src/stream/index.ts';
+import { until } from '../../../test/support/until.ts';
+import { SETTLE_MS } from '../mixed/settled.ts';
+import { Host, MIN_FREE_BYTES } from './host.ts';
+import { Network } from './network.ts';
 
 const ADDRESSES = [1, 2, 3].map((number) => `node-${number}.invalid:3000`);
 

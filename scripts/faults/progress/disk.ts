@@ -1,5 +1,5 @@
-import type { Random } from '../../../src/base/index.js';
-import { EventQueue, SimulatedDisk } from '../../../src/sim/index.js';
+import type { Random } from '../../../src/base/index.ts';
+import { EventQueue, SimulatedDisk } from '../../../src/sim/index.ts';
 
 export type DiskOperation = 'read' | 'write' | 'sync';
 

@@ -1,6 +1,6 @@
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
-import { seededRandom } from '../../../src/base/index.js';
+import { seededRandom } from '../../../src/base/index.ts';
 
 /** Replaces the sources of this process's ids and jitter, so that a seed replays its run. */
 export function seedEntropy(seed: number): void {

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ignoreFailure, LIMITS, type Random } from '../../../src/base/index.js';
-import { until } from '../../../test/support/until.js';
-import { pick } from '../mixed/fault-context.js';
-import type { Cluster } from './cluster.js';
-import type { DiskOperation } from './disk.js';
-import type { Host } from './host.js';
-import type { Jobs } from './loads/jobs.js';
-import type { Link } from './network-call.js';
-import { PROGRESS_MS } from './progress.js';
+import { ignoreFailure, LIMITS, type Random } from '../../../src/base/index.ts';
+import { until } from '../../../test/support/until.ts';
+import { pick } from '../mixed/fault-context.ts';
+import type { Cluster } from './cluster.ts';
+import type { DiskOperation } from './disk.ts';
+import type { Host } from './host.ts';
+import type { Jobs } from './loads/jobs.ts';
+import type { Link } from './network-call.ts';
+import { PROGRESS_MS } from './progress.ts';
 
 export interface FaultContext {
   readonly cluster: Cluster;

@@ -1,10 +1,10 @@
-import { type Random, seededRandom } from '../../../src/base/index.js';
-import { formatAddress } from '../../../src/node/config/index.js';
-import { GuestNode, type ServerConfig, type Volume } from '../../../src/node/embedded/index.js';
-import { type Clock, systemClock } from '../../../src/raft-group/index.js';
-import { type Ballast, openPrivateDirectory } from '../../../src/storage/index.js';
-import { HangingDisk } from './disk.js';
-import type { Network } from './network.js';
+import { type Random, seededRandom } from '../../../src/base/index.ts';
+import { formatAddress } from '../../../src/node/config/index.ts';
+import { GuestNode, type ServerConfig, type Volume } from '../../../src/node/embedded/index.ts';
+import { type Clock, systemClock } from '../../../src/raft-group/index.ts';
+import { type Ballast, openPrivateDirectory } from '../../../src/storage/index.ts';
+import { HangingDisk } from './disk.ts';
+import type { Network } from './network.ts';
 
 export const MIN_FREE_BYTES = 64 * 2 ** 20;
 /** The free space that causes each level of disk pressure. */

@@ -1,6 +1,6 @@
 /** The process of `npm run faults -- progress`. It changes limits and timers before the modules that use them load. */
-import { LIMITS } from '../../../src/base/index.js';
-import { replaceTimers, startTime } from './virtual-time.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { replaceTimers, startTime } from './virtual-time.ts';
 
 const KiB = 1024;
 
@@ -37,7 +37,7 @@ const SMALL_LIMITS: Partial<Record<keyof typeof LIMITS, number>> = {
 
 Object.assign(LIMITS, SMALL_LIMITS);
 replaceTimers();
-const { progressRun } = await import('./run.js');
+const { progressRun } = await import('./run.ts');
 startTime();
 await progressRun(process.argv.slice(2));
 process.exit(0);

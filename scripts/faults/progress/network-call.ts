@@ -1,5 +1,5 @@
 import { type ChannelInterface, Metadata, type StatusObject, status } from '@grpc/grpc-js';
-import { LIMITS } from '../../../src/base/index.js';
+import { LIMITS } from '../../../src/base/index.ts';
 
 type GrpcCall = ReturnType<ChannelInterface['createCall']>;
 type Listener = Parameters<GrpcCall['start']>[1];

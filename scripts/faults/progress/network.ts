@@ -1,7 +1,7 @@
 import { type ChannelInterface, connectivityState } from '@grpc/grpc-js';
-import type { ChannelSecurity } from '../../../src/grpc-transport/index.js';
-import { type LocalServer, localChannel } from '../../../src/grpc-transport/server.js';
-import { type Link, type LinkFault, NetworkCall } from './network-call.js';
+import type { ChannelSecurity } from '../../../src/grpc-transport/index.ts';
+import { type LocalServer, localChannel } from '../../../src/grpc-transport/server.ts';
+import { type Link, type LinkFault, NetworkCall } from './network-call.ts';
 
 /** Connects nodes and clients, over links that can go silent. */
 export class Network {

@@ -1,7 +1,7 @@
-import { type Event, FlotillaError } from '../../../src/client/index.js';
-import { until } from '../../../test/support/until.js';
-import { settled } from '../mixed/settled.js';
-import type { History } from './history.js';
+import { type Event, FlotillaError } from '../../../src/client/index.ts';
+import { until } from '../../../test/support/until.ts';
+import { settled } from '../mixed/settled.ts';
+import type { History } from './history.ts';
 
 /** How soon each load must continue while a majority is healthy. */
 export const PROGRESS_MS = 30_000;

@@ -3,17 +3,17 @@ import { randomInt } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { inspect } from 'node:util';
 import { Command, Option } from 'commander';
-import { seededRandom } from '../../../src/base/index.js';
-import { Pacer } from '../../../src/stream/matching/pacer.js';
-import { pick } from '../mixed/fault-context.js';
-import { atLeast } from '../mixed/option-values.js';
-import { Cluster } from './cluster.js';
-import { seedEntropy } from './entropy.js';
-import { FAULTS, type FaultContext } from './faults.js';
-import { History } from './history.js';
-import type { Jobs } from './loads/jobs.js';
-import { HURRY_MS, Progress } from './progress.js';
-import { startWorkload } from './workload.js';
+import { seededRandom } from '../../../src/base/index.ts';
+import { Pacer } from '../../../src/stream/matching/pacer.ts';
+import { pick } from '../mixed/fault-context.ts';
+import { atLeast } from '../mixed/option-values.ts';
+import { Cluster } from './cluster.ts';
+import { seedEntropy } from './entropy.ts';
+import { FAULTS, type FaultContext } from './faults.ts';
+import { History } from './history.ts';
+import type { Jobs } from './loads/jobs.ts';
+import { HURRY_MS, Progress } from './progress.ts';
+import { startWorkload } from './workload.ts';
 
 interface ProgressOptions {
   readonly seed: number;

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { eventsOf, StreamLedger } from '../mixed/stream-ledger.js';
-import type { Cluster } from './cluster.js';
-import { commands } from './loads/commands.js';
-import { erasures } from './loads/erasures.js';
-import { Jobs } from './loads/jobs.js';
-import type { LoadContext } from './loads/load.js';
-import { longJobs } from './loads/long-jobs.js';
-import { projection } from './loads/projection.js';
-import { ownWrites, reads } from './loads/reads.js';
-import { PROGRESS_MS, type Progress } from './progress.js';
+import { eventsOf, StreamLedger } from '../mixed/stream-ledger.ts';
+import type { Cluster } from './cluster.ts';
+import { commands } from './loads/commands.ts';
+import { erasures } from './loads/erasures.ts';
+import { Jobs } from './loads/jobs.ts';
+import type { LoadContext } from './loads/load.ts';
+import { longJobs } from './loads/long-jobs.ts';
+import { projection } from './loads/projection.ts';
+import { ownWrites, reads } from './loads/reads.ts';
+import { PROGRESS_MS, type Progress } from './progress.ts';
 
 export interface Workload {
   readonly jobs: Jobs;

@@ -1,7 +1,7 @@
-import { isDataLoss } from '../../storage/disk/index.js';
-import type { HistoryObjects, ListedObject } from './history-objects.js';
-import { extentsOf, type HistoryState } from './history-state.js';
-import { type HistoryView, listLog, readOrigin } from './history-view.js';
+import { isDataLoss } from '../../storage/disk/index.ts';
+import type { HistoryObjects, ListedObject } from './history-objects.ts';
+import { extentsOf, type HistoryState } from './history-state.ts';
+import { type HistoryView, listLog, readOrigin } from './history-view.ts';
 
 interface Audit {
   readonly listing: readonly ListedObject[];

@@ -1,5 +1,5 @@
-import type { CatalogueCopy, CopiedStream, LogRecord, LogTail } from '../../codecs/index.js';
-import type { DeletedEnd } from '../../state-machines/cluster/index.js';
+import type { CatalogueCopy, CopiedStream, LogRecord, LogTail } from '../../codecs/index.ts';
+import type { DeletedEnd } from '../../state-machines/cluster/index.ts';
 
 export interface TimedCatalogue {
   readonly copy: CatalogueCopy;

@@ -1,11 +1,11 @@
-import { LIMITS } from '../../base/index.js';
-import type { CatalogueCopy, LogTail } from '../../codecs/index.js';
-import type { DeletedEnd } from '../../state-machines/cluster/index.js';
-import { Ancestry } from '../../state-machines/stream/index.js';
-import type { BackupGap } from '../model/chunk-builder.js';
-import type { BackupSource } from './backup-source.js';
-import { withEnd } from './deltas.js';
-import { type Bucket, HistoryObjects } from './history-objects.js';
+import { LIMITS } from '../../base/index.ts';
+import type { CatalogueCopy, LogTail } from '../../codecs/index.ts';
+import type { DeletedEnd } from '../../state-machines/cluster/index.ts';
+import { Ancestry } from '../../state-machines/stream/index.ts';
+import type { BackupGap } from '../model/chunk-builder.ts';
+import type { BackupSource } from './backup-source.ts';
+import { withEnd } from './deltas.ts';
+import { type Bucket, HistoryObjects } from './history-objects.ts';
 import {
   byIncarnation,
   completeMsOf,
@@ -13,9 +13,9 @@ import {
   type HistoryState,
   type StreamState,
   tailOfStream,
-} from './history-state.js';
-import { damagesOf, type HistoryView, isSweptBefore, loadView } from './history-view.js';
-import { HistoryWriter, type UploadResult } from './history-writer.js';
+} from './history-state.ts';
+import { damagesOf, type HistoryView, isSweptBefore, loadView } from './history-view.ts';
+import { HistoryWriter, type UploadResult } from './history-writer.ts';
 import {
   erasuresWithin,
   historyIdsIn,
@@ -23,10 +23,10 @@ import {
   isKeyMismatch,
   replacementsOf,
   siblingsOf,
-} from './lineage.js';
-import { Maintenance, type MaintenanceOptions, NO_REMOVALS, type Removals } from './maintenance.js';
-import { containsAllOf, missedUploads } from './succession.js';
-import { UnrelatedHistories } from './unrelated-histories.js';
+} from './lineage.ts';
+import { Maintenance, type MaintenanceOptions, NO_REMOVALS, type Removals } from './maintenance.ts';
+import { containsAllOf, missedUploads } from './succession.ts';
+import { UnrelatedHistories } from './unrelated-histories.ts';
 
 export interface ContinuousBackupOptions extends Bucket {
   readonly clusterId: string;

@@ -1,9 +1,9 @@
-import { SerialQueue } from '../../async/index.js';
-import type { CheckpointNotes, ChunkNotes } from '../model/chunk-builder.js';
-import type { Delta, DeltaCatalogue, DeltaExtent, Piece } from './deltas.js';
-import type { HistoryObjects } from './history-objects.js';
-import { type HistoryState, tailOfStream } from './history-state.js';
-import { type HistoryView, withDelta } from './history-view.js';
+import { SerialQueue } from '../../async/index.ts';
+import type { CheckpointNotes, ChunkNotes } from '../model/chunk-builder.ts';
+import type { Delta, DeltaCatalogue, DeltaExtent, Piece } from './deltas.ts';
+import type { HistoryObjects } from './history-objects.ts';
+import { type HistoryState, tailOfStream } from './history-state.ts';
+import { type HistoryView, withDelta } from './history-view.ts';
 
 export interface NewPiece {
   readonly name: string;

@@ -1,13 +1,13 @@
-import { isSamePosition } from '../../codecs/index.js';
-import type { DeletedEnd } from '../../state-machines/cluster/index.js';
+import { isSamePosition } from '../../codecs/index.ts';
+import type { DeletedEnd } from '../../state-machines/cluster/index.ts';
 import {
   type CounterRange,
   type RecurringErasure,
   withLinkExtent,
   without,
-} from '../../state-machines/stream/index.js';
-import { type CheckpointNotes, type ChunkNotes, unexplainedBlanks } from '../model/chunk-builder.js';
-import type { HistoryObjects } from './history-objects.js';
+} from '../../state-machines/stream/index.ts';
+import { type CheckpointNotes, type ChunkNotes, unexplainedBlanks } from '../model/chunk-builder.ts';
+import type { HistoryObjects } from './history-objects.ts';
 import {
   byIncarnation,
   type Chunk,
@@ -17,9 +17,9 @@ import {
   type HistoryState,
   type StreamState,
   tailOfStream,
-} from './history-state.js';
-import { lossOf, withLossesAfter, withLossesBefore } from './losses.js';
-import type { ObjectName } from './object-names.js';
+} from './history-state.ts';
+import { lossOf, withLossesAfter, withLossesBefore } from './losses.ts';
+import type { ObjectName } from './object-names.ts';
 
 /** Successive writers' clocks can differ slightly without being wrong. */
 const CLOCK_RESET_MS = 60_000;

@@ -1,4 +1,4 @@
-import type { Work } from '../../base/index.js';
+import type { Work } from '../../base/index.ts';
 import {
   type Checkpoint,
   decodeMembership,
@@ -6,10 +6,10 @@ import {
   type LogRecord,
   sha256Hex,
   tailAfter,
-} from '../../codecs/index.js';
-import { StreamMachine, without } from '../../state-machines/stream/index.js';
-import type { Generation } from './generation.js';
-import type { HistoryObjects } from './history-objects.js';
+} from '../../codecs/index.ts';
+import { StreamMachine, without } from '../../state-machines/stream/index.ts';
+import type { Generation } from './generation.ts';
+import type { HistoryObjects } from './history-objects.ts';
 import {
   type Chunk,
   chunkAfter,
@@ -17,7 +17,7 @@ import {
   type HistoryState,
   type Run,
   type StreamState,
-} from './history-state.js';
+} from './history-state.ts';
 
 /** Each expiry writes a checkpoint, so a stream expires only this many times within the period that is kept. */
 const STEPS = 32;

@@ -1,8 +1,8 @@
-import { messageOf } from '../../base/index.js';
-import { isDataLoss } from '../../storage/disk/index.js';
-import type { HistoryObjects } from './history-objects.js';
-import type { Extent, Manifest } from './history-state.js';
-import type { ObjectName } from './object-names.js';
+import { messageOf } from '../../base/index.ts';
+import { isDataLoss } from '../../storage/disk/index.ts';
+import type { HistoryObjects } from './history-objects.ts';
+import type { Extent, Manifest } from './history-state.ts';
+import type { ObjectName } from './object-names.ts';
 
 /** Writes the objects of a new manifest, and then the manifest. Until then, nothing refers to them. */
 export class Generation {

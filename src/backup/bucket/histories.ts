@@ -1,12 +1,12 @@
-import { invalidArgument } from '../../base/index.js';
-import type { ObjectStore } from '../../object-store/index.js';
-import { History, type LoadedHistory } from './history.js';
-import { HistoryObjects } from './history-objects.js';
-import type { Origin } from './history-state.js';
-import { EMPTY_VIEW, loadView } from './history-view.js';
-import { historyIdsIn, isKeyMismatch } from './lineage.js';
-import { withHeldErasures } from './losses.js';
-import { hadTakenOver, isBlank, missedUploads } from './succession.js';
+import { invalidArgument } from '../../base/index.ts';
+import type { ObjectStore } from '../../object-store/index.ts';
+import { History, type LoadedHistory } from './history.ts';
+import { HistoryObjects } from './history-objects.ts';
+import type { Origin } from './history-state.ts';
+import { EMPTY_VIEW, loadView } from './history-view.ts';
+import { historyIdsIn, isKeyMismatch } from './lineage.ts';
+import { withHeldErasures } from './losses.ts';
+import { hadTakenOver, isBlank, missedUploads } from './succession.ts';
 
 /** Lists the histories under a URL, oldest first. */
 export async function listHistories(store: ObjectStore): Promise<History[]> {

@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto';
-import { FlotillaError } from '../../base/index.js';
-import type { ObjectStore } from '../../object-store/index.js';
-import type { Removal } from '../../state-machines/stream/index.js';
-import { DeltaWriter } from './delta-writer.js';
-import { HistoryObjects } from './history-objects.js';
-import type { StreamState } from './history-state.js';
-import { damagesOf, isSweptBefore, loadView } from './history-view.js';
-import { pendingErasures } from './lineage.js';
-import { Maintenance, NO_REMOVALS } from './maintenance.js';
+import { FlotillaError } from '../../base/index.ts';
+import type { ObjectStore } from '../../object-store/index.ts';
+import type { Removal } from '../../state-machines/stream/index.ts';
+import { DeltaWriter } from './delta-writer.ts';
+import { HistoryObjects } from './history-objects.ts';
+import type { StreamState } from './history-state.ts';
+import { damagesOf, isSweptBefore, loadView } from './history-view.ts';
+import { pendingErasures } from './lineage.ts';
+import { Maintenance, NO_REMOVALS } from './maintenance.ts';
 
 interface BucketErasure {
   readonly history: string;

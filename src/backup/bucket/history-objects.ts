@@ -1,13 +1,13 @@
 import { randomBytes } from 'node:crypto';
 import { LRUCache } from 'lru-cache';
-import { runSliced, TimeSlicer } from '../../async/index.js';
-import { FlotillaError, ignoreFailure, LIMITS, type Work } from '../../base/index.js';
-import { type Checkpoint, decodeCheckpoint, type LogRecord } from '../../codecs/index.js';
-import type { ObjectStore } from '../../object-store/index.js';
-import { corruptionError, openingChunk } from '../model/chunks.js';
-import type { Chunk, Extent } from './history-state.js';
-import { decodeObject, encodeObject, type ObjectContent } from './object-format.js';
-import { isKind, type ObjectKind, type ObjectName, parseName, stemOf } from './object-names.js';
+import { runSliced, TimeSlicer } from '../../async/index.ts';
+import { FlotillaError, ignoreFailure, LIMITS, type Work } from '../../base/index.ts';
+import { type Checkpoint, decodeCheckpoint, type LogRecord } from '../../codecs/index.ts';
+import type { ObjectStore } from '../../object-store/index.ts';
+import { corruptionError, openingChunk } from '../model/chunks.ts';
+import type { Chunk, Extent } from './history-state.ts';
+import { decodeObject, encodeObject, type ObjectContent } from './object-format.ts';
+import { isKind, type ObjectKind, type ObjectName, parseName, stemOf } from './object-names.ts';
 
 export interface Bucket {
   readonly store: ObjectStore;

@@ -1,4 +1,4 @@
-import { FlotillaError, firstWhere, ignoreFailure, present } from '../../base/index.js';
+import { FlotillaError, firstWhere, ignoreFailure, present } from '../../base/index.ts';
 import {
   type CatalogueCopy,
   type Checkpoint,
@@ -7,13 +7,13 @@ import {
   type LogRecord,
   type LogTail,
   tailAfter,
-} from '../../codecs/index.js';
-import { isDataLoss } from '../../storage/disk/index.js';
-import { initialCheckpoint, piecesOfChunk, type Span } from '../model/chunks.js';
-import type { HistoryObjects } from './history-objects.js';
-import { runAt, type StoredCatalogue, streamIn } from './history-state.js';
-import { type HistoryView, loadView } from './history-view.js';
-import { RedundantReader } from './redundant-reader.js';
+} from '../../codecs/index.ts';
+import { isDataLoss } from '../../storage/disk/index.ts';
+import { initialCheckpoint, piecesOfChunk, type Span } from '../model/chunks.ts';
+import type { HistoryObjects } from './history-objects.ts';
+import { runAt, type StoredCatalogue, streamIn } from './history-state.ts';
+import { type HistoryView, loadView } from './history-view.ts';
+import { RedundantReader } from './redundant-reader.ts';
 
 /** Reads data by its position, so that a long restore continues if a running cluster replaces the objects. */
 export class HistoryReader {

@@ -1,4 +1,4 @@
-import type { LogIndex } from '../../base/index.js';
+import type { LogIndex } from '../../base/index.ts';
 import {
   type CatalogueCopy,
   EMPTY_LOG_TAIL,
@@ -6,7 +6,7 @@ import {
   type LogTail,
   sha256Hex,
   tailAfter,
-} from '../../codecs/index.js';
+} from '../../codecs/index.ts';
 import {
   Ancestry,
   type CounterRange,
@@ -14,9 +14,9 @@ import {
   type LogBegin,
   mergeRanges,
   type RecurringErasure,
-} from '../../state-machines/stream/index.js';
-import { type BackupGap, gapOf } from '../model/chunk-builder.js';
-import type { Span } from '../model/chunks.js';
+} from '../../state-machines/stream/index.ts';
+import { type BackupGap, gapOf } from '../model/chunk-builder.ts';
+import type { Span } from '../model/chunks.ts';
 
 /* These types are stored as JSON. Times are UTC milliseconds on the writer's clock. */
 

@@ -1,9 +1,9 @@
-import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
-import { applyDelta, type Delta } from './deltas.js';
-import type { HistoryObjects, ListedObject } from './history-objects.js';
-import { EMPTY_STATE, type HistoryState, type Loss, type Manifest, type Origin } from './history-state.js';
-import { heldDeltasOf, lastingLossesOf, withoutRepairedLosses } from './losses.js';
-import { type ObjectName, restartOf } from './object-names.js';
+import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.ts';
+import { applyDelta, type Delta } from './deltas.ts';
+import type { HistoryObjects, ListedObject } from './history-objects.ts';
+import { EMPTY_STATE, type HistoryState, type Loss, type Manifest, type Origin } from './history-state.ts';
+import { heldDeltasOf, lastingLossesOf, withoutRepairedLosses } from './losses.ts';
+import { type ObjectName, restartOf } from './object-names.ts';
 
 /** A history as one listing showed it: the newest manifest, and the deltas that it has not absorbed. */
 export interface HistoryView extends Manifest {

@@ -1,21 +1,21 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.ts';
 import {
   type CatalogueCopy,
   type CopiedStream,
   decodeCheckpoint,
   isSamePosition,
   type LogTail,
-} from '../../codecs/index.js';
-import { backupVersionOf } from '../model/backup-version.js';
-import { ChunkBuilder, checkpointNotesOf } from '../model/chunk-builder.js';
-import type { BackupSource, TimedCatalogue } from './backup-source.js';
-import { DeltaWriter, type NewPiece } from './delta-writer.js';
-import { type RoundReport, withEnd } from './deltas.js';
-import { type Bucket, HistoryObjects } from './history-objects.js';
-import { byIncarnation, digestOf, type HistoryState, type StreamState, tailOfStream } from './history-state.js';
-import { damagesOf, EMPTY_VIEW, type HistoryView, loadView } from './history-view.js';
-import { historyIdsIn, siblingsOf } from './lineage.js';
-import { type ObjectName, restartOf } from './object-names.js';
+} from '../../codecs/index.ts';
+import { backupVersionOf } from '../model/backup-version.ts';
+import { ChunkBuilder, checkpointNotesOf } from '../model/chunk-builder.ts';
+import type { BackupSource, TimedCatalogue } from './backup-source.ts';
+import { DeltaWriter, type NewPiece } from './delta-writer.ts';
+import { type RoundReport, withEnd } from './deltas.ts';
+import { type Bucket, HistoryObjects } from './history-objects.ts';
+import { byIncarnation, digestOf, type HistoryState, type StreamState, tailOfStream } from './history-state.ts';
+import { damagesOf, EMPTY_VIEW, type HistoryView, loadView } from './history-view.ts';
+import { historyIdsIn, siblingsOf } from './lineage.ts';
+import { type ObjectName, restartOf } from './object-names.ts';
 
 export type UploadResult =
   | {

@@ -1,12 +1,12 @@
-import { CounterSet, FlotillaError, type LogIndex, messageOf } from '../../base/index.js';
-import { batchesOf, type CatalogueCopy, type CopiedStream, type LogRecord } from '../../codecs/index.js';
-import { Ancestry, type RecurringErasure } from '../../state-machines/stream/index.js';
-import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
-import type { BackedUpRun, BackedUpStream } from '../model/backed-up-stream.js';
-import type { BackupGap } from '../model/chunk-builder.js';
-import { bytesOf } from '../model/chunks.js';
-import type { HistoryObjects } from './history-objects.js';
-import { HistoryReader } from './history-reader.js';
+import { CounterSet, FlotillaError, type LogIndex, messageOf } from '../../base/index.ts';
+import { batchesOf, type CatalogueCopy, type CopiedStream, type LogRecord } from '../../codecs/index.ts';
+import { Ancestry, type RecurringErasure } from '../../state-machines/stream/index.ts';
+import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.ts';
+import type { BackedUpRun, BackedUpStream } from '../model/backed-up-stream.ts';
+import type { BackupGap } from '../model/chunk-builder.ts';
+import { bytesOf } from '../model/chunks.ts';
+import type { HistoryObjects } from './history-objects.ts';
+import { HistoryReader } from './history-reader.ts';
 import {
   completeMsOf,
   correctedMs,
@@ -17,10 +17,10 @@ import {
   type StoredErasure,
   type StreamState,
   tailOfRun,
-} from './history-state.js';
-import { type Damage, damagesOf, type HistoryView } from './history-view.js';
-import { erasuresWithin, inheritedErasures, isRepeated, lastSearchedOf } from './lineage.js';
-import { clusterOfHistory } from './object-names.js';
+} from './history-state.ts';
+import { type Damage, damagesOf, type HistoryView } from './history-view.ts';
+import { erasuresWithin, inheritedErasures, isRepeated, lastSearchedOf } from './lineage.ts';
+import { clusterOfHistory } from './object-names.ts';
 
 export interface HistorySummary {
   readonly id: string;

@@ -1,12 +1,12 @@
-import { CounterSet, FlotillaError } from '../../base/index.js';
-import type { ObjectStore } from '../../object-store/index.js';
-import { Ancestry, type CounterRange, Removal, without } from '../../state-machines/stream/index.js';
-import type { StreamIdentity } from '../model/backed-up-stream.js';
-import { lastSearchedBy, sharedRemoval } from '../model/lineage.js';
-import { HistoryObjects } from './history-objects.js';
-import { type HistoryState, type StoredErasure, type StreamState, tailOfStream } from './history-state.js';
-import { loadOrigin } from './history-view.js';
-import { clusterOfHistory, isHistoryId } from './object-names.js';
+import { CounterSet, FlotillaError } from '../../base/index.ts';
+import type { ObjectStore } from '../../object-store/index.ts';
+import { Ancestry, type CounterRange, Removal, without } from '../../state-machines/stream/index.ts';
+import type { StreamIdentity } from '../model/backed-up-stream.ts';
+import { lastSearchedBy, sharedRemoval } from '../model/lineage.ts';
+import { HistoryObjects } from './history-objects.ts';
+import { type HistoryState, type StoredErasure, type StreamState, tailOfStream } from './history-state.ts';
+import { loadOrigin } from './history-view.ts';
+import { clusterOfHistory, isHistoryId } from './object-names.ts';
 
 export async function historyIdsIn(store: ObjectStore): Promise<string[]> {
   return (await store.folders('')).filter(isHistoryId);

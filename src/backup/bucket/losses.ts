@@ -3,8 +3,8 @@
  * Such a loss is remembered, and no manifest absorbs the deltas that depend on it. Every reader applies those again, so
  * the records return if the lost delta does.
  */
-import { byIncarnation, type HistoryState, type Loss, type StoredErasure, tailOfStream } from './history-state.js';
-import { type ObjectName, stemOf } from './object-names.js';
+import { byIncarnation, type HistoryState, type Loss, type StoredErasure, tailOfStream } from './history-state.ts';
+import { type ObjectName, stemOf } from './object-names.ts';
 
 /** What applying one delta has shown. */
 interface Findings {

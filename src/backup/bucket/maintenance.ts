@@ -1,10 +1,10 @@
-import { type FlotillaError, LIMITS } from '../../base/index.js';
-import type { CatalogueCopy } from '../../codecs/index.js';
-import { audit, objectsOf } from './audit.js';
-import { emptied, expired, hasExpired, withFewerBegins } from './expiry.js';
-import { Generation } from './generation.js';
-import { type Bucket, HistoryObjects } from './history-objects.js';
-import type { HistoryState, StoredErasure, StreamState } from './history-state.js';
+import { type FlotillaError, LIMITS } from '../../base/index.ts';
+import type { CatalogueCopy } from '../../codecs/index.ts';
+import { audit, objectsOf } from './audit.ts';
+import { emptied, expired, hasExpired, withFewerBegins } from './expiry.ts';
+import { Generation } from './generation.ts';
+import { type Bucket, HistoryObjects } from './history-objects.ts';
+import type { HistoryState, StoredErasure, StreamState } from './history-state.ts';
 import {
   damagesOf,
   EMPTY_VIEW,
@@ -14,12 +14,12 @@ import {
   isSweptBefore,
   loadView,
   unmergedDeltasOf,
-} from './history-view.js';
-import { heldDeltasOf, isExpiredLoss } from './losses.js';
-import { merged } from './merging.js';
-import { purged } from './purging.js';
-import { type Repairs, repaired } from './repair.js';
-import { sweep } from './sweep.js';
+} from './history-view.ts';
+import { heldDeltasOf, isExpiredLoss } from './losses.ts';
+import { merged } from './merging.ts';
+import { purged } from './purging.ts';
+import { type Repairs, repaired } from './repair.ts';
+import { sweep } from './sweep.ts';
 
 /** What may be removed from a history now. */
 export interface Removals {

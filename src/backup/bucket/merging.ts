@@ -1,6 +1,6 @@
-import { LIMITS } from '../../base/index.js';
-import { bytesOf, groupChunks, planMerges } from '../model/chunks.js';
-import type { Generation } from './generation.js';
+import { LIMITS } from '../../base/index.ts';
+import { bytesOf, groupChunks, planMerges } from '../model/chunks.ts';
+import type { Generation } from './generation.ts';
 import {
   type Chunk,
   type Extent,
@@ -10,8 +10,8 @@ import {
   type Run,
   type StoredCatalogue,
   type StreamState,
-} from './history-state.js';
-import { isKind } from './object-names.js';
+} from './history-state.ts';
+import { isKind } from './object-names.ts';
 
 /*
  * Data moves from deltas to shared objects, and from there to objects of a single stream. Shared objects keep the

@@ -1,8 +1,8 @@
 import { promisify } from 'node:util';
 import { deflateRaw, deflateRawSync, inflateRaw, inflateRawSync } from 'node:zlib';
 import { crc32 } from '@node-rs/crc32';
-import { FlotillaError } from '../../base/index.js';
-import { corruptionError } from '../model/chunks.js';
+import { FlotillaError } from '../../base/index.ts';
+import { corruptionError } from '../model/chunks.ts';
 
 /**
  * Every object has this layout before it is encrypted. Numbers are little-endian.

@@ -1,10 +1,10 @@
-import { CounterSet, logIndex } from '../../base/index.js';
-import { encodeCheckpoint } from '../../codecs/index.js';
-import { type Erased, mergeRanges, recurringRecordsOf, without } from '../../state-machines/stream/index.js';
-import { backupVersionOf } from '../model/backup-version.js';
-import { mayHoldErased, purgeCheckpoint, purgingChunk } from '../model/chunk-purge.js';
-import type { Generation } from './generation.js';
-import { type Chunk, type Run, type StoredErasure, type StreamState, tailOfStream } from './history-state.js';
+import { CounterSet, logIndex } from '../../base/index.ts';
+import { encodeCheckpoint } from '../../codecs/index.ts';
+import { type Erased, mergeRanges, recurringRecordsOf, without } from '../../state-machines/stream/index.ts';
+import { backupVersionOf } from '../model/backup-version.ts';
+import { mayHoldErased, purgeCheckpoint, purgingChunk } from '../model/chunk-purge.ts';
+import type { Generation } from './generation.ts';
+import { type Chunk, type Run, type StoredErasure, type StreamState, tailOfStream } from './history-state.ts';
 
 /** Rewrites the chunks that hold erased events. If one is corrupt, the erasures stay pending. */
 export async function purged(

@@ -1,10 +1,10 @@
-import { CounterSet, logIndex } from '../../base/index.js';
-import { type Checkpoint, isSamePosition, type LogRecord, tailAfter } from '../../codecs/index.js';
-import { type Erased, recurringRecordsOf } from '../../state-machines/stream/index.js';
-import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.js';
-import { purgeCheckpoint, purgingChunk } from '../model/chunk-purge.js';
-import { replayed } from './expiry.js';
-import type { HistoryObjects } from './history-objects.js';
+import { CounterSet, logIndex } from '../../base/index.ts';
+import { type Checkpoint, isSamePosition, type LogRecord, tailAfter } from '../../codecs/index.ts';
+import { type Erased, recurringRecordsOf } from '../../state-machines/stream/index.ts';
+import { isDataLoss, unlessDataLoss } from '../../storage/disk/index.ts';
+import { purgeCheckpoint, purgingChunk } from '../model/chunk-purge.ts';
+import { replayed } from './expiry.ts';
+import type { HistoryObjects } from './history-objects.ts';
 import {
   type Chunk,
   type Extent,
@@ -13,9 +13,9 @@ import {
   type StoredCatalogue,
   type StreamState,
   streamIn,
-} from './history-state.js';
-import { generationOf, type HistoryView, loadViewBefore } from './history-view.js';
-import { parseName } from './object-names.js';
+} from './history-state.ts';
+import { generationOf, type HistoryView, loadViewBefore } from './history-view.ts';
+import { parseName } from './object-names.ts';
 
 const CACHED_VIEWS = 4;
 

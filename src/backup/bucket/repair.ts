@@ -1,6 +1,6 @@
-import { type CatalogueCopy, encodeCheckpoint } from '../../codecs/index.js';
-import { unlessDataLoss } from '../../storage/disk/index.js';
-import type { Generation } from './generation.js';
+import { type CatalogueCopy, encodeCheckpoint } from '../../codecs/index.ts';
+import { unlessDataLoss } from '../../storage/disk/index.ts';
+import type { Generation } from './generation.ts';
 import {
   type Chunk,
   digestOf,
@@ -9,9 +9,9 @@ import {
   type Run,
   type StoredCatalogue,
   type StreamState,
-} from './history-state.js';
-import type { HistoryView } from './history-view.js';
-import { RedundantReader } from './redundant-reader.js';
+} from './history-state.ts';
+import type { HistoryView } from './history-view.ts';
+import { RedundantReader } from './redundant-reader.ts';
 
 export interface Repairs {
   /** The names of the missing and corrupt objects. */

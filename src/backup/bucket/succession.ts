@@ -1,9 +1,9 @@
 /** Determines when a restored cluster took over from the one that it replaces, and what it missed. */
-import { unlessDataLoss } from '../../storage/disk/index.js';
-import type { LoadedHistory } from './history.js';
-import { HistoryReader } from './history-reader.js';
-import { type StreamState, tailOfStream } from './history-state.js';
-import type { HistoryView } from './history-view.js';
+import { unlessDataLoss } from '../../storage/disk/index.ts';
+import type { LoadedHistory } from './history.ts';
+import { HistoryReader } from './history-reader.ts';
+import { type StreamState, tailOfStream } from './history-state.ts';
+import type { HistoryView } from './history-view.ts';
 
 /** Whether the replaced cluster uploaded anything after the restore had listed its history. */
 function outlivedRestore(uploadedMs: number | undefined, { origin }: HistoryView): boolean {

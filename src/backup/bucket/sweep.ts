@@ -1,10 +1,10 @@
-import { FlotillaError } from '../../base/index.js';
-import { unlessDataLoss } from '../../storage/disk/index.js';
-import { objectsOf } from './audit.js';
-import type { HistoryObjects } from './history-objects.js';
-import { byIncarnation, type Manifest, tailOfStream } from './history-state.js';
-import type { HistoryView } from './history-view.js';
-import type { ObjectName } from './object-names.js';
+import { FlotillaError } from '../../base/index.ts';
+import { unlessDataLoss } from '../../storage/disk/index.ts';
+import { objectsOf } from './audit.ts';
+import type { HistoryObjects } from './history-objects.ts';
+import { byIncarnation, type Manifest, tailOfStream } from './history-state.ts';
+import type { HistoryView } from './history-view.ts';
+import type { ObjectName } from './object-names.ts';
 
 const DELETES_AT_ONCE = 8;
 /** The limit of refused deletions per kind of object. It saves requests during an outage or a long lock. */

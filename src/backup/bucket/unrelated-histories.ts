@@ -1,7 +1,7 @@
-import { FlotillaError } from '../../base/index.js';
-import { type Bucket, HistoryObjects } from './history-objects.js';
-import { loadView } from './history-view.js';
-import { isBlank } from './succession.js';
+import { FlotillaError } from '../../base/index.ts';
+import { type Bucket, HistoryObjects } from './history-objects.ts';
+import { loadView } from './history-view.ts';
+import { isBlank } from './succession.ts';
 
 /** The histories under a URL that hold data, but neither replace this cluster's nor are replaced by it. */
 export class UnrelatedHistories {

@@ -1,9 +1,9 @@
 import { join, resolve } from 'node:path';
-import { FlotillaError, finish } from '../../base/index.js';
-import { type Checkpoint, decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../codecs/index.js';
-import { isObjectUrl } from '../../object-store/index.js';
-import { Ancestry, type CounterRange, type LinkExtent } from '../../state-machines/stream/index.js';
-import { lockDirectory, makeDirectories } from '../../storage/directory/index.js';
+import { FlotillaError, finish } from '../../base/index.ts';
+import { type Checkpoint, decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../codecs/index.ts';
+import { isObjectUrl } from '../../object-store/index.ts';
+import { Ancestry, type CounterRange, type LinkExtent } from '../../state-machines/stream/index.ts';
+import { lockDirectory, makeDirectories } from '../../storage/directory/index.ts';
 import {
   type Disk,
   guardedFor,
@@ -11,11 +11,11 @@ import {
   NEWEST_GUARD_FORMAT,
   readCheckedFile,
   replaceCheckedFile,
-} from '../../storage/disk/index.js';
-import { nodeDisk } from '../../storage/level/index.js';
-import type { BackedUpRun, BackedUpStream, StreamIdentity } from '../model/backed-up-stream.js';
-import { backupVersionOf } from '../model/backup-version.js';
-import { corruptionError, openingChunk, piecesOfChunk } from '../model/chunks.js';
+} from '../../storage/disk/index.ts';
+import { nodeDisk } from '../../storage/level/index.ts';
+import type { BackedUpRun, BackedUpStream, StreamIdentity } from '../model/backed-up-stream.ts';
+import { backupVersionOf } from '../model/backup-version.ts';
+import { corruptionError, openingChunk, piecesOfChunk } from '../model/chunks.ts';
 
 const MANIFEST = 'manifest';
 const RECORDS_PREFIX = 'records-';

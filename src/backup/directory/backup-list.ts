@@ -1,17 +1,17 @@
 import { join, resolve } from 'node:path';
-import { invalidArgument } from '../../base/index.js';
-import type { CatalogueCopy, CopiedStream } from '../../codecs/index.js';
-import { lockDirectory, makeDirectories } from '../../storage/directory/index.js';
+import { invalidArgument } from '../../base/index.ts';
+import type { CatalogueCopy, CopiedStream } from '../../codecs/index.ts';
+import { lockDirectory, makeDirectories } from '../../storage/directory/index.ts';
 import {
   guardFormatOf,
   NEWEST_GUARD_FORMAT,
   readCheckedFile,
   replaceCheckedFile,
   unlessDataLoss,
-} from '../../storage/disk/index.js';
-import { nodeDisk } from '../../storage/level/index.js';
-import { backupVersionOf } from '../model/backup-version.js';
-import { BackupFolder } from './backup-folder.js';
+} from '../../storage/disk/index.ts';
+import { nodeDisk } from '../../storage/level/index.ts';
+import { backupVersionOf } from '../model/backup-version.ts';
+import { BackupFolder } from './backup-folder.ts';
 
 /** Stream names cannot contain `@`. */
 const LIST = '@streams';

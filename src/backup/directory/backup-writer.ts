@@ -1,10 +1,10 @@
 import { basename, join } from 'node:path';
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../codecs/index.js';
-import { Ancestry, withLinkExtent } from '../../state-machines/stream/index.js';
-import { guardedFor, guardedVersionOf, replaceFile } from '../../storage/disk/index.js';
-import { ChunkBuilder, checkpointNotesOf, unexplainedBlanks } from '../model/chunk-builder.js';
-import { planMerges } from '../model/chunks.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import { decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../codecs/index.ts';
+import { Ancestry, withLinkExtent } from '../../state-machines/stream/index.ts';
+import { guardedFor, guardedVersionOf, replaceFile } from '../../storage/disk/index.ts';
+import { ChunkBuilder, checkpointNotesOf, unexplainedBlanks } from '../model/chunk-builder.ts';
+import { planMerges } from '../model/chunks.ts';
 import {
   type BackupFolder,
   type BackupManifest,
@@ -12,7 +12,7 @@ import {
   type RecordsFile,
   recordsFileName,
   tailOf,
-} from './backup-folder.js';
+} from './backup-folder.ts';
 
 interface BackupWriterOptions {
   readonly folder: BackupFolder;

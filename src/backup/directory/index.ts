@@ -9,7 +9,7 @@ export {
   lockBackupFolder,
   recordsFileName,
   tailOf,
-} from './backup-folder.js';
+} from './backup-folder.ts';
 export {
   type BackupList,
   backupsIn,
@@ -25,5 +25,5 @@ export {
   STREAM_FOLDER,
   summaryOfList,
   writeBackupList,
-} from './backup-list.js';
-export { BackupWriter } from './backup-writer.js';
+} from './backup-list.ts';
+export { BackupWriter } from './backup-writer.ts';

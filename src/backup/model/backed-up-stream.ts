@@ -1,5 +1,5 @@
-import type { Checkpoint, LogRecord, LogTail } from '../../codecs/index.js';
-import type { Ancestry } from '../../state-machines/stream/index.js';
+import type { Checkpoint, LogRecord, LogTail } from '../../codecs/index.ts';
+import type { Ancestry } from '../../state-machines/stream/index.ts';
 
 export interface StreamIdentity {
   readonly incarnation: string;

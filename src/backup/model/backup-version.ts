@@ -1,4 +1,4 @@
-import { BASELINE } from '../../operations/index.js';
+import { BASELINE } from '../../operations/index.ts';
 
 /**
  * Returns the cluster version that a backup is marked with, whatever it holds: the one that was active when its records

@@ -1,5 +1,5 @@
-import { finish, type LogIndex } from '../../base/index.js';
-import { type Checkpoint, type LogRecord, type LogTail, tailAfter } from '../../codecs/index.js';
+import { finish, type LogIndex } from '../../base/index.ts';
+import { type Checkpoint, type LogRecord, type LogTail, tailAfter } from '../../codecs/index.ts';
 import {
   Ancestry,
   type CounterRange,
@@ -13,9 +13,9 @@ import {
   type RecurringErasure,
   StreamMachine,
   without,
-} from '../../state-machines/stream/index.js';
-import { findingBlanks } from '../../stream/index.js';
-import type { Span } from './chunks.js';
+} from '../../state-machines/stream/index.ts';
+import { findingBlanks } from '../../stream/index.ts';
+import type { Span } from './chunks.ts';
 
 /** What a backup must know about a chunk without reading it again. */
 export interface ChunkNotes extends Span {

@@ -1,8 +1,8 @@
-import type { Work } from '../../base/index.js';
-import { type Checkpoint, type LogRecord, sha256Hex } from '../../codecs/index.js';
-import { type Erased, type LinkExtent, mayHoldLinks, StreamMachine } from '../../state-machines/stream/index.js';
-import { purgingRecord } from '../../stream/index.js';
-import type { Span } from './chunks.js';
+import type { Work } from '../../base/index.ts';
+import { type Checkpoint, type LogRecord, sha256Hex } from '../../codecs/index.ts';
+import { type Erased, type LinkExtent, mayHoldLinks, StreamMachine } from '../../state-machines/stream/index.ts';
+import { purgingRecord } from '../../stream/index.ts';
+import type { Span } from './chunks.ts';
 
 /** Whether a purge must read a chunk. Records up to `purgedThrough` have already lost their derived data. */
 export function mayHoldErased(

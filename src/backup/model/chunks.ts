@@ -1,4 +1,4 @@
-import { FlotillaError, messageOf, viewOf, type Work } from '../../base/index.js';
+import { FlotillaError, messageOf, viewOf, type Work } from '../../base/index.ts';
 import {
   type Checkpoint,
   EMPTY_LOG_TAIL,
@@ -8,9 +8,9 @@ import {
   openRecord,
   RECORD_HEADER_BYTES,
   tailAfter,
-} from '../../codecs/index.js';
-import { StreamMachine } from '../../state-machines/stream/index.js';
-import { isDataLoss } from '../../storage/disk/index.js';
+} from '../../codecs/index.ts';
+import { StreamMachine } from '../../state-machines/stream/index.ts';
+import { isDataLoss } from '../../storage/disk/index.ts';
 
 /*
  * A chunk is consecutive log records, concatenated in their stored encoding. It is a file of a backup directory, or a

@@ -1,7 +1,7 @@
 /** Decides how far an erasure in one stream applies to another with a common ancestor. */
-import { CounterSet } from '../../base/index.js';
-import { type Lineage, Removal, type RemovedSets, sharedThrough } from '../../state-machines/stream/index.js';
-import type { StreamIdentity } from './backed-up-stream.js';
+import { CounterSet } from '../../base/index.ts';
+import { type Lineage, Removal, type RemovedSets, sharedThrough } from '../../state-machines/stream/index.ts';
+import type { StreamIdentity } from './backed-up-stream.ts';
 
 /** The counter up to which two streams have the same events. It is 0 for unrelated streams, and infinite for one. */
 export function lastShared(one: StreamIdentity, other: StreamIdentity): number {

@@ -1,4 +1,4 @@
-import type { Permission } from '../../base/index.js';
+import type { Permission } from '../../base/index.ts';
 import {
   checkRange,
   credentialProblem,
@@ -8,25 +8,25 @@ import {
   LIMITS,
   namesGroups,
   requireCheckedStreams,
-} from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { checkTokenLimits, orUnrestricted } from '../../event/index.js';
+} from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { checkTokenLimits, orUnrestricted } from '../../event/index.ts';
 import {
   type ChannelSecurity,
   channelSecurity,
   type Identity,
   NO_SECURITY,
   ROUTED_CHANNEL,
-} from '../../grpc-transport/index.js';
-import type { ConnectionString } from '../../operations/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { nodeTooOld } from '../connection/version-check.js';
-import { checkOptions, checkText, checkTexts, wordOf } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { type Grant, permissionsOf } from './grants.js';
-import { listPage, type PageOptions } from './list-page.js';
+} from '../../grpc-transport/index.ts';
+import type { ConnectionString } from '../../operations/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { nodeTooOld } from '../connection/version-check.ts';
+import { checkOptions, checkText, checkTexts, wordOf } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { type Grant, permissionsOf } from './grants.ts';
+import { listPage, type PageOptions } from './list-page.ts';
 
 const ACCESS = proto.AccessServiceDefinition;
 

@@ -1,9 +1,9 @@
-import { LIMITS } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { checkTags } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
+import { LIMITS } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { checkTags } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
 
 export interface TagAddition {
   readonly id: string;

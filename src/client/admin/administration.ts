@@ -1,14 +1,14 @@
-import type { Finding } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { resumableRead } from '../connection/resumable-read.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { type CatalogueCopy, readCatalogue } from '../read/catalogue-read.js';
-import { type LogOptions, type LogPart, LogRead } from '../read/log-read.js';
-import { type BackupStatus, backupStatus, type FinishedBackup, recordBackup } from './backup-status.js';
-import { type DiagnoseOptions, diagnose } from './diagnostics.js';
-import type { PageOptions } from './list-page.js';
+import type { Finding } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { resumableRead } from '../connection/resumable-read.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { type CatalogueCopy, readCatalogue } from '../read/catalogue-read.ts';
+import { type LogOptions, type LogPart, LogRead } from '../read/log-read.ts';
+import { type BackupStatus, backupStatus, type FinishedBackup, recordBackup } from './backup-status.ts';
+import { type DiagnoseOptions, diagnose } from './diagnostics.ts';
+import type { PageOptions } from './list-page.ts';
 import {
   type BalanceOptions,
   balanceStreams,
@@ -19,8 +19,8 @@ import {
   removeMember,
   type StreamMove,
   transferLeadership,
-} from './members.js';
-import { type LogCopy, type RestoreLogOptions, restoreLog } from './restore-log.js';
+} from './members.ts';
+import { type LogCopy, type RestoreLogOptions, restoreLog } from './restore-log.ts';
 import {
   createStream,
   deleteStream,
@@ -33,7 +33,7 @@ import {
   type StreamSummary,
   setStream,
   streamInfoFrom,
-} from './streams.js';
+} from './streams.ts';
 
 const CLUSTER = proto.ClusterServiceDefinition;
 const STREAM = proto.StreamServiceDefinition;

@@ -1,7 +1,7 @@
-import { proto } from '../../codecs/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
+import { proto } from '../../codecs/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
 
 const BACKUP = proto.BackupServiceDefinition;
 const RECORD_TIMEOUT_MS = 3000;

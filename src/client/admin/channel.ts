@@ -1,19 +1,19 @@
-import { FlotillaError } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { checkChannelName } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { optionsCheck } from '../options/option-check.js';
-import type { TermForm } from '../produce/event-form.js';
+import { FlotillaError } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { checkChannelName } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import type { TermForm } from '../produce/event-form.ts';
 import {
   FILTER_KINDS,
   type FilterInfo,
   type FilterOptions,
   filterInfoFrom,
   storedFilterOf,
-} from '../read/filter-options.js';
-import { listPage, type PageOptions } from './list-page.js';
+} from '../read/filter-options.ts';
+import { listPage, type PageOptions } from './list-page.ts';
 
 const CHANNEL = proto.ChannelServiceDefinition;
 

@@ -1,9 +1,9 @@
-import { type Finding, invalidArgument, shellCommand, toFlotillaError } from '../../base/index.js';
-import { findingFromProto, proto } from '../../codecs/index.js';
-import { callNode, callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { optionsCheck } from '../options/option-check.js';
+import { type Finding, invalidArgument, shellCommand, toFlotillaError } from '../../base/index.ts';
+import { findingFromProto, proto } from '../../codecs/index.ts';
+import { callNode, callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { optionsCheck } from '../options/option-check.ts';
 
 const PROBE_TIMEOUT_MS = 4000;
 

@@ -1,4 +1,4 @@
-import { CounterSet, FlotillaError, invalidArgument, LIMITS, messageOf, present } from '../../base/index.js';
+import { CounterSet, FlotillaError, invalidArgument, LIMITS, messageOf, present } from '../../base/index.ts';
 import {
   ancestorsIn,
   checkExclusions,
@@ -7,7 +7,7 @@ import {
   proto,
   requireAtMost,
   type StreamAncestor,
-} from '../../codecs/index.js';
+} from '../../codecs/index.ts';
 import {
   checkRestriction,
   checkSelection,
@@ -15,14 +15,14 @@ import {
   optionOfType,
   orSingle,
   type TermChecks,
-} from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, pause, signalOf, throwIfAborted } from '../connection/signals.js';
-import { warnIfRejected } from '../options/callbacks.js';
-import { optionsCheck } from '../options/option-check.js';
-import { warnOnce } from '../options/warnings.js';
-import { type FilterOptions, filterOf } from '../read/filter-options.js';
+} from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, pause, signalOf, throwIfAborted } from '../connection/signals.ts';
+import { warnIfRejected } from '../options/callbacks.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { warnOnce } from '../options/warnings.ts';
+import { type FilterOptions, filterOf } from '../read/filter-options.ts';
 
 const ERASURE = proto.ErasureServiceDefinition;
 

@@ -1,6 +1,6 @@
-import type { Action, Permission, Role } from '../../base/index.js';
-import { type GrantLists, grantsFrom } from '../../event/index.js';
-import { optionsCheck } from '../options/option-check.js';
+import type { Action, Permission, Role } from '../../base/index.ts';
+import { type GrantLists, grantsFrom } from '../../event/index.ts';
+import { optionsCheck } from '../options/option-check.ts';
 
 /** A permission to grant. An omitted key imposes no restriction, and an undefined or empty one is refused. */
 export interface Grant extends Partial<Omit<Permission, 'actions'>> {

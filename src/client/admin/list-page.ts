@@ -1,7 +1,7 @@
-import { invalidArgument } from '../../base/index.js';
-import type { RetryCallOptions } from '../connection/call-with-retry.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { optionsCheck } from '../options/option-check.js';
+import { invalidArgument } from '../../base/index.ts';
+import type { RetryCallOptions } from '../connection/call-with-retry.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { optionsCheck } from '../options/option-check.ts';
 
 /**
  * Selects a page of a list. With either option, the list is in the byte order of the names. A page with fewer than

@@ -1,9 +1,9 @@
-import { proto } from '../../codecs/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { checkActor, checkTexts } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
+import { proto } from '../../codecs/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { checkActor, checkTexts } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
 
 const CLUSTER = proto.ClusterServiceDefinition;
 

@@ -1,8 +1,8 @@
-import { proto } from '../../codecs/index.js';
-import { globOfTemplate } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
+import { proto } from '../../codecs/index.ts';
+import { globOfTemplate } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
 
 /** A tag that a recorded definition derives. */
 export interface RecordedTag {

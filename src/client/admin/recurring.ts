@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument, LIMITS, type RecurringPause } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, type RecurringPause } from '../../base/index.ts';
 import {
   newEventFromJson,
   newEventFromProto,
@@ -6,19 +6,19 @@ import {
   proto,
   type UntimedEventJson,
   untimedEventToJson,
-} from '../../codecs/index.js';
-import { checkRecurringName } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { checkText } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { warnOnce } from '../options/warnings.js';
-import { withDefaults } from '../produce/default-metadata.js';
-import { type EventForm, UNTYPED_FORM } from '../produce/event-form.js';
-import { type EventInput, toNewEvent } from '../produce/event-input.js';
-import { type Receipt, receiptFromProto } from '../produce/receipt.js';
-import { listPage, type PageOptions } from './list-page.js';
+} from '../../codecs/index.ts';
+import { checkRecurringName } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { checkText } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { warnOnce } from '../options/warnings.ts';
+import { withDefaults } from '../produce/default-metadata.ts';
+import { type EventForm, UNTYPED_FORM } from '../produce/event-form.ts';
+import { type EventInput, toNewEvent } from '../produce/event-input.ts';
+import { type Receipt, receiptFromProto } from '../produce/receipt.ts';
+import { listPage, type PageOptions } from './list-page.ts';
 
 const RECURRING = proto.RecurringServiceDefinition;
 

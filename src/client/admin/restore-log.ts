@@ -1,17 +1,17 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { type LogRecord, proto } from '../../codecs/index.js';
-import { checkStreamName } from '../../event/index.js';
-import { type ClientDuplex, RpcClient } from '../../grpc-transport/index.js';
-import { BASELINE } from '../../operations/index.js';
-import { requireFeature, withRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { connected } from '../connection/connected.js';
-import { refreshMembersDuring } from '../connection/member-discovery.js';
-import { KEEPALIVE } from '../connection/plain-calls.js';
-import { type CallOptions, linkSignals } from '../connection/signals.js';
-import { checkOptions, checkText } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { replicasOf } from './streams.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import { type LogRecord, proto } from '../../codecs/index.ts';
+import { checkStreamName } from '../../event/index.ts';
+import { type ClientDuplex, RpcClient } from '../../grpc-transport/index.ts';
+import { BASELINE } from '../../operations/index.ts';
+import { requireFeature, withRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { connected } from '../connection/connected.ts';
+import { refreshMembersDuring } from '../connection/member-discovery.ts';
+import { KEEPALIVE } from '../connection/plain-calls.ts';
+import { type CallOptions, linkSignals } from '../connection/signals.ts';
+import { checkOptions, checkText } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { replicasOf } from './streams.ts';
 
 /** A stream's log, as returned by `readLog`. */
 export interface LogCopy {

@@ -1,14 +1,14 @@
-import { LIMITS, present } from '../../base/index.js';
-import { eventFromProto, proto } from '../../codecs/index.js';
-import { parseEventId } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { checkText } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { countOf } from '../read/bounds.js';
-import { type Event, plainEvent } from '../read/event.js';
-import { type FilterOptions, filterOf } from '../read/filter-options.js';
+import { LIMITS, present } from '../../base/index.ts';
+import { eventFromProto, proto } from '../../codecs/index.ts';
+import { parseEventId } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { checkText } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { countOf } from '../read/bounds.ts';
+import { type Event, plainEvent } from '../read/event.ts';
+import { type FilterOptions, filterOf } from '../read/filter-options.ts';
 
 const SCHEDULE = proto.ScheduleServiceDefinition;
 

@@ -8,7 +8,7 @@ import {
   type RetentionHold,
   schemaNestingProblem,
   type UnfinishedState,
-} from '../../base/index.js';
+} from '../../base/index.ts';
 import {
   ancestorsIn,
   encodePayload,
@@ -17,14 +17,14 @@ import {
   keepUnfinishedToProto,
   proto,
   type StreamAncestor,
-} from '../../codecs/index.js';
-import { checkPatterns, checkStreamName } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { checkOptions, checkText, wordOf } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { listPage, type PageOptions } from './list-page.js';
+} from '../../codecs/index.ts';
+import { checkPatterns, checkStreamName } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { checkOptions, checkText, wordOf } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { listPage, type PageOptions } from './list-page.ts';
 
 const STREAM = proto.StreamServiceDefinition;
 

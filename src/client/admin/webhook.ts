@@ -1,9 +1,9 @@
-import { FlotillaError, invalidArgument, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { type GroupInfo, infoOf as groupInfoOf } from '../consumers/group-info.js';
+import { FlotillaError, invalidArgument, LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.ts';
+import { enumValue, proto } from '../../codecs/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { type GroupInfo, infoOf as groupInfoOf } from '../consumers/group-info.ts';
 import {
   DELIVERY_KINDS,
   type GroupChanges,
@@ -11,14 +11,14 @@ import {
   settingsOf as groupSettingsOf,
   PROGRESS_KEYS,
   startOf,
-} from '../consumers/group-options.js';
-import { durationOf, settingOf, wholeNumberOf } from '../consumers/numbers.js';
-import { type ReleaseOptions, releaseTermsOf } from '../consumers/release-options.js';
-import { checkText, wordOf } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import type { TermForm } from '../produce/event-form.js';
-import { countOf } from '../read/bounds.js';
-import { listPage, type PageOptions } from './list-page.js';
+} from '../consumers/group-options.ts';
+import { durationOf, settingOf, wholeNumberOf } from '../consumers/numbers.ts';
+import { type ReleaseOptions, releaseTermsOf } from '../consumers/release-options.ts';
+import { checkText, wordOf } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import type { TermForm } from '../produce/event-form.ts';
+import { countOf } from '../read/bounds.ts';
+import { listPage, type PageOptions } from './list-page.ts';
 
 const WEBHOOK = proto.WebhookServiceDefinition;
 const IDS = proto.WebhookIds;
@@ -268,8 +268,8 @@ function settingsOf(options: WebhookChanges): proto.WebhookSettings {
     priorities: group.priorities,
     fairness: group.fairness,
     ...mapSettings(SHARED_SETTING_NAMES, (name) => group[name]),
-    format: numberOf('format', options.format, FORMATS),
-    onUndeliverable: numberOf('onUndeliverable', options.onUndeliverable, UNDELIVERABLE),
+    format: enumValue(FORMATS, wordOf(options.format, FORMATS, 'format')),
+    onUndeliverable: enumValue(UNDELIVERABLE, wordOf(options.onUndeliverable, UNDELIVERABLE, 'onUndeliverable')),
     headers: options.headers === undefined ? undefined : headersOf(options.headers),
     ids: options.uniqueIds === undefined ? IDS.UNSPECIFIED : options.uniqueIds ? IDS.UNIQUE : IDS.EVENT,
   };
@@ -282,11 +282,6 @@ function headersOf(headers: Readonly<Record<string, string>>): proto.WebhookHead
   const values = new Map(Object.entries(headers));
   if ([...values.values()].every((value) => typeof value === 'string')) return { values };
   throw invalidArgument('headers: every value must be a string');
-}
-
-function numberOf<Word extends string>(name: string, word: Word | undefined, words: readonly Word[]): number {
-  const known = wordOf(word, words, name);
-  return known === undefined ? 0 : words.indexOf(known) + 1;
 }
 
 function infoOf({ webhook }: proto.GetWebhookResponse): WebhookInfo {

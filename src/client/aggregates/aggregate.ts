@@ -1,16 +1,16 @@
-import { invalidArgument } from '../../base/index.js';
-import { occurrenceBoundFrom } from '../../codecs/index.js';
-import { hasEventIdForm } from '../../event/index.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { optionsCheck } from '../options/option-check.js';
-import { idOf } from '../read/bounds.js';
-import { consistencyOf, type ReadOptions } from '../read/read-options.js';
-import { type ChangeReceipt, changeReceipt } from './change-receipt.js';
-import { type ChangeOptions, Command, type CommandTarget } from './command.js';
-import { positionOf } from './history.js';
-import { HistoryReader, type Reading } from './history-reader.js';
-import { AggregateLoad, type Loaded } from './load.js';
-import { Fold, type Model } from './model.js';
+import { invalidArgument } from '../../base/index.ts';
+import { occurrenceBoundFrom } from '../../codecs/index.ts';
+import { hasEventIdForm } from '../../event/index.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { idOf } from '../read/bounds.ts';
+import { consistencyOf, type ReadOptions } from '../read/read-options.ts';
+import { type ChangeReceipt, changeReceipt } from './change-receipt.ts';
+import { type ChangeOptions, Command, type CommandTarget } from './command.ts';
+import { positionOf } from './history.ts';
+import { HistoryReader, type Reading } from './history-reader.ts';
+import { AggregateLoad, type Loaded } from './load.ts';
+import { Fold, type Model } from './model.ts';
 
 export interface LoadOptions extends CallOptions, Pick<ReadOptions, 'consistency'> {}
 

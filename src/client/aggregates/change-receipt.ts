@@ -1,4 +1,4 @@
-import type { Receipt } from '../produce/receipt.js';
+import type { Receipt } from '../produce/receipt.ts';
 
 /** The receipt of a command, which is a call to `change`. */
 export type ChangeReceipt<State, Position = string> = Receipt & {

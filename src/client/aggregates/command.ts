@@ -1,23 +1,23 @@
-import { type ErrorCode, FlotillaError, invalidArgument } from '../../base/index.js';
-import { type DerivedTag, type NewEvent, parseEventId } from '../../event/index.js';
-import type { CallOptions } from '../connection/signals.js';
-import type { Delivery } from '../consumers/delivery.js';
-import type { Metadata } from '../options/metadata.js';
-import { CONDITION_TERMS } from '../produce/append-options.js';
-import { ignoringDefaults, withDefaults } from '../produce/default-metadata.js';
-import { type EventInput, toNewEvents } from '../produce/event-input.js';
-import { findReceipt } from '../produce/find-receipt.js';
-import type { Producer } from '../produce/producer.js';
-import type { Receipt } from '../produce/receipt.js';
-import { tracedEventsOf } from '../produce/send-span.js';
-import { TagGuard, withDerivedTags } from '../produce/tag-guard.js';
-import { Contender } from './contention.js';
-import { positionOf } from './history.js';
-import type { HistoryReader } from './history-reader.js';
-import { AggregateLoad, type Consistency } from './load.js';
-import { checkNewEvents } from './model.js';
-import { checkSameCommand } from './reused-key.js';
-import type { AggregateContext, Handover } from './shared-state.js';
+import { type ErrorCode, FlotillaError, invalidArgument } from '../../base/index.ts';
+import { type DerivedTag, type NewEvent, parseEventId } from '../../event/index.ts';
+import type { CallOptions } from '../connection/signals.ts';
+import type { Delivery } from '../consumers/delivery.ts';
+import type { Metadata } from '../options/metadata.ts';
+import { CONDITION_TERMS } from '../produce/append-options.ts';
+import { ignoringDefaults, withDefaults } from '../produce/default-metadata.ts';
+import { type EventInput, toNewEvents } from '../produce/event-input.ts';
+import { findReceipt } from '../produce/find-receipt.ts';
+import type { Producer } from '../produce/producer.ts';
+import type { Receipt } from '../produce/receipt.ts';
+import { tracedEventsOf } from '../produce/send-span.ts';
+import { TagGuard, withDerivedTags } from '../produce/tag-guard.ts';
+import { Contender } from './contention.ts';
+import { positionOf } from './history.ts';
+import type { HistoryReader } from './history-reader.ts';
+import { AggregateLoad, type Consistency } from './load.ts';
+import { checkNewEvents } from './model.ts';
+import { checkSameCommand } from './reused-key.ts';
+import type { AggregateContext, Handover } from './shared-state.ts';
 
 export interface CommandOptions extends CallOptions {
   /**

@@ -1,7 +1,7 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { ConditionTerms } from '../../event/index.js';
-import { abortable, pause } from '../connection/signals.js';
-import type { AggregateContext, Handover, Queue } from './shared-state.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import type { ConditionTerms } from '../../event/index.ts';
+import { abortable, pause } from '../connection/signals.ts';
+import type { AggregateContext, Handover, Queue } from './shared-state.ts';
 
 /**
  * How long an attempt may make the next queued command wait until it has decided, and then for its append. The first

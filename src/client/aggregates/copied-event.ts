@@ -1,7 +1,7 @@
 import { isAscii } from 'node:buffer';
-import { AttributeReader, type Attributes, eventWith } from '../../codecs/index.js';
-import { type EventId, type Event as PlainEvent, sizeOf } from '../../event/index.js';
-import { Event, type EventSource, plainEvent } from '../read/event.js';
+import { AttributeReader, type Attributes, eventWith } from '../../codecs/index.ts';
+import { type EventId, type Event as PlainEvent, sizeOf } from '../../event/index.ts';
+import { Event, type EventSource, plainEvent } from '../read/event.ts';
 
 /** The approximate memory that an event uses besides the bytes of its strings and data. */
 const OVERHEAD_BYTES = { plain: 400, compact: 200, parent: 40, tag: 48 };

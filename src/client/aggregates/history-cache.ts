@@ -1,6 +1,6 @@
 import { LRUCache } from 'lru-cache';
-import { memoryOf } from './copied-event.js';
-import type { History } from './history.js';
+import { memoryOf } from './copied-event.ts';
+import type { History } from './history.ts';
 
 /** The approximate memory used by a cache entry, excluding its key and events. */
 const ENTRY_OVERHEAD_BYTES = 800;

@@ -1,16 +1,16 @@
-import { FlotillaError, partialHistoryError } from '../../base/index.js';
-import { readEach } from '../connection/resumable-read.js';
-import { abortable } from '../connection/signals.js';
-import type { Event } from '../read/event.js';
-import { EventRead } from '../read/event-read.js';
-import { type ReadOptions, requestForAll } from '../read/read-options.js';
-import { afterIdOf, detached, extended, type History, oldestOf, ReplayedEvent } from './history.js';
-import type { Fold } from './model.js';
-import { Replay } from './replay.js';
-import { Scope, type Selector } from './scope.js';
-import type { AggregateContext } from './shared-state.js';
-import { SnapshotRead } from './snapshot-read.js';
-import { Snapshots } from './snapshots.js';
+import { FlotillaError, partialHistoryError } from '../../base/index.ts';
+import { readEach } from '../connection/resumable-read.ts';
+import { abortable } from '../connection/signals.ts';
+import type { Event } from '../read/event.ts';
+import { EventRead } from '../read/event-read.ts';
+import { type ReadOptions, requestForAll } from '../read/read-options.ts';
+import { afterIdOf, detached, extended, type History, oldestOf, ReplayedEvent } from './history.ts';
+import type { Fold } from './model.ts';
+import { Replay } from './replay.ts';
+import { Scope, type Selector } from './scope.ts';
+import type { AggregateContext } from './shared-state.ts';
+import { SnapshotRead } from './snapshot-read.ts';
+import { Snapshots } from './snapshots.ts';
 
 export interface Reading extends Pick<ReadOptions, 'consistency' | 'signal' | 'endAt'> {
   /** Skips the events that occurred at or after this time. The resulting history must not be cached. */

@@ -1,10 +1,10 @@
-import { actorId, counter } from '../../base/index.js';
-import { dueMsOf, type EventId, encodeSchedule, type NewEvent, withTags } from '../../event/index.js';
-import { withJsonForm } from '../options/metadata.js';
-import type { Receipt } from '../produce/receipt.js';
-import { Event } from '../read/event.js';
-import { copiedEvent } from './copied-event.js';
-import type { Selector } from './scope.js';
+import { actorId, counter } from '../../base/index.ts';
+import { dueMsOf, type EventId, encodeSchedule, type NewEvent, withTags } from '../../event/index.ts';
+import { withJsonForm } from '../options/metadata.ts';
+import type { Receipt } from '../produce/receipt.ts';
+import { Event } from '../read/event.ts';
+import { copiedEvent } from './copied-event.ts';
+import type { Selector } from './scope.ts';
 
 export interface StoredSnapshot {
   readonly bytes: Uint8Array;

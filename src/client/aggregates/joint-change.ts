@@ -1,13 +1,13 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import { signalOf } from '../connection/signals.js';
-import { checkOptions } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { UNTYPED_FORM } from '../produce/event-form.js';
-import type { Aggregate } from './aggregate.js';
-import { type ChangeReceipt, changeReceipt } from './change-receipt.js';
-import { Command, type CommandOptions, type CommandTarget, type Decide } from './command.js';
-import { positionOf } from './history.js';
-import type { Loaded } from './load.js';
+import { invalidArgument, LIMITS } from '../../base/index.ts';
+import { signalOf } from '../connection/signals.ts';
+import { checkOptions } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { UNTYPED_FORM } from '../produce/event-form.ts';
+import type { Aggregate } from './aggregate.ts';
+import { type ChangeReceipt, changeReceipt } from './change-receipt.ts';
+import { Command, type CommandOptions, type CommandTarget, type Decide } from './command.ts';
+import { positionOf } from './history.ts';
+import type { Loaded } from './load.ts';
 
 interface Loadable<State = unknown> {
   load(): Promise<Loaded<State>>;

@@ -1,5 +1,5 @@
-import { type ConditionTerms, historyTerms, type NewEvent, parseEventId } from '../../event/index.js';
-import type { Receipt } from '../produce/receipt.js';
+import { type ConditionTerms, historyTerms, type NewEvent, parseEventId } from '../../event/index.ts';
+import type { Receipt } from '../produce/receipt.ts';
 import {
   type Appended,
   afterIdOf,
@@ -10,10 +10,10 @@ import {
   oldestOf,
   truncated,
   withAppended,
-} from './history.js';
-import type { CachedHistory, HistoryCache } from './history-cache.js';
-import type { HistoryReader, Reading } from './history-reader.js';
-import type { Handover } from './shared-state.js';
+} from './history.ts';
+import type { CachedHistory, HistoryCache } from './history-cache.ts';
+import type { HistoryReader, Reading } from './history-reader.ts';
+import type { Handover } from './shared-state.ts';
 
 /** An aggregate's state, and a value that changes whenever its events do. */
 export interface Loaded<State> {

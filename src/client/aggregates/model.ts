@@ -1,15 +1,15 @@
-import { ignoreFailure, invalidArgument } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import type { NewEvent } from '../../event/index.js';
-import { wordOf } from '../options/arguments.js';
-import type { KindsOf } from '../options/option-check.js';
-import { optionsCheck } from '../options/option-check.js';
-import type { EventForm } from '../produce/event-form.js';
-import type { TagCheck } from '../produce/tag-guard.js';
-import type { Event } from '../read/event.js';
-import type { AggregateScope } from './scope.js';
-import type { SnapshotOptions } from './snapshot-options.js';
-import { copyOfState } from './state-copy.js';
+import { ignoreFailure, invalidArgument } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import type { NewEvent } from '../../event/index.ts';
+import { wordOf } from '../options/arguments.ts';
+import type { KindsOf } from '../options/option-check.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import type { EventForm } from '../produce/event-form.ts';
+import type { TagCheck } from '../produce/tag-guard.ts';
+import type { Event } from '../read/event.ts';
+import type { AggregateScope } from './scope.ts';
+import type { SnapshotOptions } from './snapshot-options.ts';
+import { copyOfState } from './state-copy.ts';
 
 export interface AggregateOptions<State = unknown> {
   /**

@@ -1,8 +1,8 @@
-import type { Event } from '../read/event.js';
-import { memoryOf } from './copied-event.js';
-import { detached, ReplayedEvent, type StoredSnapshot } from './history.js';
-import type { Fold } from './model.js';
-import type { Counted } from './snapshots.js';
+import type { Event } from '../read/event.ts';
+import { memoryOf } from './copied-event.ts';
+import { detached, ReplayedEvent, type StoredSnapshot } from './history.ts';
+import type { Fold } from './model.ts';
+import type { Counted } from './snapshots.ts';
 
 /** Folds an aggregate's events as they arrive, and keeps them for its history while they fit in `keepBytes`. */
 export class Replay<State> implements Counted<State> {

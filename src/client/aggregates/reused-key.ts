@@ -1,11 +1,11 @@
-import { FlotillaError } from '../../base/index.js';
-import type { NewEvent } from '../../event/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { nameOf } from '../options/tag-terms.js';
-import type { Receipt } from '../produce/receipt.js';
-import { eventsOfReceipt } from '../produce/receipt-events.js';
-import type { Event } from '../read/event.js';
-import type { AggregateLoad } from './load.js';
+import { FlotillaError } from '../../base/index.ts';
+import type { NewEvent } from '../../event/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { nameOf } from '../options/tag-terms.ts';
+import type { Receipt } from '../produce/receipt.ts';
+import { eventsOfReceipt } from '../produce/receipt-events.ts';
+import type { Event } from '../read/event.ts';
+import type { AggregateLoad } from './load.ts';
 
 /**
  * Rejects if a key's receipt belongs to another command. `loads` gives the aggregates as of the receipt. A retry may

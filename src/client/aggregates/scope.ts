@@ -1,5 +1,5 @@
-import { invalidArgument } from '../../base/index.js';
-import { compileFilter, filterToProto, type proto } from '../../codecs/index.js';
+import { invalidArgument } from '../../base/index.ts';
+import { compileFilter, filterToProto, type proto } from '../../codecs/index.ts';
 import {
   checkLiteralNamespace,
   checkPatterns,
@@ -10,10 +10,10 @@ import {
   namespaceProblem,
   type QueriedFields,
   type Query,
-} from '../../event/index.js';
-import { checkTexts } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { type FilterOptions, filterOf } from '../read/filter-options.js';
+} from '../../event/index.ts';
+import { checkTexts } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { type FilterOptions, filterOf } from '../read/filter-options.ts';
 
 /** An aggregate's events: a namespace and its descendants, or the matches of globs or of a query. */
 export type AggregateScope = string | Pick<FilterOptions, 'glob' | 'subtree' | 'types' | 'tags' | 'anyOf'>;

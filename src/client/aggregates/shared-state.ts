@@ -1,7 +1,7 @@
-import type { ClientContext } from '../connection/client-context.js';
-import type { History } from './history.js';
-import { HistoryCache } from './history-cache.js';
-import { LongReplays } from './long-replays.js';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { History } from './history.ts';
+import { HistoryCache } from './history-cache.ts';
+import { LongReplays } from './long-replays.ts';
 
 /** An aggregate after a command's append, for the next command in the queue. */
 export interface Handover {

@@ -1,14 +1,14 @@
-import { LIMITS } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { isQuery, parseEventId } from '../../event/index.js';
-import type { Event } from '../read/event.js';
-import { EventRead } from '../read/event-read.js';
-import type { ReadOptions } from '../read/read-options.js';
-import type { LongReplays, ReplayClaim } from './long-replays.js';
-import type { Replay } from './replay.js';
-import type { AggregateContext } from './shared-state.js';
-import { Samples } from './snapshot-samples.js';
-import type { Coverage, Snapshots } from './snapshots.js';
+import { LIMITS } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { isQuery, parseEventId } from '../../event/index.ts';
+import type { Event } from '../read/event.ts';
+import { EventRead } from '../read/event-read.ts';
+import type { ReadOptions } from '../read/read-options.ts';
+import type { LongReplays, ReplayClaim } from './long-replays.ts';
+import type { Replay } from './replay.ts';
+import type { AggregateContext } from './shared-state.ts';
+import { Samples } from './snapshot-samples.ts';
+import type { Coverage, Snapshots } from './snapshots.ts';
 
 /** Fewer events take less time to replay than another load needs to save a snapshot. */
 const LONG_REPLAY_EVENTS = 250;

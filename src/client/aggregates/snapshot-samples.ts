@@ -1,6 +1,6 @@
-import { VERSION_KEY } from '../../event/index.js';
-import type { EventForm } from '../produce/event-form.js';
-import type { Event } from '../read/event.js';
+import { VERSION_KEY } from '../../event/index.ts';
+import type { EventForm } from '../produce/event-form.ts';
+import type { Event } from '../read/event.ts';
 
 /** An event as it is stored, and a checksum of the data that `evolve` got for it. */
 export type Sample = [namespace: string, data: Uint8Array, contentType: string, version: string, checksum: number];

@@ -1,18 +1,18 @@
 import { crc32 } from 'node:zlib';
-import { invalidArgument, LIMITS, messageOf, toFlotillaError } from '../../base/index.js';
-import { proto, unpackState } from '../../codecs/index.js';
-import { checkProjectionName } from '../../event/index.js';
-import { callNode, callWithRetry } from '../connection/call-with-retry.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { checkText } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { warnOnce } from '../options/warnings.js';
-import type { Model } from './model.js';
-import type { AggregateContext } from './shared-state.js';
-import type { SnapshotOptions } from './snapshot-options.js';
-import type { Sample } from './snapshot-samples.js';
-import { isObject } from './state-copy.js';
-import { encodeState, restoreEventForms } from './state-encoding.js';
+import { invalidArgument, LIMITS, messageOf, toFlotillaError } from '../../base/index.ts';
+import { proto, unpackState } from '../../codecs/index.ts';
+import { checkProjectionName } from '../../event/index.ts';
+import { callNode, callWithRetry } from '../connection/call-with-retry.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { checkText } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { warnOnce } from '../options/warnings.ts';
+import type { Model } from './model.ts';
+import type { AggregateContext } from './shared-state.ts';
+import type { SnapshotOptions } from './snapshot-options.ts';
+import type { Sample } from './snapshot-samples.ts';
+import { isObject } from './state-copy.ts';
+import { encodeState, restoreEventForms } from './state-encoding.ts';
 
 const checkSnapshotOptions = optionsCheck<SnapshotOptions>({
   name: 'any',

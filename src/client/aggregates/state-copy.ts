@@ -1,5 +1,5 @@
-import { invalidArgument } from '../../base/index.js';
-import { emptyMapLike } from '../options/metadata.js';
+import { invalidArgument } from '../../base/index.ts';
+import { emptyMapLike } from '../options/metadata.ts';
 
 /**
  * Copies plain data deeply: objects, arrays, maps, sets, dates and typed arrays. Frozen constants keep their identity.

@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
-import { LIMITS } from '../../base/index.js';
-import { packState, unpackState } from '../../codecs/index.js';
-import { isTypedEvent, withDefaultOccurrence } from '../options/default-occurrence.js';
-import { withJsonForm } from '../options/metadata.js';
-import { isFrozenConstant, isObject } from './state-copy.js';
+import { LIMITS } from '../../base/index.ts';
+import { packState, unpackState } from '../../codecs/index.ts';
+import { isTypedEvent, withDefaultOccurrence } from '../options/default-occurrence.ts';
+import { withJsonForm } from '../options/metadata.ts';
+import { isFrozenConstant, isObject } from './state-copy.ts';
 
 const SUPPORTED: ReadonlySet<unknown> = new Set([Object, Array, Map, Set, Date, RegExp].map((type) => type.prototype));
 

@@ -1,6 +1,6 @@
-import { LIMITS } from '../../base/index.js';
-import type { FirstContact } from './first-contact.js';
-import type { Hosts } from './hosts.js';
+import { LIMITS } from '../../base/index.ts';
+import type { FirstContact } from './first-contact.ts';
+import type { Hosts } from './hosts.ts';
 
 /**
  * How long to wait for a node's response before trying another node. Triples temporarily after as many consecutive

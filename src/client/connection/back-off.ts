@@ -1,5 +1,5 @@
-import { LIMITS } from '../../base/index.js';
-import type { ClusterPin } from '../../grpc-transport/index.js';
+import { LIMITS } from '../../base/index.ts';
+import type { ClusterPin } from '../../grpc-transport/index.ts';
 
 /** The longest delay, as a share of the outage so far. */
 const OUTAGE_SHARE = 1 / 6;

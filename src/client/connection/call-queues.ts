@@ -1,5 +1,5 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { onAbort, throwIfAborted } from './signals.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.ts';
+import { onAbort, throwIfAborted } from './signals.ts';
 
 /** A call that has waited for this part of its timeout is not worth an attempt. */
 const EXPIRED = 0.9;

@@ -1,11 +1,11 @@
-import { type FlotillaError, present, toFlotillaError, versionError } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import type { MethodNames, RequestOf, ResponseOf, RpcService } from '../../grpc-transport/index.js';
-import { type Feature, operationOfRpc, requirementOf } from '../../operations/index.js';
-import type { ClientContext } from './client-context.js';
-import { plainUnary, probeConnection } from './plain-calls.js';
-import { type AttemptOptions, RetryState } from './retry-state.js';
-import { carriedMethodOf } from './session/client-session.js';
+import { type FlotillaError, present, toFlotillaError, versionError } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import type { MethodNames, RequestOf, ResponseOf, RpcService } from '../../grpc-transport/index.ts';
+import { type Feature, operationOfRpc, requirementOf } from '../../operations/index.ts';
+import type { ClientContext } from './client-context.ts';
+import { plainUnary, probeConnection } from './plain-calls.ts';
+import { type AttemptOptions, RetryState } from './retry-state.ts';
+import { carriedMethodOf } from './session/client-session.ts';
 
 /** A version becomes active shortly after its last member has started. */
 const ACTIVATION_WAIT_MS = 2000;

@@ -1,10 +1,10 @@
-import type { ClusterPin } from '../../grpc-transport/index.js';
-import type { ClientClock } from './clock.js';
-import type { ConnectionPool } from './connection-pool.js';
-import type { Hosts } from './hosts.js';
-import type { IncarnationPin } from './incarnation-pin.js';
-import type { ReadSpreader } from './read-spreader.js';
-import type { RunningWorkers } from './running-workers.js';
+import type { ClusterPin } from '../../grpc-transport/index.ts';
+import type { ClientClock } from './clock.ts';
+import type { ConnectionPool } from './connection-pool.ts';
+import type { Hosts } from './hosts.ts';
+import type { IncarnationPin } from './incarnation-pin.ts';
+import type { ReadSpreader } from './read-spreader.ts';
+import type { RunningWorkers } from './running-workers.ts';
 
 /** The state shared by all calls of a client. */
 export interface ClientContext {

@@ -1,5 +1,5 @@
-import { type EventLoop, systemLoop } from '../../async/index.js';
-import { LIMITS } from '../../base/index.js';
+import { type EventLoop, systemLoop } from '../../async/index.ts';
+import { LIMITS } from '../../base/index.ts';
 
 /** `real` includes the periods in which the process was blocked or frozen, and `running` does not. */
 type Time = 'real' | 'running';

@@ -1,4 +1,4 @@
-import type { FlotillaError } from '../../base/index.js';
+import type { FlotillaError } from '../../base/index.ts';
 
 /**
  * Resolves when the call's connection is established. Rejects with the call's own error, which is immediate if the port

@@ -1,20 +1,20 @@
 import { setMaxListeners } from 'node:events';
-import { LIMITS } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { CARRIED, type CarriedMethod, type ClusterPin, RpcClient } from '../../grpc-transport/index.js';
-import { CallQueues } from './call-queues.js';
-import type { ClientClock } from './clock.js';
-import { type DuplexCall, type DuplexEvents, plainCall } from './duplex-call.js';
-import { FirstContact } from './first-contact.js';
-import type { Hosts } from './hosts.js';
-import { MEMBER_REFRESH_MS, tryRefreshMembers } from './member-discovery.js';
-import { NodeRecords } from './node-records.js';
-import { type Connection, KEEPALIVE, type Lane } from './plain-calls.js';
-import { ProduceCall, type ProduceCallEvents } from './produce-call.js';
-import { ClientSession } from './session/client-session.js';
-import { SessionDuplex } from './session/session-duplex.js';
-import { clientClosed } from './signals.js';
-import { VersionCheck } from './version-check.js';
+import { LIMITS } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { CARRIED, type CarriedMethod, type ClusterPin, RpcClient } from '../../grpc-transport/index.ts';
+import { CallQueues } from './call-queues.ts';
+import type { ClientClock } from './clock.ts';
+import { type DuplexCall, type DuplexEvents, plainCall } from './duplex-call.ts';
+import { FirstContact } from './first-contact.ts';
+import type { Hosts } from './hosts.ts';
+import { MEMBER_REFRESH_MS, tryRefreshMembers } from './member-discovery.ts';
+import { NodeRecords } from './node-records.ts';
+import { type Connection, KEEPALIVE, type Lane } from './plain-calls.ts';
+import { ProduceCall, type ProduceCallEvents } from './produce-call.ts';
+import { ClientSession } from './session/client-session.ts';
+import { SessionDuplex } from './session/session-duplex.ts';
+import { clientClosed } from './signals.ts';
+import { VersionCheck } from './version-check.ts';
 
 /**
  * Each kind of session has one connection per node, so that bulk data does not queue in front of small messages.

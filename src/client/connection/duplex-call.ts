@@ -1,6 +1,6 @@
-import { FlotillaError, toFlotillaError } from '../../base/index.js';
-import type { ClientDuplex, RpcClient, RpcService } from '../../grpc-transport/index.js';
-import { connected } from './connected.js';
+import { FlotillaError, toFlotillaError } from '../../base/index.ts';
+import type { ClientDuplex, RpcClient, RpcService } from '../../grpc-transport/index.ts';
+import { connected } from './connected.ts';
 
 export interface DuplexEvents<Response> {
   onResponse(response: Response): void;

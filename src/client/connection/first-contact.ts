@@ -1,8 +1,8 @@
-import { toFlotillaError } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { type ClusterPin, RpcClient } from '../../grpc-transport/index.js';
-import type { Hosts } from './hosts.js';
-import { linkSignals } from './signals.js';
+import { toFlotillaError } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { type ClusterPin, RpcClient } from '../../grpc-transport/index.ts';
+import type { Hosts } from './hosts.ts';
+import { linkSignals } from './signals.ts';
 
 interface FirstContactOptions {
   readonly hosts: Pick<Hosts, 'all'>;

@@ -1,5 +1,5 @@
-import { invalidArgument, LIMITS, parseHost } from '../../base/index.js';
-import { checkTexts } from '../options/arguments.js';
+import { invalidArgument, LIMITS, parseHost } from '../../base/index.ts';
+import { checkTexts } from '../options/arguments.ts';
 
 /**
  * The node addresses known to a client: the configured hosts in order, followed by discovered cluster members. One

@@ -1,7 +1,7 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import type { RpcClient, RpcService } from '../../grpc-transport/index.js';
-import type { Hosts } from './hosts.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import type { RpcClient, RpcService } from '../../grpc-transport/index.ts';
+import type { Hosts } from './hosts.ts';
 
 /** How often the member list is refreshed, on new and long-lived connections alike. */
 export const MEMBER_REFRESH_MS = 10_000;

@@ -1,5 +1,5 @@
-import { type FlotillaError, LIMITS } from '../../base/index.js';
-import type { Hosts } from './hosts.js';
+import { type FlotillaError, LIMITS } from '../../base/index.ts';
+import type { Hosts } from './hosts.ts';
 
 /**
  * `silent`: the node did not respond, or has no free connection. `unfit`: it could not serve a read that was spread to

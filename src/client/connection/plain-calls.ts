@@ -1,6 +1,6 @@
 /** Calls that have a gRPC stream of their own, on a pooled connection. */
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
 import {
   type MethodNames,
   type RequestOf,
@@ -8,12 +8,12 @@ import {
   type RpcClient,
   type RpcService,
   responseTimeoutError,
-} from '../../grpc-transport/index.js';
-import { connected } from './connected.js';
-import type { Hosts } from './hosts.js';
-import { refreshMembersDuring } from './member-discovery.js';
-import { linkSignals } from './signals.js';
-import type { VersionCheck } from './version-check.js';
+} from '../../grpc-transport/index.ts';
+import { connected } from './connected.ts';
+import type { Hosts } from './hosts.ts';
+import { refreshMembersDuring } from './member-discovery.ts';
+import { linkSignals } from './signals.ts';
+import type { VersionCheck } from './version-check.ts';
 
 /**
  * The connections for plain calls. `calls`: calls with one response. `bulk`: listings and backups. `publishes`:

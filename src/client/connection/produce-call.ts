@@ -1,8 +1,8 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { failureFromProto, failureToProto, type proto } from '../../codecs/index.js';
-import { MESSAGE_BYTES_MAX } from '../../grpc-transport/index.js';
-import type { ClientClock, Timer } from './clock.js';
-import { type DuplexCall, type DuplexEvents, isUnserved } from './duplex-call.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.ts';
+import { failureFromProto, failureToProto, type proto } from '../../codecs/index.ts';
+import { MESSAGE_BYTES_MAX } from '../../grpc-transport/index.ts';
+import type { ClientClock, Timer } from './clock.ts';
+import { type DuplexCall, type DuplexEvents, isUnserved } from './duplex-call.ts';
 
 export type ProduceCallEvents = DuplexEvents<proto.ProduceResponse>;
 

@@ -1,6 +1,6 @@
-import { LIMITS } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import type { NodeRecords } from './node-records.js';
+import { LIMITS } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import type { NodeRecords } from './node-records.ts';
 
 /** A node that serves some of a client's small reads. */
 export interface ReadTarget {

@@ -1,9 +1,9 @@
-import { LIMITS } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { CARRIED } from '../../grpc-transport/index.js';
-import type { ClientContext } from './client-context.js';
-import type { PlainAttempt, Responses } from './plain-calls.js';
-import { RequestCall } from './session/session-call.js';
+import { LIMITS } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { CARRIED } from '../../grpc-transport/index.ts';
+import type { ClientContext } from './client-context.ts';
+import type { PlainAttempt, Responses } from './plain-calls.ts';
+import { RequestCall } from './session/session-call.ts';
 
 /** One attempt at a read, on one node. */
 export interface ReadAttempt extends PlainAttempt {

@@ -1,9 +1,9 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { warnIfRejected } from '../options/callbacks.js';
-import type { ClientContext } from './client-context.js';
-import { type Responses, StalledRead } from './plain-calls.js';
-import type { ReadAttempt } from './read-transports.js';
-import { type RetryOverride, RetryState } from './retry-state.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.ts';
+import { warnIfRejected } from '../options/callbacks.ts';
+import type { ClientContext } from './client-context.ts';
+import { type Responses, StalledRead } from './plain-calls.ts';
+import type { ReadAttempt } from './read-transports.ts';
+import { type RetryOverride, RetryState } from './retry-state.ts';
 
 /**
  * The timeout for a read's first response, as a multiple of the usual response timeout. The node may be waiting for a

@@ -1,11 +1,11 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { summaryOfFailure } from '../../grpc-transport/index.js';
-import { AdaptiveTimeout } from './adaptive-timeout.js';
-import { BackOff } from './back-off.js';
-import type { ClientContext } from './client-context.js';
-import type { Hosts } from './hosts.js';
-import { isNoResponse } from './node-records.js';
-import { clientClosed, pause, throwIfAborted } from './signals.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import { summaryOfFailure } from '../../grpc-transport/index.ts';
+import { AdaptiveTimeout } from './adaptive-timeout.ts';
+import { BackOff } from './back-off.ts';
+import type { ClientContext } from './client-context.ts';
+import type { Hosts } from './hosts.ts';
+import { isNoResponse } from './node-records.ts';
+import { clientClosed, pause, throwIfAborted } from './signals.ts';
 
 export { clientClosed };
 

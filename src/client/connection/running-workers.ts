@@ -1,5 +1,5 @@
-import { LIMITS } from '../../base/index.js';
-import { pause } from './signals.js';
+import { LIMITS } from '../../base/index.ts';
+import { pause } from './signals.ts';
 
 interface RunningWorker {
   /** Starts no more handlers. */

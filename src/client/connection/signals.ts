@@ -1,5 +1,5 @@
-import { FlotillaError } from '../../base/index.js';
-import { optionsCheck } from '../options/option-check.js';
+import { FlotillaError } from '../../base/index.ts';
+import { optionsCheck } from '../options/option-check.ts';
 
 /** Options that every call accepts. */
 export interface CallOptions {

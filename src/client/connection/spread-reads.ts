@@ -1,10 +1,10 @@
-import { LIMITS, toFlotillaError } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { callNode } from './call-with-retry.js';
-import type { ClientContext } from './client-context.js';
-import type { Responses } from './plain-calls.js';
-import type { ReadTarget } from './read-spreader.js';
-import { eventResponses, laneOf, type ReadAttempt } from './read-transports.js';
+import { LIMITS, toFlotillaError } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { callNode } from './call-with-retry.ts';
+import type { ClientContext } from './client-context.ts';
+import type { Responses } from './plain-calls.ts';
+import type { ReadTarget } from './read-spreader.ts';
+import { eventResponses, laneOf, type ReadAttempt } from './read-transports.ts';
 
 type Response = proto.ReadResponse | undefined;
 

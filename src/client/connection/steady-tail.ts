@@ -1,7 +1,7 @@
-import type { proto } from '../../codecs/index.js';
-import type { Responses } from './plain-calls.js';
-import { eventResponses, type ReadAttempt } from './read-transports.js';
-import { mayLeaveHome, recordTargets } from './spread-reads.js';
+import type { proto } from '../../codecs/index.ts';
+import type { Responses } from './plain-calls.ts';
+import { eventResponses, type ReadAttempt } from './read-transports.ts';
+import { mayLeaveHome, recordTargets } from './spread-reads.ts';
 
 /** A tail that is further behind than this number of events starts as a scan. */
 const SCAN_EVENTS = 4096;

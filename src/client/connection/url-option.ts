@@ -1,6 +1,6 @@
-import { invalidArgument } from '../../base/index.js';
-import { type ConnectionString, isConnectionString, parseConnectionString } from '../../operations/index.js';
-import { checkText } from '../options/arguments.js';
+import { invalidArgument } from '../../base/index.ts';
+import { type ConnectionString, isConnectionString, parseConnectionString } from '../../operations/index.ts';
+import { checkText } from '../options/arguments.ts';
 
 const TLS_OPTIONS = ['apiKey', 'token', 'ca', 'identity'] as const;
 

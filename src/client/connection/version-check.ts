@@ -1,7 +1,7 @@
-import { FlotillaError, toFlotillaError, UNKNOWN_VERSION, VERSION_8 } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { type CallOptions, probeError, type RpcClient, type RpcService } from '../../grpc-transport/index.js';
-import { ActiveVersion, BASELINE } from '../../operations/index.js';
+import { FlotillaError, toFlotillaError, UNKNOWN_VERSION, VERSION_8 } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { type CallOptions, probeError, type RpcClient, type RpcService } from '../../grpc-transport/index.ts';
+import { ActiveVersion, BASELINE } from '../../operations/index.ts';
 
 type Connection = Pick<RpcClient<RpcService>, 'address' | 'unaryOf'>;
 

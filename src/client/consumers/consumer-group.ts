@@ -1,25 +1,25 @@
-import type { JobState } from '../../base/index.js';
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { compileNamespaces, patternsOf } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { clientClosed } from '../connection/retry-state.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { checkText } from '../options/arguments.js';
-import { warnIfRejected } from '../options/callbacks.js';
-import { optionsCheck, withoutApplied } from '../options/option-check.js';
-import type { EventForm } from '../produce/event-form.js';
-import type { EventInput } from '../produce/event-input.js';
-import type { Receipt } from '../produce/receipt.js';
-import type { Event } from '../read/event.js';
-import { hasFilter } from '../read/filter-options.js';
-import type { Delivery } from './delivery.js';
-import { deliveryLoop, type LoopOptions } from './delivery-loop.js';
-import { warnOfFirstFailure, warnOfFirstTimeout } from './failure-warnings.js';
-import type { FollowedDefinitions } from './followed-definitions.js';
-import { createGroup } from './group-creation.js';
-import { type GroupInfo, infoOf } from './group-info.js';
+import type { JobState } from '../../base/index.ts';
+import { invalidArgument, LIMITS } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { compileNamespaces, patternsOf } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { clientClosed } from '../connection/retry-state.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { checkText } from '../options/arguments.ts';
+import { warnIfRejected } from '../options/callbacks.ts';
+import { optionsCheck, withoutApplied } from '../options/option-check.ts';
+import type { EventForm } from '../produce/event-form.ts';
+import type { EventInput } from '../produce/event-input.ts';
+import type { Receipt } from '../produce/receipt.ts';
+import type { Event } from '../read/event.ts';
+import { hasFilter } from '../read/filter-options.ts';
+import type { Delivery } from './delivery.ts';
+import { deliveryLoop, type LoopOptions } from './delivery-loop.ts';
+import { warnOfFirstFailure, warnOfFirstTimeout } from './failure-warnings.ts';
+import type { FollowedDefinitions } from './followed-definitions.ts';
+import { createGroup } from './group-creation.ts';
+import { type GroupInfo, infoOf } from './group-info.ts';
 import {
   cancelJob,
   changeJobs,
@@ -29,7 +29,7 @@ import {
   type JobSelection,
   type JobsOptions,
   listJobs,
-} from './group-jobs.js';
+} from './group-jobs.ts';
 import {
   checkGroupChanges,
   checkGroupOptions,
@@ -39,14 +39,14 @@ import {
   type GroupStart,
   settingsOf,
   startOf,
-} from './group-options.js';
-import { type EnqueueOptions, JobProducer, type JobTarget } from './job-producer.js';
-import { type JobWaitOptions, waitForJob } from './job-waits.js';
-import { durationOf } from './numbers.js';
-import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions, unpark } from './parked-events.js';
-import type { OrderKey } from './queue-options.js';
-import { type ReleaseOptions, releaseTermsOf } from './release-options.js';
-import { Worker, type WorkerOptions } from './worker.js';
+} from './group-options.ts';
+import { type EnqueueOptions, JobProducer, type JobTarget } from './job-producer.ts';
+import { type JobWaitOptions, waitForJob } from './job-waits.ts';
+import { durationOf } from './numbers.ts';
+import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions, unpark } from './parked-events.ts';
+import type { OrderKey } from './queue-options.ts';
+import { type ReleaseOptions, releaseTermsOf } from './release-options.ts';
+import { Worker, type WorkerOptions } from './worker.ts';
 
 const GROUP = proto.GroupServiceDefinition;
 

@@ -1,24 +1,24 @@
 import { AsyncResource } from 'node:async_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { CoalescedTask } from '../../async/index.js';
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { conditionsToProto, eventFromProto, failureFromProto, packBody, type proto } from '../../codecs/index.js';
-import { type NewEvent, parseEventId } from '../../event/index.js';
-import { responseTimeoutError } from '../../grpc-transport/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { DuplexCall } from '../connection/duplex-call.js';
-import { refreshMembersDuring } from '../connection/member-discovery.js';
-import type { Metadata } from '../options/metadata.js';
-import { type AppendOptions, type AppendTerms, termsOf } from '../produce/append-options.js';
-import { checkCallSize, type EventInput } from '../produce/event-input.js';
-import { type Receipt, receiptFromProto } from '../produce/receipt.js';
-import { appendResponse } from '../produce/responses.js';
-import { traceSend } from '../produce/send-span.js';
-import { eventsOfPacks, plainEvent } from '../read/event.js';
-import type { Delivered, Nack } from './delivery.js';
-import { FailureDetector, type WatchedConsumer } from './failure-detector.js';
-import { infoOf } from './group-info.js';
-import { emitGroupWarnings } from './group-warnings.js';
+import { CoalescedTask } from '../../async/index.ts';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.ts';
+import { conditionsToProto, eventFromProto, failureFromProto, packBody, type proto } from '../../codecs/index.ts';
+import { type NewEvent, parseEventId } from '../../event/index.ts';
+import { responseTimeoutError } from '../../grpc-transport/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { DuplexCall } from '../connection/duplex-call.ts';
+import { refreshMembersDuring } from '../connection/member-discovery.ts';
+import type { Metadata } from '../options/metadata.ts';
+import { type AppendOptions, type AppendTerms, termsOf } from '../produce/append-options.ts';
+import { checkCallSize, type EventInput } from '../produce/event-input.ts';
+import { type Receipt, receiptFromProto } from '../produce/receipt.ts';
+import { appendResponse } from '../produce/responses.ts';
+import { traceSend } from '../produce/send-span.ts';
+import { eventsOfPacks, plainEvent } from '../read/event.ts';
+import type { Delivered, Nack } from './delivery.ts';
+import { FailureDetector, type WatchedConsumer } from './failure-detector.ts';
+import { infoOf } from './group-info.ts';
+import { emitGroupWarnings } from './group-warnings.ts';
 
 export interface ConsumerSessionEvents {
   /** Called when the join is sent. */

@@ -1,9 +1,9 @@
-import { LIMITS, toFlotillaError } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { pause } from '../connection/signals.js';
-import { warnOnce } from '../options/warnings.js';
+import { LIMITS, toFlotillaError } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { pause } from '../connection/signals.ts';
+import { warnOnce } from '../options/warnings.ts';
 
 /** A worker either does not select an event's kind, or cannot read it or an event that its handler needs. */
 export type DeclineCause = 'unselected' | 'unreadable';

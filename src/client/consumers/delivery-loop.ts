@@ -1,7 +1,7 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import { linkSignals } from '../connection/signals.js';
-import type { Delivery } from './delivery.js';
-import type { WorkerOptions } from './worker.js';
+import { invalidArgument, LIMITS } from '../../base/index.ts';
+import { linkSignals } from '../connection/signals.ts';
+import type { Delivery } from './delivery.ts';
+import type { WorkerOptions } from './worker.ts';
 
 export interface LoopOptions {
   /**

@@ -1,14 +1,14 @@
-import { toFlotillaError } from '../../base/index.js';
-import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.js';
-import type { Metadata } from '../options/metadata.js';
-import { type OptionsCheck, optionsCheck } from '../options/option-check.js';
-import { type AppendOptions, checkAppendOptions } from '../produce/append-options.js';
-import type { EventForm } from '../produce/event-form.js';
-import type { EventInput } from '../produce/event-input.js';
-import type { Receipt } from '../produce/receipt.js';
-import type { TypedAppendOptions } from '../produce/typed-query.js';
-import type { Event } from '../read/event.js';
-import { durationOf } from './numbers.js';
+import { toFlotillaError } from '../../base/index.ts';
+import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.ts';
+import type { Metadata } from '../options/metadata.ts';
+import { type OptionsCheck, optionsCheck } from '../options/option-check.ts';
+import { type AppendOptions, checkAppendOptions } from '../produce/append-options.ts';
+import type { EventForm } from '../produce/event-form.ts';
+import type { EventInput } from '../produce/event-input.ts';
+import type { Receipt } from '../produce/receipt.ts';
+import type { TypedAppendOptions } from '../produce/typed-query.ts';
+import type { Event } from '../read/event.ts';
+import { durationOf } from './numbers.ts';
 
 /** Options for redelivering an event. */
 export interface RetryOptions extends CallOptions {

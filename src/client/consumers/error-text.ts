@@ -1,6 +1,6 @@
 import { inspect } from 'node:util';
-import { LIMITS } from '../../base/index.js';
-import { shorten } from '../../event/index.js';
+import { LIMITS } from '../../base/index.ts';
+import { shorten } from '../../event/index.ts';
 
 const ERROR_LENGTH = 512;
 const FRAME = /^\s+at /;

@@ -1,9 +1,9 @@
-import { FlotillaError, LIMITS, present, toFlotillaError } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import type { RpcClient, RpcService } from '../../grpc-transport/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { ClientClock, Timer } from '../connection/clock.js';
-import { tryRefreshMembers } from '../connection/member-discovery.js';
+import { FlotillaError, LIMITS, present, toFlotillaError } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import type { RpcClient, RpcService } from '../../grpc-transport/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { ClientClock, Timer } from '../connection/clock.ts';
+import { tryRefreshMembers } from '../connection/member-discovery.ts';
 
 const TICK_MS = 200;
 const PROBE_TICKS = 2;

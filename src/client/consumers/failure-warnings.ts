@@ -1,6 +1,6 @@
 import { inspect } from 'node:util';
-import { warn } from '../options/warnings.js';
-import type { FailureKind } from './worker.js';
+import { warn } from '../options/warnings.ts';
+import type { FailureKind } from './worker.ts';
 
 type OnFailure = (error: unknown, delivery: unknown, kind: FailureKind) => void;
 

@@ -1,6 +1,6 @@
-import type { proto } from '../../codecs/index.js';
-import type { OrderRule } from '../../event/index.js';
-import type { Event } from '../read/event.js';
+import type { proto } from '../../codecs/index.ts';
+import type { OrderRule } from '../../event/index.ts';
+import type { Event } from '../read/event.ts';
 
 /** What a consumer group or a projection needs from the definitions of a typed client. */
 export interface FollowedDefinitions {

@@ -1,13 +1,13 @@
-import { FlotillaError } from '../../base/index.js';
-import { orderRulesFromProto, orderRulesToProto, proto } from '../../codecs/index.js';
-import { excerpt, rulesOrdering } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { warnOnce } from '../options/warnings.js';
-import type { FollowedDefinitions } from './followed-definitions.js';
-import { type GroupInfo, infoOf } from './group-info.js';
-import { type GroupOptions, orderRulesOf, settingsOf, startOf } from './group-options.js';
-import type { OrderKey } from './queue-options.js';
+import { FlotillaError } from '../../base/index.ts';
+import { orderRulesFromProto, orderRulesToProto, proto } from '../../codecs/index.ts';
+import { excerpt, rulesOrdering } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { warnOnce } from '../options/warnings.ts';
+import type { FollowedDefinitions } from './followed-definitions.ts';
+import { type GroupInfo, infoOf } from './group-info.ts';
+import { type GroupOptions, orderRulesOf, settingsOf, startOf } from './group-options.ts';
+import type { OrderKey } from './queue-options.ts';
 
 const GROUP = proto.GroupServiceDefinition;
 

@@ -1,7 +1,7 @@
-import { FlotillaError, GROUP_ORDERS, type GroupRateLimit } from '../../base/index.js';
-import { orderRulesFromProto, proto } from '../../codecs/index.js';
-import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
-import { keyOfRule, type OrderKey, type QueueInfo, queueInfoOf } from './queue-options.js';
+import { FlotillaError, GROUP_ORDERS, type GroupRateLimit } from '../../base/index.ts';
+import { orderRulesFromProto, proto } from '../../codecs/index.ts';
+import { type FilterInfo, filterInfoFrom } from '../read/filter-options.ts';
+import { keyOfRule, type OrderKey, type QueueInfo, queueInfoOf } from './queue-options.ts';
 
 /** A connected consumer, as reported by the stream's leader. */
 export interface GroupMember {

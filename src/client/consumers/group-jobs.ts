@@ -1,14 +1,14 @@
-import { FlotillaError, JOB_REASONS, JOB_STATES, type JobState, LIMITS, LISTED_JOB_STATES } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { checkRestriction, parseEventId } from '../../event/index.js';
-import { cancelledState } from '../../operations/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { checkText } from '../options/arguments.js';
-import type { Metadata } from '../options/metadata.js';
-import { optionsCheck } from '../options/option-check.js';
-import { countOf } from '../read/bounds.js';
+import { FlotillaError, JOB_REASONS, JOB_STATES, type JobState, LIMITS, LISTED_JOB_STATES } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { checkRestriction, parseEventId } from '../../event/index.ts';
+import { cancelledState } from '../../operations/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { checkText } from '../options/arguments.ts';
+import type { Metadata } from '../options/metadata.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { countOf } from '../read/bounds.ts';
 
 const GROUP = proto.GroupServiceDefinition;
 

@@ -5,14 +5,14 @@ import {
   invalidArgument,
   mapSettings,
   SHARED_SETTING_NAMES,
-} from '../../base/index.js';
-import { orderRulesToProto, proto } from '../../codecs/index.js';
-import { checkedOrderRules, formatEventId, parseEventId } from '../../event/index.js';
-import { wordOf } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { timeOf } from '../read/bounds.js';
-import { FILTER_KINDS, type FilterOptions, hasFilter, storedFilterOf } from '../read/filter-options.js';
-import { settingOf } from './numbers.js';
+} from '../../base/index.ts';
+import { enumValue, orderRulesToProto, proto } from '../../codecs/index.ts';
+import { checkedOrderRules, formatEventId, parseEventId } from '../../event/index.ts';
+import { wordOf } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { timeOf } from '../read/bounds.ts';
+import { FILTER_KINDS, type FilterOptions, hasFilter, storedFilterOf } from '../read/filter-options.ts';
+import { settingOf } from './numbers.ts';
 import {
   checkedRateLimit,
   type OrderKey,
@@ -21,7 +21,7 @@ import {
   type QueueOptions,
   queueSettingsOf,
   ruleOfKey,
-} from './queue-options.js';
+} from './queue-options.ts';
 
 /**
  * A consumer group's position: the first retained event, the end of the stream, after an event id, or the first event
@@ -164,7 +164,7 @@ function orderOf(
     throw invalidArgument(`orderBy: cannot be combined with the order "${given}"`);
   const order = word ?? (orderBy === undefined ? undefined : 'namespace');
   return {
-    order: order === undefined ? 0 : GROUP_ORDERS.indexOf(order) + 1,
+    order: enumValue(GROUP_ORDERS, order),
     orderBy: derivedOrder ? orderRulesOf(entityKeys ?? []) : rules,
     derivedOrder,
   };

@@ -1,5 +1,5 @@
-import type { proto } from '../../codecs/index.js';
-import { warnOnce } from '../options/warnings.js';
+import type { proto } from '../../codecs/index.ts';
+import { warnOnce } from '../options/warnings.ts';
 
 /** Emits the process warnings that the leader has attached to a message for a consumer. */
 export function emitGroupWarnings(

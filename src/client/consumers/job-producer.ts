@@ -1,16 +1,16 @@
-import { FlotillaError, hasCode, invalidArgument } from '../../base/index.js';
-import type { NewEvent } from '../../event/index.js';
-import { FEATURES } from '../../operations/index.js';
-import { requireFeature } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { abortable } from '../connection/signals.js';
-import { optionsCheck } from '../options/option-check.js';
-import { APPEND_OPTION_KINDS, type AppendOptions, type AppendTerms, termsOf } from '../produce/append-options.js';
-import { ignoringDefaults, withDefaults } from '../produce/default-metadata.js';
-import type { EventForm, FormAppend } from '../produce/event-form.js';
-import { type EventInput, toNewEvents } from '../produce/event-input.js';
-import type { Producer } from '../produce/producer.js';
-import type { Receipt } from '../produce/receipt.js';
+import { FlotillaError, hasCode, invalidArgument } from '../../base/index.ts';
+import type { NewEvent } from '../../event/index.ts';
+import { FEATURES } from '../../operations/index.ts';
+import { requireFeature } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { abortable } from '../connection/signals.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { APPEND_OPTION_KINDS, type AppendOptions, type AppendTerms, termsOf } from '../produce/append-options.ts';
+import { ignoringDefaults, withDefaults } from '../produce/default-metadata.ts';
+import type { EventForm, FormAppend } from '../produce/event-form.ts';
+import { type EventInput, toNewEvents } from '../produce/event-input.ts';
+import type { Producer } from '../produce/producer.ts';
+import type { Receipt } from '../produce/receipt.ts';
 
 export interface EnqueueOptions extends AppendOptions {
   /**

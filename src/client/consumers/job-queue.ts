@@ -1,11 +1,11 @@
-import { BoundedQueue, FlotillaError, GROUP_ORDERS, type GroupOrder, LIMITS } from '../../base/index.js';
-import { orderRulesFromProto, type proto } from '../../codecs/index.js';
-import { Ordering } from '../../event/index.js';
-import { type ConsumerSession, connectionLost, leaseExpired } from './consumer-session.js';
-import type { Delivered } from './delivery.js';
-import { Job } from './job.js';
-import { LongJob } from './long-job.js';
-import type { LongJobs } from './long-jobs.js';
+import { BoundedQueue, FlotillaError, GROUP_ORDERS, type GroupOrder, LIMITS } from '../../base/index.ts';
+import { orderRulesFromProto, type proto } from '../../codecs/index.ts';
+import { Ordering } from '../../event/index.ts';
+import { type ConsumerSession, connectionLost, leaseExpired } from './consumer-session.ts';
+import type { Delivered } from './delivery.ts';
+import { Job } from './job.ts';
+import { LongJob } from './long-job.ts';
+import type { LongJobs } from './long-jobs.ts';
 
 export interface JobQueueOptions {
   readonly concurrency: number;

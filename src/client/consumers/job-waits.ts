@@ -1,16 +1,16 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { eventFromProto, failureFromProto, type proto } from '../../codecs/index.js';
-import { parseEventId } from '../../event/index.js';
-import { FEATURES } from '../../operations/index.js';
-import { requireFeature } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { DuplexCall } from '../connection/duplex-call.js';
-import { RetryState } from '../connection/retry-state.js';
-import { type CallOptions, clientClosed, onAbort, STOPPED, signalOf } from '../connection/signals.js';
-import { checkText } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { type Event, plainEvent } from '../read/event.js';
-import { durationOf } from './numbers.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.ts';
+import { eventFromProto, failureFromProto, type proto } from '../../codecs/index.ts';
+import { parseEventId } from '../../event/index.ts';
+import { FEATURES } from '../../operations/index.ts';
+import { requireFeature } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { DuplexCall } from '../connection/duplex-call.ts';
+import { RetryState } from '../connection/retry-state.ts';
+import { type CallOptions, clientClosed, onAbort, STOPPED, signalOf } from '../connection/signals.ts';
+import { checkText } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { type Event, plainEvent } from '../read/event.ts';
+import { durationOf } from './numbers.ts';
 
 export interface JobWaitOptions extends CallOptions {
   /** Rejects with DEADLINE_EXCEEDED after this time. The job is not affected. Default: no limit. */

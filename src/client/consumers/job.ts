@@ -1,10 +1,10 @@
-import { FlotillaError, toFlotillaError } from '../../base/index.js';
-import type { Metadata } from '../options/metadata.js';
-import type { AppendOptions } from '../produce/append-options.js';
-import type { EventInput } from '../produce/event-input.js';
-import type { Receipt } from '../produce/receipt.js';
-import { type ConsumerSession, type Failures, leaseExpired } from './consumer-session.js';
-import type { Delivered, DeliveryActions, Nack } from './delivery.js';
+import { FlotillaError, toFlotillaError } from '../../base/index.ts';
+import type { Metadata } from '../options/metadata.ts';
+import type { AppendOptions } from '../produce/append-options.ts';
+import type { EventInput } from '../produce/event-input.ts';
+import type { Receipt } from '../produce/receipt.ts';
+import { type ConsumerSession, type Failures, leaseExpired } from './consumer-session.ts';
+import type { Delivered, DeliveryActions, Nack } from './delivery.ts';
 
 /** A worker's record of one delivery, from its arrival until its handler returns. */
 export class Job implements DeliveryActions {

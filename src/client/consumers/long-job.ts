@@ -1,8 +1,8 @@
-import { type FlotillaError, toFlotillaError } from '../../base/index.js';
-import type { ClientClock } from '../connection/clock.js';
-import type { ConsumerSession, Failures } from './consumer-session.js';
-import type { Delivered } from './delivery.js';
-import { isLeaderLost, Job } from './job.js';
+import { type FlotillaError, toFlotillaError } from '../../base/index.ts';
+import type { ClientClock } from '../connection/clock.ts';
+import type { ConsumerSession, Failures } from './consumer-session.ts';
+import type { Delivered } from './delivery.ts';
+import { isLeaderLost, Job } from './job.ts';
 
 /** A session usually ends right after its leader has failed an answer. If it does not, the worker ends it. */
 const SESSION_END_MS = 250;

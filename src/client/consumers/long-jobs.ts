@@ -1,10 +1,10 @@
 import { randomBytes } from 'node:crypto';
-import { FlotillaError, GROUP_SETTINGS, LIMITS } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { type ConsumerSession, type Failures, jobCancelled, leaseExpired } from './consumer-session.js';
-import type { Delivered } from './delivery.js';
-import type { Job } from './job.js';
-import { LongJob, type LongJobOwner } from './long-job.js';
+import { FlotillaError, GROUP_SETTINGS, LIMITS } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { type ConsumerSession, type Failures, jobCancelled, leaseExpired } from './consumer-session.ts';
+import type { Delivered } from './delivery.ts';
+import type { Job } from './job.ts';
+import { LongJob, type LongJobOwner } from './long-job.ts';
 
 export interface LongJobsOptions {
   /** Without it, the worker is recorded late, and its jobs are long only under the default `ackTimeoutMs`. */

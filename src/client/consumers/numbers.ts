@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.ts';
 
 /** The maximum value of a 32-bit protocol field and of a timer delay. */
 const INT32_MAX = 2 ** 31 - 1;

@@ -1,15 +1,15 @@
-import { FlotillaError, invalidArgument } from '../../base/index.js';
-import { eventFromProto, proto } from '../../codecs/index.js';
-import { requireValue } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { plainResponses, type Responses } from '../connection/plain-calls.js';
-import type { ReadAttempt } from '../connection/read-transports.js';
-import { type ResumableRead, resumableRead } from '../connection/resumable-read.js';
-import { optionsCheck } from '../options/option-check.js';
-import { countOf } from '../read/bounds.js';
-import { type Event, plainEvent } from '../read/event.js';
-import { filterOf } from '../read/filter-options.js';
+import { FlotillaError, invalidArgument } from '../../base/index.ts';
+import { eventFromProto, proto } from '../../codecs/index.ts';
+import { requireValue } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { plainResponses, type Responses } from '../connection/plain-calls.ts';
+import type { ReadAttempt } from '../connection/read-transports.ts';
+import { type ResumableRead, resumableRead } from '../connection/resumable-read.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { countOf } from '../read/bounds.ts';
+import { type Event, plainEvent } from '../read/event.ts';
+import { filterOf } from '../read/filter-options.ts';
 
 const GROUP = proto.GroupServiceDefinition;
 

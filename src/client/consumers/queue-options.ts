@@ -5,18 +5,18 @@ import {
   invalidArgument,
   TENANT_LIMITS,
   withinField,
-} from '../../base/index.js';
+} from '../../base/index.ts';
 import {
   type FairnessTerms,
   type proto,
   queuesFromProto,
   queuesToProto,
   withoutEmptyLists,
-} from '../../codecs/index.js';
-import { checkedOrderRules, type OrderRule } from '../../event/index.js';
-import { optionsCheck } from '../options/option-check.js';
-import { FILTER_KINDS, type FilterOptions, filterInfoFrom, filterOf } from '../read/filter-options.js';
-import { settingOf } from './numbers.js';
+} from '../../codecs/index.ts';
+import { checkedOrderRules, type OrderRule } from '../../event/index.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { FILTER_KINDS, type FilterOptions, filterInfoFrom, filterOf } from '../read/filter-options.ts';
+import { settingOf } from './numbers.ts';
 
 /**
  * Selects events that are delivered in order relative to each other. A template such as `/orders/{id}` orders each

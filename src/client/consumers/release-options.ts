@@ -1,5 +1,5 @@
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { optionsCheck } from '../options/option-check.js';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { optionsCheck } from '../options/option-check.ts';
 
 /** The options of a change that can end the hold of a consumer group or webhook on its jobs. */
 export interface ReleaseOptions extends CallOptions {

@@ -1,20 +1,20 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { excerpt, type NamespaceFilter } from '../../event/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { RetryState } from '../connection/retry-state.js';
-import { onAbort, pause } from '../connection/signals.js';
-import type { EventForm } from '../produce/event-form.js';
-import { traceDelivery } from '../tracing/process-span.js';
-import { registeredTelemetry } from '../tracing/telemetry.js';
-import { ConsumerSession, connectionLost, type Failures } from './consumer-session.js';
-import { type DeclineCause, DeclineWarning } from './decline-warning.js';
-import { Delivery } from './delivery.js';
-import { describe, failureOf } from './error-text.js';
-import type { FollowedDefinitions } from './followed-definitions.js';
-import type { Job } from './job.js';
-import { JobQueue } from './job-queue.js';
-import { LongJob } from './long-job.js';
-import { LongJobs } from './long-jobs.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.ts';
+import { excerpt, type NamespaceFilter } from '../../event/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { RetryState } from '../connection/retry-state.ts';
+import { onAbort, pause } from '../connection/signals.ts';
+import type { EventForm } from '../produce/event-form.ts';
+import { traceDelivery } from '../tracing/process-span.ts';
+import { registeredTelemetry } from '../tracing/telemetry.ts';
+import { ConsumerSession, connectionLost, type Failures } from './consumer-session.ts';
+import { type DeclineCause, DeclineWarning } from './decline-warning.ts';
+import { Delivery } from './delivery.ts';
+import { describe, failureOf } from './error-text.ts';
+import type { FollowedDefinitions } from './followed-definitions.ts';
+import type { Job } from './job.ts';
+import { JobQueue } from './job-queue.ts';
+import { LongJob } from './long-job.ts';
+import { LongJobs } from './long-jobs.ts';
 
 /**
  * `interrupted`: a failover, a reset or a closed client is the cause. `timeout`: the handler outlasted `ackTimeoutMs`,

@@ -1,5 +1,5 @@
-import { type FlotillaError, invalidArgument } from '../../base/index.js';
-import { rowName } from './rows.js';
+import { type FlotillaError, invalidArgument } from '../../base/index.ts';
+import { rowName } from './rows.ts';
 
 /** Detects a numeric cursor that moves backwards, from which a later run would repeat or skip rows. */
 export class CursorOrder {

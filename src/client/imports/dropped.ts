@@ -1,7 +1,7 @@
-import { LIMITS } from '../../base/index.js';
-import { decodePayload } from '../../codecs/index.js';
-import type { NewEvent } from '../../event/index.js';
-import { EVENT_KEYS, type EventInput } from '../produce/event-input.js';
+import { LIMITS } from '../../base/index.ts';
+import { decodePayload } from '../../codecs/index.ts';
+import type { NewEvent } from '../../event/index.ts';
+import { EVENT_KEYS, type EventInput } from '../produce/event-input.ts';
 
 /** Counts what an import leaves out, by reason. */
 export class Dropped {

@@ -1,10 +1,10 @@
-import { FlotillaError, toFlotillaError } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { callNode, callWithRetry, withRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import type { ImportInfo } from './import-types.js';
-import { checkImportName } from './rows.js';
+import { FlotillaError, toFlotillaError } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { callNode, callWithRetry, withRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import type { ImportInfo } from './import-types.ts';
+import { checkImportName } from './rows.ts';
 
 const IMPORT = proto.ImportServiceDefinition;
 /** In response timeouts. A node that hangs must leave time to try another. */

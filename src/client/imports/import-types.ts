@@ -1,6 +1,6 @@
-import type { EventId } from '../../event/index.js';
-import type { CallOptions } from '../connection/signals.js';
-import type { EventInput } from '../produce/event-input.js';
+import type { EventId } from '../../event/index.ts';
+import type { CallOptions } from '../connection/signals.ts';
+import type { EventInput } from '../produce/event-input.ts';
 
 /** One step through an import's source. It has exactly one of `event`, `events` and `skip`. */
 export interface ImportRow<Cursor = string, Input = EventInput> {

@@ -1,14 +1,14 @@
 import { randomUUID } from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import { actorId, counter, FlotillaError, invalidArgument, present } from '../../base/index.js';
-import { compressBody, type PackedBody, packBody, type proto } from '../../codecs/index.js';
-import { type EventId, type NewEvent, parseEventId } from '../../event/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { Dropped } from './dropped.js';
-import { appendToImport, listImports } from './import-calls.js';
-import type { ImportOptions, ImportReceiver, ImportReport } from './import-types.js';
-import { Receivers, unacceptedReceivers } from './receivers.js';
-import { type Row, rowError, rowName } from './rows.js';
+import { actorId, counter, FlotillaError, invalidArgument, present } from '../../base/index.ts';
+import { compressBody, type PackedBody, packBody, type proto } from '../../codecs/index.ts';
+import { type EventId, type NewEvent, parseEventId } from '../../event/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { Dropped } from './dropped.ts';
+import { appendToImport, listImports } from './import-calls.ts';
+import type { ImportOptions, ImportReceiver, ImportReport } from './import-types.ts';
+import { Receivers, unacceptedReceivers } from './receivers.ts';
+import { type Row, rowError, rowName } from './rows.ts';
 
 /** Another run has changed the cursor. */
 export class Overtaken extends Error {}

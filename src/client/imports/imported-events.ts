@@ -1,11 +1,11 @@
-import { proto } from '../../codecs/index.js';
-import { type EventId, parseEventId } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { resumableRead } from '../connection/resumable-read.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import type { Event } from '../read/event.js';
-import { EventRead } from '../read/event-read.js';
+import { proto } from '../../codecs/index.ts';
+import { type EventId, parseEventId } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { resumableRead } from '../connection/resumable-read.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import type { Event } from '../read/event.ts';
+import { EventRead } from '../read/event-read.ts';
 
 /** Stands for an imported event that was erased or has expired. */
 export const REMOVED = Symbol('removed');

@@ -1,10 +1,10 @@
-import { actorId, counter, FlotillaError, finish, invalidArgument } from '../../base/index.js';
-import { compileStoredFilter, type Filter, proto } from '../../codecs/index.js';
-import { dueMsOf, encodeSchedule, type NewEvent } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { CallOptions } from '../connection/signals.js';
-import type { ImportReceiver } from './import-types.js';
+import { actorId, counter, FlotillaError, finish, invalidArgument } from '../../base/index.ts';
+import { compileStoredFilter, type Filter, proto } from '../../codecs/index.ts';
+import { dueMsOf, encodeSchedule, type NewEvent } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { CallOptions } from '../connection/signals.ts';
+import type { ImportReceiver } from './import-types.ts';
 
 interface Candidate extends ImportReceiver {
   readonly filter: Filter;

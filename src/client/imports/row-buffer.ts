@@ -1,5 +1,5 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import { type Row, rowName } from './rows.js';
+import { invalidArgument, LIMITS } from '../../base/index.ts';
+import { type Row, rowName } from './rows.ts';
 
 /**
  * The rows that have not been sent. A batch must not end between rows with the same cursor, because a later run would

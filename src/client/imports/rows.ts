@@ -1,15 +1,15 @@
 /** Validates the rows of a source, and encodes their cursors and events. */
-import { FlotillaError, invalidArgument, LIMITS, present, rejectedEventOf } from '../../base/index.js';
-import { occurredAtFrom } from '../../codecs/index.js';
-import { checkProjectionName, givenOccurrenceOf, type NewEvent, shorten } from '../../event/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { checkText } from '../options/arguments.js';
-import type { Metadata } from '../options/metadata.js';
-import { isJsonValue } from '../options/plain-values.js';
-import { withDefaults } from '../produce/default-metadata.js';
-import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.js';
-import { findIgnoredKeys, findStrippedKeys, roundedIntegerIn } from './dropped.js';
-import type { ImportRow, ImportSource } from './import-types.js';
+import { FlotillaError, invalidArgument, LIMITS, present, rejectedEventOf } from '../../base/index.ts';
+import { occurredAtFrom } from '../../codecs/index.ts';
+import { checkProjectionName, givenOccurrenceOf, type NewEvent, shorten } from '../../event/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { checkText } from '../options/arguments.ts';
+import type { Metadata } from '../options/metadata.ts';
+import { isJsonValue } from '../options/plain-values.ts';
+import { withDefaults } from '../produce/default-metadata.ts';
+import { checkCallSize, type EventInput, toNewEvents } from '../produce/event-input.ts';
+import { findIgnoredKeys, findStrippedKeys, roundedIntegerIn } from './dropped.ts';
+import type { ImportRow, ImportSource } from './import-types.ts';
 
 /** The client through which an import runs. */
 export interface ImportTarget<Input> {

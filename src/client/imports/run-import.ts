@@ -1,12 +1,12 @@
 import { setImmediate as turn } from 'node:timers/promises';
-import { invalidArgument, LIMITS, messageOf } from '../../base/index.js';
-import { clientClosed, onAbort, pause, throwIfAborted } from '../connection/signals.js';
-import { optionsCheck } from '../options/option-check.js';
-import { CursorOrder } from './cursor-order.js';
-import type { ImportOptions, ImportReport, ImportRow, ImportSource } from './import-types.js';
-import { ImportWriter, Overtaken } from './import-writer.js';
-import { RowBuffer } from './row-buffer.js';
-import { checkImportName, checkSource, cursorOf, encodeRow, type ImportTarget, openSource, rowName } from './rows.js';
+import { invalidArgument, LIMITS, messageOf } from '../../base/index.ts';
+import { clientClosed, onAbort, pause, throwIfAborted } from '../connection/signals.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { CursorOrder } from './cursor-order.ts';
+import type { ImportOptions, ImportReport, ImportRow, ImportSource } from './import-types.ts';
+import { ImportWriter, Overtaken } from './import-writer.ts';
+import { RowBuffer } from './row-buffer.ts';
+import { checkImportName, checkSource, cursorOf, encodeRow, type ImportTarget, openSource, rowName } from './rows.ts';
 
 const checkOptions = optionsCheck<ImportOptions>({
   dryRun: 'boolean',

@@ -1,11 +1,11 @@
 import { crc32 } from 'node:zlib';
-import { LIMITS } from '../../base/index.js';
-import { dueMsOf, encodeSchedule, formatEventId, givenOccurrenceOf, type NewEvent } from '../../event/index.js';
-import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.js';
-import type { Event } from '../read/event.js';
-import { Dropped } from './dropped.js';
-import type { ImportDifference, ImportSource, ImportVerification } from './import-types.js';
-import { type ImportedEvent, importedEvents, REMOVED } from './imported-events.js';
+import { LIMITS } from '../../base/index.ts';
+import { dueMsOf, encodeSchedule, formatEventId, givenOccurrenceOf, type NewEvent } from '../../event/index.ts';
+import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.ts';
+import type { Event } from '../read/event.ts';
+import { Dropped } from './dropped.ts';
+import type { ImportDifference, ImportSource, ImportVerification } from './import-types.ts';
+import { type ImportedEvent, importedEvents, REMOVED } from './imported-events.ts';
 import {
   checkImportName,
   checkSource,
@@ -15,7 +15,7 @@ import {
   openSource,
   type Row,
   rowName,
-} from './rows.js';
+} from './rows.ts';
 
 interface SourceEvent {
   readonly row: Row;

@@ -1,4 +1,4 @@
-import { findWord, invalidArgument, LIMITS } from '../../base/index.js';
+import { findWord, invalidArgument, LIMITS } from '../../base/index.ts';
 
 /** The allowed type of an option. Undefined is always allowed. */
 export type Kind = 'string' | 'number' | 'boolean' | 'function' | 'object' | 'signal';

@@ -1,6 +1,6 @@
 import { isPromise } from 'node:util/types';
-import { messageOf } from '../../base/index.js';
-import { warnOnce } from './warnings.js';
+import { messageOf } from '../../base/index.ts';
+import { warnOnce } from './warnings.ts';
 
 /**
  * Takes the result of an application's callback that is not awaited, whose rejection would otherwise end the process.

@@ -1,3 +1,3 @@
 /** Checks an application's options and warns of its mistakes. The offline tools share this part. */
 
-export { warnIfRejected } from './callbacks.js';
+export { warnIfRejected } from './callbacks.ts';

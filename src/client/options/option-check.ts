@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
-import { invalidArgument } from '../../base/index.js';
-import { UNRESTRICTED } from '../../event/index.js';
-import { checkOptions, type Kind } from './arguments.js';
-import { intendedOption } from './option-names.js';
+import { invalidArgument } from '../../base/index.ts';
+import { UNRESTRICTED } from '../../event/index.ts';
+import { checkOptions, type Kind } from './arguments.ts';
+import { intendedOption } from './option-names.ts';
 
 /**
  * Validates an options object. `field` names it in errors. A `stream` key is accepted if it names the client's own

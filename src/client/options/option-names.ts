@@ -1,4 +1,4 @@
-import { isTypo } from '../../codecs/index.js';
+import { isTypo } from '../../codecs/index.ts';
 
 /** The names that the CLI, the HTTP API and other systems use for each option. */
 const SYNONYMS: Readonly<Record<string, string>> = {

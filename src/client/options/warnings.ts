@@ -1,4 +1,4 @@
-import { processWarning, type WarningCode } from '../../base/index.js';
+import { processWarning, type WarningCode } from '../../base/index.ts';
 
 /** Limits the number of distinct warnings, because their text can contain names that the caller chose. */
 const WARNINGS_MAX = 256;

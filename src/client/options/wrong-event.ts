@@ -1,4 +1,4 @@
-import { DEFAULT_STREAM } from '../../event/index.js';
+import { DEFAULT_STREAM } from '../../event/index.ts';
 
 /** An id is unique only in its stream, so a command always names one. */
 export function streamFlag(stream: string): string {

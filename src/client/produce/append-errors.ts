@@ -1,6 +1,6 @@
-import { type ErrorCode, FlotillaError } from '../../base/index.js';
-import { STOPPED } from '../connection/signals.js';
-import type { Batch } from './batch.js';
+import { type ErrorCode, FlotillaError } from '../../base/index.ts';
+import { STOPPED } from '../connection/signals.ts';
+import type { Batch } from './batch.ts';
 
 /**
  * Codes that mean that the stream's producer state is missing or differs from the client's. An unnamed producer then

@@ -1,4 +1,4 @@
-import { HISTORIES, invalidArgument, LIMITS } from '../../base/index.js';
+import { HISTORIES, invalidArgument, LIMITS } from '../../base/index.ts';
 import {
   type ConditionTerms,
   checkIdempotencyKey,
@@ -10,14 +10,14 @@ import {
   parseEventId,
   queryItemFrom,
   textsFrom,
-} from '../../event/index.js';
-import type { CallOptions } from '../connection/signals.js';
-import { checkText, wordOf } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import type { QueryItem } from '../read/filter-options.js';
-import { ConditionNames } from './condition-names.js';
-import { EVENT_KEYS } from './event-input.js';
-import { withDerivedTags } from './tag-guard.js';
+} from '../../event/index.ts';
+import type { CallOptions } from '../connection/signals.ts';
+import { checkText, wordOf } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import type { QueryItem } from '../read/filter-options.ts';
+import { ConditionNames } from './condition-names.ts';
+import { EVENT_KEYS } from './event-input.ts';
+import { withDerivedTags } from './tag-guard.ts';
 
 /** The expected last event of a namespace. */
 export interface ExpectedLast {

@@ -1,12 +1,12 @@
-import { CoalescedTask } from '../../async/index.js';
-import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import type { NewEvent } from '../../event/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { Timer } from '../connection/clock.js';
-import { uploadMsOf } from '../connection/produce-call.js';
-import { clientClosed } from '../connection/retry-state.js';
-import { onAbort, STOPPED } from '../connection/signals.js';
+import { CoalescedTask } from '../../async/index.ts';
+import { FlotillaError, LIMITS, messageOf } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import type { NewEvent } from '../../event/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { Timer } from '../connection/clock.ts';
+import { uploadMsOf } from '../connection/produce-call.ts';
+import { clientClosed } from '../connection/retry-state.ts';
+import { onAbort, STOPPED } from '../connection/signals.ts';
 import {
   abortedBeforeSend,
   isPermanentRejection,
@@ -16,15 +16,15 @@ import {
   tooLateToSend,
   UNKNOWN_PRODUCER,
   unknownOutcome,
-} from './append-errors.js';
-import type { AppendTerms } from './append-options.js';
-import { type Batch, PendingCall } from './batch.js';
-import { CongestionWindow } from './congestion-window.js';
-import { PendingBatches } from './pending-batches.js';
-import { LeaderHints, type ProduceLink, type ProduceLinkEvents, RpcProduceLink } from './produce-link.js';
-import { ProducerConnection } from './producer-connection.js';
-import type { Receipt } from './receipt.js';
-import type { Sequencer } from './sequencer.js';
+} from './append-errors.ts';
+import type { AppendTerms } from './append-options.ts';
+import { type Batch, PendingCall } from './batch.ts';
+import { CongestionWindow } from './congestion-window.ts';
+import { PendingBatches } from './pending-batches.ts';
+import { LeaderHints, type ProduceLink, type ProduceLinkEvents, RpcProduceLink } from './produce-link.ts';
+import { ProducerConnection } from './producer-connection.ts';
+import type { Receipt } from './receipt.ts';
+import type { Sequencer } from './sequencer.ts';
 
 const BURST_BATCHES = 4;
 

@@ -1,10 +1,10 @@
-import { counter, FlotillaError, LIMITS, rejectedEventOf } from '../../base/index.js';
-import { compressBody, type PackedBody, packBody, type proto } from '../../codecs/index.js';
-import { isCompressed, type NewEvent, parseEventId, plainLengthOf } from '../../event/index.js';
-import { type AppendTerms, NO_TERMS } from './append-options.js';
-import { rejectInCaller } from './caller-stack.js';
-import type { BatchNumber } from './producer-identity.js';
-import { Receipt } from './receipt.js';
+import { counter, FlotillaError, LIMITS, rejectedEventOf } from '../../base/index.ts';
+import { compressBody, type PackedBody, packBody, type proto } from '../../codecs/index.ts';
+import { isCompressed, type NewEvent, parseEventId, plainLengthOf } from '../../event/index.ts';
+import { type AppendTerms, NO_TERMS } from './append-options.ts';
+import { rejectInCaller } from './caller-stack.ts';
+import type { BatchNumber } from './producer-identity.ts';
+import { Receipt } from './receipt.ts';
 
 /** A placeholder until the promise executor runs. Shared to avoid an allocation per call. */
 const NOOP = (): void => undefined;

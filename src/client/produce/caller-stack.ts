@@ -2,7 +2,7 @@
  * An append fails in the callback of a connection or timer, whose stack has no frame of the application. Capturing a
  * stack in each call would slow down the successful ones, so V8's async stack trace is taken at the failure instead.
  */
-import { FlotillaError } from '../../base/index.js';
+import { FlotillaError } from '../../base/index.ts';
 
 /** Limits the work when all pending calls fail at once. */
 const CAPTURES_MAX = 256;

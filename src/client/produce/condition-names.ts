@@ -1,4 +1,4 @@
-import { type ConditionTerms, TermNames } from '../../event/index.js';
+import { type ConditionTerms, TermNames } from '../../event/index.ts';
 
 /** An option that is a single string, and so stands for every term made from it. */
 class StringNames extends TermNames {

@@ -1,4 +1,4 @@
-import { type FlotillaError, LIMITS } from '../../base/index.js';
+import { type FlotillaError, LIMITS } from '../../base/index.ts';
 
 /** The half-life of the peak latency estimate. */
 const HALF_LIFE_MS = 30_000;

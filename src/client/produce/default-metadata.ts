@@ -1,6 +1,6 @@
 /** The metadata that a view from `withMetadata()` adds to the events that it appends. */
-import { finish, invalidArgument } from '../../base/index.js';
-import { digesting, openBody, packBody } from '../../codecs/index.js';
+import { finish, invalidArgument } from '../../base/index.ts';
+import { digesting, openBody, packBody } from '../../codecs/index.ts';
 import {
   CLOUD_EVENT_TIME_KEY,
   COMPATIBLE_KEY,
@@ -8,10 +8,10 @@ import {
   excerpt,
   type NewEvent,
   VERSION_KEY,
-} from '../../event/index.js';
-import { isMetadata, type Metadata, mapOf } from '../options/metadata.js';
-import type { AppendTerms } from './append-options.js';
-import { checkCallSize } from './event-input.js';
+} from '../../event/index.ts';
+import { isMetadata, type Metadata, mapOf } from '../options/metadata.ts';
+import type { AppendTerms } from './append-options.ts';
+import { checkCallSize } from './event-input.ts';
 
 /** These describe one event, so they are skipped if a handler passes on the metadata of the event that it received. */
 const OF_ONE_EVENT: ReadonlySet<string> = new Set([

@@ -1,9 +1,9 @@
-import type { NewEvent } from '../../event/index.js';
-import type { Metadata } from '../options/metadata.js';
-import type { Event } from '../read/event.js';
-import type { AppendOptions } from './append-options.js';
-import type { EventInput } from './event-input.js';
-import type { Receipt } from './receipt.js';
+import type { NewEvent } from '../../event/index.ts';
+import type { Metadata } from '../options/metadata.ts';
+import type { Event } from '../read/event.ts';
+import type { AppendOptions } from './append-options.ts';
+import type { EventInput } from './event-input.ts';
+import type { Receipt } from './receipt.ts';
 
 /** An append in the application's representation. */
 export interface FormAppend<In> {

@@ -1,5 +1,5 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { encodePayload, invalidPayload, occurredAtFrom, scheduleFrom } from '../../codecs/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
+import { encodePayload, invalidPayload, occurredAtFrom, scheduleFrom } from '../../codecs/index.ts';
 import {
   checkNewEvent,
   type EventId,
@@ -12,11 +12,11 @@ import {
   withDataVersion,
   withGivenOccurrence,
   withTags,
-} from '../../event/index.js';
-import { hasDefaultOccurrence } from '../options/default-occurrence.js';
-import { isMetadata, type Metadata, mapOf } from '../options/metadata.js';
-import { type KindsOf, optionsCheck } from '../options/option-check.js';
-import { checkTypedCopy, contentTypeOf, ORIGIN_KEYS, type Origin } from './typed-copy.js';
+} from '../../event/index.ts';
+import { hasDefaultOccurrence } from '../options/default-occurrence.ts';
+import { isMetadata, type Metadata, mapOf } from '../options/metadata.ts';
+import { type KindsOf, optionsCheck } from '../options/option-check.ts';
+import { checkTypedCopy, contentTypeOf, ORIGIN_KEYS, type Origin } from './typed-copy.ts';
 
 /** An event to append. */
 export interface EventInput {

@@ -1,8 +1,8 @@
-import { proto } from '../../codecs/index.js';
-import { checkIdempotencyKey } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type Receipt, receiptFromProto } from './receipt.js';
+import { proto } from '../../codecs/index.ts';
+import { checkIdempotencyKey } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type Receipt, receiptFromProto } from './receipt.ts';
 
 /**
  * Returns the receipt of the append that used a key, or undefined once a majority has confirmed that there is none.

@@ -1,7 +1,7 @@
-import type { proto } from '../../codecs/index.js';
-import type { Batch } from './batch.js';
-import { ProducerIdentity } from './producer-identity.js';
-import type { Sequencer } from './sequencer.js';
+import type { proto } from '../../codecs/index.ts';
+import type { Batch } from './batch.ts';
+import { ProducerIdentity } from './producer-identity.ts';
+import type { Sequencer } from './sequencer.ts';
 
 /**
  * Assigns sequence numbers so that any batch can be rejected without affecting the others. Uses a pool of unnamed

@@ -1,5 +1,5 @@
-import { BoundedQueue, FlotillaError, LIMITS } from '../../base/index.js';
-import { Batch, type PendingCall } from './batch.js';
+import { BoundedQueue, FlotillaError, LIMITS } from '../../base/index.ts';
+import { Batch, type PendingCall } from './batch.ts';
 
 /** Builds the error for an abandoned call. `batch` is undefined if the call was never sent. */
 export type ErrorFor = (batch: Batch | undefined) => FlotillaError;

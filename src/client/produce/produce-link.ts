@@ -1,8 +1,8 @@
-import { FlotillaError } from '../../base/index.js';
-import { conditionsToProto, failureFromProto, type proto } from '../../codecs/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { ProduceCall } from '../connection/produce-call.js';
-import type { Batch } from './batch.js';
+import { FlotillaError } from '../../base/index.ts';
+import { conditionsToProto, failureFromProto, type proto } from '../../codecs/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { ProduceCall } from '../connection/produce-call.ts';
+import type { Batch } from './batch.ts';
 
 /** A produce stream to one node. It cannot be used after `onEnd` is called. */
 export interface ProduceLink {

@@ -1,11 +1,11 @@
-import { type FlotillaError, ignoreFailure, LIMITS, toFlotillaError } from '../../base/index.js';
-import { AdaptiveTimeout } from '../connection/adaptive-timeout.js';
-import { BackOff } from '../connection/back-off.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { FirstContact } from '../connection/first-contact.js';
-import type { NodeRecords } from '../connection/node-records.js';
-import { unreachableError } from '../connection/retry-state.js';
-import type { ProduceLink } from './produce-link.js';
+import { type FlotillaError, ignoreFailure, LIMITS, toFlotillaError } from '../../base/index.ts';
+import { AdaptiveTimeout } from '../connection/adaptive-timeout.ts';
+import { BackOff } from '../connection/back-off.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { FirstContact } from '../connection/first-contact.ts';
+import type { NodeRecords } from '../connection/node-records.ts';
+import { unreachableError } from '../connection/retry-state.ts';
+import type { ProduceLink } from './produce-link.ts';
 
 export interface ProducerConnectionOptions
   extends Pick<ClientContext, 'hosts' | 'cluster' | 'clock' | 'followLeader' | 'connectTimeoutMs' | 'onConnected'> {

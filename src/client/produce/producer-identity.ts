@@ -1,8 +1,8 @@
-import { LIMITS } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { checkProducerName } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
+import { LIMITS } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { checkProducerName } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
 
 /** A batch's producer identity and sequence number. */
 export interface BatchNumber {

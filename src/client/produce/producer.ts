@@ -1,22 +1,22 @@
-import { LIMITS } from '../../base/index.js';
-import { type NewEvent, parseEventId } from '../../event/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { abortable, type CallOptions, signalOf } from '../connection/signals.js';
-import { checkOptions, checkText } from '../options/arguments.js';
-import type { Metadata } from '../options/metadata.js';
-import type { Event } from '../read/event.js';
-import { registeredTelemetry } from '../tracing/telemetry.js';
-import { type AppendOptions, type AppendTerms, NO_TERMS, termsOf } from './append-options.js';
-import { BatchSender } from './batch-sender.js';
-import { ignoringDefaults, withDefaults } from './default-metadata.js';
-import { checkCallSize, type EventInput, toNewEvent, toNewEvents } from './event-input.js';
-import { IndependentSequencer } from './independent-sequencer.js';
-import type { ProducerIdentity } from './producer-identity.js';
-import type { Receipt } from './receipt.js';
-import { appendResponse } from './responses.js';
-import { traceSend } from './send-span.js';
-import { OrderedSequencer } from './sequencer.js';
-import { UnresolvedSends } from './unresolved-sends.js';
+import { LIMITS } from '../../base/index.ts';
+import { type NewEvent, parseEventId } from '../../event/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { abortable, type CallOptions, signalOf } from '../connection/signals.ts';
+import { checkOptions, checkText } from '../options/arguments.ts';
+import type { Metadata } from '../options/metadata.ts';
+import type { Event } from '../read/event.ts';
+import { registeredTelemetry } from '../tracing/telemetry.ts';
+import { type AppendOptions, type AppendTerms, NO_TERMS, termsOf } from './append-options.ts';
+import { BatchSender } from './batch-sender.ts';
+import { ignoringDefaults, withDefaults } from './default-metadata.ts';
+import { checkCallSize, type EventInput, toNewEvent, toNewEvents } from './event-input.ts';
+import { IndependentSequencer } from './independent-sequencer.ts';
+import type { ProducerIdentity } from './producer-identity.ts';
+import type { Receipt } from './receipt.ts';
+import { appendResponse } from './responses.ts';
+import { traceSend } from './send-span.ts';
+import { OrderedSequencer } from './sequencer.ts';
+import { UnresolvedSends } from './unresolved-sends.ts';
 
 /**
  * An idempotent producer: retries create no duplicates, even across lost connections, leader changes and cluster

@@ -1,15 +1,15 @@
-import { SerialQueue } from '../../async/index.js';
-import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.js';
-import { packBody, proto } from '../../codecs/index.js';
-import type { NewEvent } from '../../event/index.js';
-import { probeNode, withRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { probeConnection } from '../connection/plain-calls.js';
-import { abortable, type CallOptions, signalOf } from '../connection/signals.js';
-import type { Metadata } from '../options/metadata.js';
-import { withDefaults } from './default-metadata.js';
-import { checkCallSize, type EventInput, toNewEvents } from './event-input.js';
-import { traceSend } from './send-span.js';
+import { SerialQueue } from '../../async/index.ts';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.ts';
+import { packBody, proto } from '../../codecs/index.ts';
+import type { NewEvent } from '../../event/index.ts';
+import { probeNode, withRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { probeConnection } from '../connection/plain-calls.ts';
+import { abortable, type CallOptions, signalOf } from '../connection/signals.ts';
+import type { Metadata } from '../options/metadata.ts';
+import { withDefaults } from './default-metadata.ts';
+import { checkCallSize, type EventInput, toNewEvents } from './event-input.ts';
+import { traceSend } from './send-span.ts';
 
 const EVENT = proto.EventServiceDefinition;
 

@@ -1,11 +1,11 @@
-import { FlotillaError } from '../../base/index.js';
-import { filterToProto } from '../../codecs/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { readEach } from '../connection/resumable-read.js';
-import type { Event } from '../read/event.js';
-import { EventRead } from '../read/event-read.js';
-import { requestForAll } from '../read/read-options.js';
-import type { Receipt } from './receipt.js';
+import { FlotillaError } from '../../base/index.ts';
+import { filterToProto } from '../../codecs/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { readEach } from '../connection/resumable-read.ts';
+import type { Event } from '../read/event.ts';
+import { EventRead } from '../read/event-read.ts';
+import { requestForAll } from '../read/read-options.ts';
+import type { Receipt } from './receipt.ts';
 
 /** Reads the events of a receipt. Returns undefined if any was erased or removed, or the caller may not read it. */
 export async function eventsOfReceipt(

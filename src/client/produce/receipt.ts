@@ -1,5 +1,5 @@
-import { counter } from '../../base/index.js';
-import { type EventId, formatEventId, parseEventId } from '../../event/index.js';
+import { counter } from '../../base/index.ts';
+import { type EventId, formatEventId, parseEventId } from '../../event/index.ts';
 
 /** The log entry that holds the events of a receipt. */
 interface ReceiptEntry {

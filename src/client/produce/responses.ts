@@ -1,10 +1,10 @@
-import { FlotillaError } from '../../base/index.js';
-import type { EventId, NewEvent } from '../../event/index.js';
-import type { Metadata } from '../options/metadata.js';
-import type { AppendTerms } from './append-options.js';
-import { comparedWith, withDefaults } from './default-metadata.js';
-import { type EventInput, toNewEvents } from './event-input.js';
-import type { Receipt } from './receipt.js';
+import { FlotillaError } from '../../base/index.ts';
+import type { EventId, NewEvent } from '../../event/index.ts';
+import type { Metadata } from '../options/metadata.ts';
+import type { AppendTerms } from './append-options.ts';
+import { comparedWith, withDefaults } from './default-metadata.ts';
+import { type EventInput, toNewEvents } from './event-input.ts';
+import type { Receipt } from './receipt.ts';
 
 export interface Response {
   /** The parent of the events that name none. */

@@ -1,11 +1,11 @@
-import { LIMITS } from '../../base/index.js';
-import { checkAttributes, type NewEvent } from '../../event/index.js';
-import { parentOfSend } from '../tracing/process-span.js';
-import { attributesOf, linksOf } from '../tracing/span-details.js';
-import { type Carrier, endWithError, registeredTelemetry, SPAN_KIND, type Telemetry } from '../tracing/telemetry.js';
-import { checkCallSize } from './event-input.js';
-import { Receipt } from './receipt.js';
-import type { UnresolvedSends } from './unresolved-sends.js';
+import { LIMITS } from '../../base/index.ts';
+import { checkAttributes, type NewEvent } from '../../event/index.ts';
+import { parentOfSend } from '../tracing/process-span.ts';
+import { attributesOf, linksOf } from '../tracing/span-details.ts';
+import { type Carrier, endWithError, registeredTelemetry, SPAN_KIND, type Telemetry } from '../tracing/telemetry.ts';
+import { checkCallSize } from './event-input.ts';
+import { Receipt } from './receipt.ts';
+import type { UnresolvedSends } from './unresolved-sends.ts';
 
 interface Sending {
   readonly stream: string;

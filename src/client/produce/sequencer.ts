@@ -1,9 +1,9 @@
-import type { FlotillaError } from '../../base/index.js';
-import type { PackedBody, proto } from '../../codecs/index.js';
-import { plainChecksumOf, plainLengthOf } from '../../event/index.js';
-import type { Batch } from './batch.js';
-import type { PendingBatches } from './pending-batches.js';
-import { type BatchNumber, ProducerIdentity } from './producer-identity.js';
+import type { FlotillaError } from '../../base/index.ts';
+import type { PackedBody, proto } from '../../codecs/index.ts';
+import { plainChecksumOf, plainLengthOf } from '../../event/index.ts';
+import type { Batch } from './batch.ts';
+import type { PendingBatches } from './pending-batches.ts';
+import { type BatchNumber, ProducerIdentity } from './producer-identity.ts';
 
 /** Assigns producer identities and sequence numbers to batches. */
 export interface Sequencer {

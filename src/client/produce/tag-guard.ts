@@ -1,5 +1,5 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { ConditionTerms, DerivedTag } from '../../event/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import type { ConditionTerms, DerivedTag } from '../../event/index.ts';
 
 /** Finds the stored events that a selection misses because they lack a derived tag. */
 export interface TagCheck {

@@ -1,7 +1,7 @@
 /** Detects the copies of typed events that would not mean the same as their originals. */
-import { invalidArgument } from '../../base/index.js';
-import { STRING_TYPE } from '../../codecs/index.js';
-import { fitsTemplate } from '../../event/index.js';
+import { invalidArgument } from '../../base/index.ts';
+import { STRING_TYPE } from '../../codecs/index.ts';
+import { fitsTemplate } from '../../event/index.ts';
 
 /**
  * The keys in which a draft or a typed event describes itself. They are enumerable so that every copy has them, and

@@ -1,6 +1,6 @@
-import type { NamedTagValues } from '../options/tag-types.js';
-import type { QueryItem } from '../read/filter-options.js';
-import type { AppendOptions } from './append-options.js';
+import type { NamedTagValues } from '../options/tag-types.ts';
+import type { QueryItem } from '../read/filter-options.ts';
+import type { AppendOptions } from './append-options.ts';
 
 /** A query item whose tags may be given by name. */
 interface TypedItem<TagName extends string> extends Omit<QueryItem, 'tags'> {

@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
-import { LIMITS, toFlotillaError } from '../../base/index.js';
-import { packBody } from '../../codecs/index.js';
-import type { NewEvent } from '../../event/index.js';
-import type { Carrier } from '../tracing/telemetry.js';
+import { LIMITS, toFlotillaError } from '../../base/index.ts';
+import { packBody } from '../../codecs/index.ts';
+import type { NewEvent } from '../../event/index.ts';
+import type { Carrier } from '../tracing/telemetry.ts';
 
 interface Unresolved {
   readonly call: number;

@@ -1,6 +1,6 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { CallbackFailure } from '../connection/resumable-read.js';
-import { onAbort, STOPPED } from '../connection/signals.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import { CallbackFailure } from '../connection/resumable-read.ts';
+import { onAbort, STOPPED } from '../connection/signals.ts';
 
 export async function callApplication<Result>(call: () => Result): Promise<Awaited<Result>> {
   try {

@@ -1,8 +1,8 @@
-import { FlotillaError } from '../../base/index.js';
-import type { NamespaceFilter } from '../../event/index.js';
-import { erasureAdvice } from '../options/wrong-event.js';
-import type { EventForm } from '../produce/event-form.js';
-import type { Event } from '../read/event.js';
+import { FlotillaError } from '../../base/index.ts';
+import type { NamespaceFilter } from '../../event/index.ts';
+import { erasureAdvice } from '../options/wrong-event.ts';
+import type { EventForm } from '../produce/event-form.ts';
+import type { Event } from '../read/event.ts';
 
 interface Decoded<Out> {
   readonly sources: readonly Event[];

@@ -1,13 +1,13 @@
 import { AsyncResource } from 'node:async_hooks';
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { Timer } from '../connection/clock.js';
-import { onAbort } from '../connection/signals.js';
-import { warn } from '../options/warnings.js';
-import type { Event } from '../read/event.js';
-import { traceBatch } from '../tracing/process-span.js';
-import type { ApplicationCalls } from './application-calls.js';
-import type { Lease } from './lease.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { Timer } from '../connection/clock.ts';
+import { onAbort } from '../connection/signals.ts';
+import { warn } from '../options/warnings.ts';
+import type { Event } from '../read/event.ts';
+import { traceBatch } from '../tracing/process-span.ts';
+import type { ApplicationCalls } from './application-calls.ts';
+import type { Lease } from './lease.ts';
 
 export interface SupervisorOptions {
   readonly context: ClientContext;

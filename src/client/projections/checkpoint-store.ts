@@ -1,4 +1,4 @@
-import type { CheckpointStore } from './projection-options.js';
+import type { CheckpointStore } from './projection-options.ts';
 
 /** Carries the type of a transaction through the result of a database library's call. It has no value at run time. */
 type Ran<Transaction> = { readonly ranIn: Transaction } | undefined;

@@ -1,11 +1,11 @@
-import { FlotillaError, invalidArgument } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { CallbackFailure } from '../connection/resumable-read.js';
-import type { ApplicationCalls } from './application-calls.js';
-import { type Lease, Superseded } from './lease.js';
-import { counterOf, type Status } from './projection-info.js';
-import type { CheckpointStore } from './projection-options.js';
-import { isReplaying } from './replay.js';
+import { FlotillaError, invalidArgument } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { CallbackFailure } from '../connection/resumable-read.ts';
+import type { ApplicationCalls } from './application-calls.ts';
+import { type Lease, Superseded } from './lease.ts';
+import { counterOf, type Status } from './projection-info.ts';
+import type { CheckpointStore } from './projection-options.ts';
+import { isReplaying } from './replay.ts';
 
 export type Work<Transaction> = ((transaction: Transaction) => unknown) | undefined;
 

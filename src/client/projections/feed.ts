@@ -1,17 +1,17 @@
 import { setImmediate as turn } from 'node:timers/promises';
-import { Wakeup } from '../../async/index.js';
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { Responses } from '../connection/plain-calls.js';
-import type { ReadAttempt } from '../connection/read-transports.js';
-import { readEach } from '../connection/resumable-read.js';
-import { steadyTail } from '../connection/steady-tail.js';
-import { dataBytesOf, type Event } from '../read/event.js';
-import { EventRead } from '../read/event-read.js';
-import { filterOfInfo } from '../read/filter-options.js';
-import { requestOf } from '../read/read-options.js';
-import { counterOf, positionBefore, type Status } from './projection-info.js';
+import { Wakeup } from '../../async/index.ts';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { Responses } from '../connection/plain-calls.ts';
+import type { ReadAttempt } from '../connection/read-transports.ts';
+import { readEach } from '../connection/resumable-read.ts';
+import { steadyTail } from '../connection/steady-tail.ts';
+import { dataBytesOf, type Event } from '../read/event.ts';
+import { EventRead } from '../read/event-read.ts';
+import { filterOfInfo } from '../read/filter-options.ts';
+import { requestOf } from '../read/read-options.ts';
+import { counterOf, positionBefore, type Status } from './projection-info.ts';
 
 export interface FeedOptions {
   readonly status: Status;

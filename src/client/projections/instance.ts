@@ -1,24 +1,24 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { FlotillaError, hasCode, LIMITS, messageOf, oneLine } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import { CallbackFailure } from '../connection/resumable-read.js';
-import { clientClosed } from '../connection/retry-state.js';
-import { abortable, onAbort, pause } from '../connection/signals.js';
-import { orderRulesOf } from '../consumers/group-options.js';
-import { warn, warnOnce } from '../options/warnings.js';
-import type { Event } from '../read/event.js';
-import { outsideTrace } from '../tracing/process-span.js';
-import { callApplication } from './application-calls.js';
-import { ForeignCheckpoint } from './checkpoints.js';
-import { type Definition, Epoch, isUnknownEvent } from './epoch.js';
-import { Lease, pollMsOf, Superseded } from './lease.js';
-import { LOCAL_INSTANCES, type LocalInstance } from './local-instances.js';
-import { getStatus, PROJECTION, type Status, selectionOf, statusOf } from './projection-info.js';
-import type { ProjectionHandler, ProjectionRunOptions } from './projection-options.js';
-import { warnOfMissedEvents } from './replay.js';
-import { Retries } from './retries.js';
+import { FlotillaError, hasCode, LIMITS, messageOf, oneLine } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import { CallbackFailure } from '../connection/resumable-read.ts';
+import { clientClosed } from '../connection/retry-state.ts';
+import { abortable, onAbort, pause } from '../connection/signals.ts';
+import { orderRulesOf } from '../consumers/group-options.ts';
+import { warn, warnOnce } from '../options/warnings.ts';
+import type { Event } from '../read/event.ts';
+import { outsideTrace } from '../tracing/process-span.ts';
+import { callApplication } from './application-calls.ts';
+import { ForeignCheckpoint } from './checkpoints.ts';
+import { type Definition, Epoch, isUnknownEvent } from './epoch.ts';
+import { Lease, pollMsOf, Superseded } from './lease.ts';
+import { LOCAL_INSTANCES, type LocalInstance } from './local-instances.ts';
+import { getStatus, PROJECTION, type Status, selectionOf, statusOf } from './projection-info.ts';
+import type { ProjectionHandler, ProjectionRunOptions } from './projection-options.ts';
+import { warnOfMissedEvents } from './replay.ts';
+import { Retries } from './retries.ts';
 
 /** One running copy of a projection. It alternates between standby and active. */
 export class Instance<Out, Transaction> {

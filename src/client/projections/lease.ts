@@ -1,9 +1,9 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { callNode, withRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { pause } from '../connection/signals.js';
-import { getStatus, PROJECTION, type Status, statusOf } from './projection-info.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { callNode, withRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { pause } from '../connection/signals.ts';
+import { getStatus, PROJECTION, type Status, statusOf } from './projection-info.ts';
 
 /**
  * Another instance has taken over, or the projection was reset. This is not a failure, so the instance does not back

@@ -1,8 +1,8 @@
 /** The instances that run in this process, so that `waitFor()` can check their stores and `close()` can stop them. */
-import { DEFAULT_STREAM } from '../../event/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { Status } from './projection-info.js';
-import type { CheckpointStore } from './projection-options.js';
+import { DEFAULT_STREAM } from '../../event/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { Status } from './projection-info.ts';
+import type { CheckpointStore } from './projection-options.ts';
 
 export interface LocalInstance {
   readonly id: string;

@@ -1,12 +1,12 @@
-import { invalidArgument } from '../../base/index.js';
-import { optionsCheck } from '../options/option-check.js';
+import { invalidArgument } from '../../base/index.ts';
+import { optionsCheck } from '../options/option-check.ts';
 import {
   inPostgresTransaction,
   type PostgresPool,
   type PostgresTransaction,
   sqlStateOf,
-} from './postgres-transaction.js';
-import { type CheckpointStore, checkRange } from './projection-options.js';
+} from './postgres-transaction.ts';
+import { type CheckpointStore, checkRange } from './projection-options.ts';
 
 export interface PostgresCheckpointOptions {
   /** The key of the checkpoint's row. Each projection needs its own, also across streams. */

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.ts';
 
 interface PostgresResult {
   readonly command: string;

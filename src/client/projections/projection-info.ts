@@ -1,14 +1,14 @@
-import { actorId, counter, FlotillaError, type ProjectionState } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { formatEventId, parseEventId } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { resumableRead } from '../connection/resumable-read.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import type { Event } from '../read/event.js';
-import { EventRead } from '../read/event-read.js';
-import { type FilterInfo, filterInfoFrom, filterOfInfo } from '../read/filter-options.js';
-import { type ReadOptions, requestOf } from '../read/read-options.js';
+import { actorId, counter, FlotillaError, type ProjectionState } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { formatEventId, parseEventId } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { resumableRead } from '../connection/resumable-read.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import type { Event } from '../read/event.ts';
+import { EventRead } from '../read/event-read.ts';
+import { type FilterInfo, filterInfoFrom, filterOfInfo } from '../read/filter-options.ts';
+import { type ReadOptions, requestOf } from '../read/read-options.ts';
 
 export const PROJECTION = proto.ProjectionServiceDefinition;
 

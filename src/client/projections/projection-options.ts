@@ -1,8 +1,8 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import type { CallOptions } from '../connection/signals.js';
-import { wordOf } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { FILTER_KINDS, type FilterOptions } from '../read/filter-options.js';
+import { invalidArgument, LIMITS } from '../../base/index.ts';
+import type { CallOptions } from '../connection/signals.ts';
+import { wordOf } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { FILTER_KINDS, type FilterOptions } from '../read/filter-options.ts';
 
 /** Selects the events of a projection. Without any option, an existing projection keeps its filter. */
 export interface ProjectionOptions extends FilterOptions {

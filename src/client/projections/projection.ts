@@ -1,15 +1,15 @@
-import { HISTORIES, invalidArgument } from '../../base/index.js';
-import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
-import { callWithRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.js';
-import type { FollowedDefinitions } from '../consumers/followed-definitions.js';
-import { checkText, wordOf } from '../options/arguments.js';
-import type { Event } from '../read/event.js';
-import { filterOf, hasFilter } from '../read/filter-options.js';
-import type { Definition } from './epoch.js';
-import { Instance } from './instance.js';
-import { getStatus, infoOf, PROJECTION, type ProjectionInfo } from './projection-info.js';
+import { HISTORIES, invalidArgument } from '../../base/index.ts';
+import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { abortable, type CallOptions, signalOf, throwIfAborted } from '../connection/signals.ts';
+import type { FollowedDefinitions } from '../consumers/followed-definitions.ts';
+import { checkText, wordOf } from '../options/arguments.ts';
+import type { Event } from '../read/event.ts';
+import { filterOf, hasFilter } from '../read/filter-options.ts';
+import type { Definition } from './epoch.ts';
+import { Instance } from './instance.ts';
+import { getStatus, infoOf, PROJECTION, type ProjectionInfo } from './projection-info.ts';
 import {
   checkProjectionOptions,
   checkRebuildOptions,
@@ -20,8 +20,8 @@ import {
   type ProjectionRunOptions,
   type ProjectionWaitOptions,
   type RebuildOptions,
-} from './projection-options.js';
-import { waitFor } from './wait-for.js';
+} from './projection-options.ts';
+import { waitFor } from './wait-for.ts';
 
 /** Keeps a read model up to date with a stream. One of its instances is active, and the others are on standby. */
 export class Projection<Out = Event> {

@@ -1,7 +1,7 @@
-import { compileNamespaces, patternsOf } from '../../event/index.js';
-import { warnOnce } from '../options/warnings.js';
-import type { Event } from '../read/event.js';
-import type { Status } from './projection-info.js';
+import { compileNamespaces, patternsOf } from '../../event/index.ts';
+import { warnOnce } from '../options/warnings.ts';
+import type { Event } from '../read/event.ts';
+import type { Status } from './projection-info.ts';
 
 export function isReplaying({ details }: Status): boolean {
   return (details.replay?.spans.length ?? 0) > 0;

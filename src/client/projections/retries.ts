@@ -1,5 +1,5 @@
-import { LIMITS } from '../../base/index.js';
-import type { Event } from '../read/event.js';
+import { LIMITS } from '../../base/index.ts';
+import type { Event } from '../read/event.ts';
 
 /**
  * Paces the retries of an instance, and halves a failing batch until only the failing event is left. The first retry

@@ -1,7 +1,7 @@
-import type { ClientContext } from '../connection/client-context.js';
-import type { FilterInfo } from '../read/filter-options.js';
-import type { ReadOptions } from '../read/read-options.js';
-import { findEvent, type Status } from './projection-info.js';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { FilterInfo } from '../read/filter-options.ts';
+import type { ReadOptions } from '../read/read-options.ts';
+import { findEvent, type Status } from './projection-info.ts';
 
 /**
  * Finds the last event in a range that `wanted` matches, if the projection's stored filter has not yet grown to match

@@ -1,13 +1,13 @@
-import { withTimeout } from '../../async/index.js';
-import { FlotillaError, LIMITS, messageOf, oneLine } from '../../base/index.js';
-import { BackOff } from '../connection/back-off.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { abortable, pause } from '../connection/signals.js';
-import { warnIfRejected } from '../options/callbacks.js';
-import { type FilterInfo, filterInfoFrom } from '../read/filter-options.js';
-import { isOfHistory, parseStored, positionOf } from './checkpoints.js';
-import type { Definition } from './epoch.js';
-import { isStarting, type LocalInstance, localInstancesOf } from './local-instances.js';
+import { withTimeout } from '../../async/index.ts';
+import { FlotillaError, LIMITS, messageOf, oneLine } from '../../base/index.ts';
+import { BackOff } from '../connection/back-off.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { abortable, pause } from '../connection/signals.ts';
+import { warnIfRejected } from '../options/callbacks.ts';
+import { type FilterInfo, filterInfoFrom } from '../read/filter-options.ts';
+import { isOfHistory, parseStored, positionOf } from './checkpoints.ts';
+import type { Definition } from './epoch.ts';
+import { isStarting, type LocalInstance, localInstancesOf } from './local-instances.ts';
 import {
   acceptsGap,
   counterOf,
@@ -16,9 +16,9 @@ import {
   positionBefore,
   type Status,
   selectionOf,
-} from './projection-info.js';
-import type { ProjectionWaitOptions } from './projection-options.js';
-import { findUnselected } from './unselected-event.js';
+} from './projection-info.ts';
+import type { ProjectionWaitOptions } from './projection-options.ts';
+import { findUnselected } from './unselected-event.ts';
 
 /**
  * The result of a search for the last matching event. The checkpoint need not reach later events, which the filter

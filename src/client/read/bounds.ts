@@ -1,6 +1,6 @@
-import { invalidArgument, messageOf } from '../../base/index.js';
-import { LATEST_TIMESTAMP_MS, parsePointInTime, timeProblem } from '../../codecs/index.js';
-import { parseEventId } from '../../event/index.js';
+import { invalidArgument, messageOf } from '../../base/index.ts';
+import { LATEST_TIMESTAMP_MS, parsePointInTime, timeProblem } from '../../codecs/index.ts';
+import { parseEventId } from '../../event/index.ts';
 
 /* Converts range options to their protocol form. Each function throws INVALID_ARGUMENT naming the invalid option. */
 

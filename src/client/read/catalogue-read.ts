@@ -1,10 +1,10 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { type CatalogueCopy, proto } from '../../codecs/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { plainResponses, type Responses } from '../connection/plain-calls.js';
-import type { ReadAttempt } from '../connection/read-transports.js';
-import { type ResumableRead, resumableRead } from '../connection/resumable-read.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import { type CatalogueCopy, proto } from '../../codecs/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { plainResponses, type Responses } from '../connection/plain-calls.ts';
+import type { ReadAttempt } from '../connection/read-transports.ts';
+import { type ResumableRead, resumableRead } from '../connection/resumable-read.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
 
 export type { CatalogueCopy };
 

@@ -1,15 +1,15 @@
-import { FlotillaError } from '../../base/index.js';
-import { eventFromProto, nonDurableFromProto, type proto, wrapRows } from '../../codecs/index.js';
-import { parseEventId } from '../../event/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { Responses } from '../connection/plain-calls.js';
-import type { ReadAttempt } from '../connection/read-transports.js';
-import { CallbackFailure, type ResumableRead } from '../connection/resumable-read.js';
-import type { RetryOverride } from '../connection/retry-state.js';
-import { spreadResponses } from '../connection/spread-reads.js';
-import { warnIfRejected } from '../options/callbacks.js';
-import { Event, eventsOfBatches, eventsOfPacks, nonDurableEvent, plainEvent } from './event.js';
-import { type ReadOptions, requestOf } from './read-options.js';
+import { FlotillaError } from '../../base/index.ts';
+import { eventFromProto, nonDurableFromProto, type proto, wrapRows } from '../../codecs/index.ts';
+import { parseEventId } from '../../event/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { Responses } from '../connection/plain-calls.ts';
+import type { ReadAttempt } from '../connection/read-transports.ts';
+import { CallbackFailure, type ResumableRead } from '../connection/resumable-read.ts';
+import type { RetryOverride } from '../connection/retry-state.ts';
+import { spreadResponses } from '../connection/spread-reads.ts';
+import { warnIfRejected } from '../options/callbacks.ts';
+import { Event, eventsOfBatches, eventsOfPacks, nonDurableEvent, plainEvent } from './event.ts';
+import { type ReadOptions, requestOf } from './read-options.ts';
 
 /**
  * Tracks the position of a read across connections. Each reconnect resumes after the last event delivered, and events

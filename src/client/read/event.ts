@@ -1,6 +1,6 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { crc32 } from 'node:zlib';
-import { actorId, counter, FlotillaError, messageOf } from '../../base/index.js';
+import { actorId, counter, FlotillaError, messageOf } from '../../base/index.ts';
 import {
   AttributeReader,
   decodePayload,
@@ -10,7 +10,7 @@ import {
   type NonDurableEventJson,
   nonDurableToJson,
   openStoredBatch,
-} from '../../codecs/index.js';
+} from '../../codecs/index.ts';
 import {
   type EventId,
   formatEventId,
@@ -19,8 +19,8 @@ import {
   type Event as PlainEvent,
   type NonDurableEvent as PlainNonDurableEvent,
   readBatch,
-} from '../../event/index.js';
-import { withJsonForm } from '../options/metadata.js';
+} from '../../event/index.ts';
+import { withJsonForm } from '../options/metadata.ts';
 
 /** The source from which an event's fields are lazily decoded. Positions are zero-based. */
 export interface EventSource {

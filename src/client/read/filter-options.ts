@@ -1,4 +1,4 @@
-import { checkFilterToStore, compileFilter, filterToProto, type proto, withoutEmptyLists } from '../../codecs/index.js';
+import { checkFilterToStore, compileFilter, filterToProto, type proto, withoutEmptyLists } from '../../codecs/index.ts';
 import {
   checkPatterns,
   checkSelectingKeys,
@@ -6,10 +6,10 @@ import {
   queryItemsFrom,
   requiredTextsFrom,
   UNRESTRICTED,
-} from '../../event/index.js';
-import { checkTexts } from '../options/arguments.js';
-import type { KindsOf } from '../options/option-check.js';
-import { warnOnce } from '../options/warnings.js';
+} from '../../event/index.ts';
+import { checkTexts } from '../options/arguments.ts';
+import type { KindsOf } from '../options/option-check.ts';
+import { warnOnce } from '../options/warnings.ts';
 
 /**
  * An event matches if it is in one of the namespaces, has one of the types and has all of the tags. An item of a query

@@ -1,11 +1,11 @@
-import { FlotillaError } from '../../base/index.js';
-import { eventFromProto, proto } from '../../codecs/index.js';
-import { formatEventId, parseEventId } from '../../event/index.js';
-import { callNode, withRetry } from '../connection/call-with-retry.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { type CallOptions, signalOf } from '../connection/signals.js';
-import { checkText } from '../options/arguments.js';
-import { type Event, plainEvent } from './event.js';
+import { FlotillaError } from '../../base/index.ts';
+import { eventFromProto, proto } from '../../codecs/index.ts';
+import { formatEventId, parseEventId } from '../../event/index.ts';
+import { callNode, withRetry } from '../connection/call-with-retry.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { type CallOptions, signalOf } from '../connection/signals.ts';
+import { checkText } from '../options/arguments.ts';
+import { type Event, plainEvent } from './event.ts';
 
 /** Fetches one event, failing over to other nodes if needed. */
 export async function getEvent(context: ClientContext, id: string, options: CallOptions): Promise<Event> {

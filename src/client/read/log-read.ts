@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
 import {
   decodeCheckpoint,
   follows,
@@ -7,11 +7,11 @@ import {
   openRecord,
   proto,
   tailAfter,
-} from '../../codecs/index.js';
-import { plainResponses, type Responses } from '../connection/plain-calls.js';
-import type { ReadAttempt } from '../connection/read-transports.js';
-import type { ResumableRead } from '../connection/resumable-read.js';
-import { optionsCheck } from '../options/option-check.js';
+} from '../../codecs/index.ts';
+import { plainResponses, type Responses } from '../connection/plain-calls.ts';
+import type { ReadAttempt } from '../connection/read-transports.ts';
+import type { ResumableRead } from '../connection/resumable-read.ts';
+import { optionsCheck } from '../options/option-check.ts';
 
 export interface LogOptions {
   /** Default: the client's stream. */

@@ -1,12 +1,12 @@
-import { invalidArgument } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { checkPatterns, compileGlob } from '../../event/index.js';
-import { plainResponses, type Responses } from '../connection/plain-calls.js';
-import type { ReadAttempt } from '../connection/read-transports.js';
-import type { ResumableRead } from '../connection/resumable-read.js';
-import { checkOptions } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { consistencyOf, type ReadOptions } from './read-options.js';
+import { invalidArgument } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { checkPatterns, compileGlob } from '../../event/index.ts';
+import { plainResponses, type Responses } from '../connection/plain-calls.ts';
+import type { ReadAttempt } from '../connection/read-transports.ts';
+import type { ResumableRead } from '../connection/resumable-read.ts';
+import { checkOptions } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { consistencyOf, type ReadOptions } from './read-options.ts';
 
 /** Statistics for one namespace. */
 export interface NamespaceSummary {

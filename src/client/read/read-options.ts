@@ -1,10 +1,10 @@
-import type { FlotillaError } from '../../base/index.js';
-import { occurrenceRangeFrom, portableTerm, proto } from '../../codecs/index.js';
-import { checkChannelName } from '../../event/index.js';
-import { wordOf } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { countOf, idOf, timeOf } from './bounds.js';
-import { FILTER_KINDS, type FilterOptions, filterOf } from './filter-options.js';
+import type { FlotillaError } from '../../base/index.ts';
+import { occurrenceRangeFrom, portableTerm, proto } from '../../codecs/index.ts';
+import { checkChannelName } from '../../event/index.ts';
+import { wordOf } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { countOf, idOf, timeOf } from './bounds.ts';
+import { FILTER_KINDS, type FilterOptions, filterOf } from './filter-options.ts';
 
 /** The filter, range and behaviour of a read. */
 export interface ReadOptions extends FilterOptions {

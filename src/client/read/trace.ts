@@ -1,12 +1,12 @@
-import { FlotillaError, invalidArgument } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { formatEventId, parseEventId } from '../../event/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import { plainResponses, type Responses } from '../connection/plain-calls.js';
-import type { ReadAttempt } from '../connection/read-transports.js';
-import { type ResumableRead, resumableRead } from '../connection/resumable-read.js';
-import { checkText } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
+import { FlotillaError, invalidArgument } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { formatEventId, parseEventId } from '../../event/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import { plainResponses, type Responses } from '../connection/plain-calls.ts';
+import type { ReadAttempt } from '../connection/read-transports.ts';
+import { type ResumableRead, resumableRead } from '../connection/resumable-read.ts';
+import { checkText } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
 
 export interface TraceOptions {
   /** Trace ancestors instead of descendants. */

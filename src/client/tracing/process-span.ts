@@ -1,5 +1,5 @@
 import type { Attributes, Context } from '@opentelemetry/api';
-import { attributesOf, type Described, linksOf } from './span-details.js';
+import { attributesOf, type Described, linksOf } from './span-details.ts';
 import {
   endWithError,
   ROOT_CONTEXT,
@@ -7,7 +7,7 @@ import {
   SPAN_KIND,
   spanContextOf,
   type Telemetry,
-} from './telemetry.js';
+} from './telemetry.ts';
 
 type Stored = Described & { readonly id: string };
 

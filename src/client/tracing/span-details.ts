@@ -1,6 +1,6 @@
 import type { Attributes, Link } from '@opentelemetry/api';
-import type { NewEvent } from '../../event/index.js';
-import { spanContextOf, type Telemetry } from './telemetry.js';
+import type { NewEvent } from '../../event/index.ts';
+import { spanContextOf, type Telemetry } from './telemetry.ts';
 
 /** The OpenTelemetry SDK's default limit on links per span. */
 const LINKS_MAX = 128;

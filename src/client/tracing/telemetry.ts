@@ -8,7 +8,7 @@ import type {
   TextMapPropagator,
   TracerProvider,
 } from '@opentelemetry/api';
-import { FlotillaError, messageOf, PACKAGE_VERSION } from '../../base/index.js';
+import { FlotillaError, messageOf, PACKAGE_VERSION } from '../../base/index.ts';
 
 // Every copy of @opentelemetry/api 1.x in a process shares its state through these two symbols. Using them instead of
 // importing the package means that there is nothing to load, and nothing for a bundler to resolve (ADR 26).

@@ -1,13 +1,13 @@
 /** Refuses conditions that no defined event can violate, and that therefore always hold. */
-import { invalidArgument } from '../../base/index.js';
-import { compileGlob, excerpt } from '../../event/index.js';
-import { nameOf } from '../options/tag-terms.js';
-import type { AppendConditions } from '../produce/append-options.js';
-import type { EventInput } from '../produce/event-input.js';
-import type { QueryItem } from '../read/filter-options.js';
-import { unknownTag } from './derived-tags.js';
-import type { EventCatalog } from './event-catalog.js';
-import { textsOf } from './migration/tag-selection.js';
+import { invalidArgument } from '../../base/index.ts';
+import { compileGlob, excerpt } from '../../event/index.ts';
+import { nameOf } from '../options/tag-terms.ts';
+import type { AppendConditions } from '../produce/append-options.ts';
+import type { EventInput } from '../produce/event-input.ts';
+import type { QueryItem } from '../read/filter-options.ts';
+import { unknownTag } from './derived-tags.ts';
+import type { EventCatalog } from './event-catalog.ts';
+import { textsOf } from './migration/tag-selection.ts';
 
 /** The conditions must have plain terms. Invalid values are left for the append to reject. */
 export function checkConditions(

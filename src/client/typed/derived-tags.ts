@@ -1,6 +1,6 @@
-import { invalidArgument } from '../../base/index.js';
-import { excerpt } from '../../event/index.js';
-import { traceTags } from './tag-trace.js';
+import { invalidArgument } from '../../base/index.ts';
+import { excerpt } from '../../event/index.ts';
+import { traceTags } from './tag-trace.ts';
 
 /**
  * Returns false if a `tags` function neither mentions a name nor returns it for an event that has every property. A

@@ -1,16 +1,16 @@
 import { crc32 } from 'node:zlib';
-import { FlotillaError, invalidArgument, messageOf } from '../../base/index.js';
-import { excerpt } from '../../event/index.js';
-import { checkText } from '../options/arguments.js';
-import type { Metadata } from '../options/metadata.js';
-import { erasureAdvice } from '../options/wrong-event.js';
-import type { EventForm } from '../produce/event-form.js';
-import { checkEventKeys, type EventInput } from '../produce/event-input.js';
-import { type Event, plainMetadataOf } from '../read/event.js';
-import type { EventKind } from './event-kind.js';
-import type { TypedEvent } from './event-types.js';
-import { withPlainTerms } from './template-globs.js';
-import { versionOf } from './versions.js';
+import { FlotillaError, invalidArgument, messageOf } from '../../base/index.ts';
+import { excerpt } from '../../event/index.ts';
+import { checkText } from '../options/arguments.ts';
+import type { Metadata } from '../options/metadata.ts';
+import { erasureAdvice } from '../options/wrong-event.ts';
+import type { EventForm } from '../produce/event-form.ts';
+import { checkEventKeys, type EventInput } from '../produce/event-input.ts';
+import { type Event, plainMetadataOf } from '../read/event.ts';
+import type { EventKind } from './event-kind.ts';
+import type { TypedEvent } from './event-types.ts';
+import { withPlainTerms } from './template-globs.ts';
+import { versionOf } from './versions.ts';
 
 /** The number of templates that an error message lists. */
 const LISTED_TEMPLATES = 8;

@@ -1,18 +1,18 @@
-import { invalidArgument } from '../../base/index.js';
-import { checkOptions, checkText } from '../options/arguments.js';
-import type { DerivedTags, TagNameOf } from '../options/tag-types.js';
-import type { EventForm } from '../produce/event-form.js';
-import type { EventInput } from '../produce/event-input.js';
-import type { Event } from '../read/event.js';
+import { invalidArgument } from '../../base/index.ts';
+import { checkOptions, checkText } from '../options/arguments.ts';
+import type { DerivedTags, TagNameOf } from '../options/tag-types.ts';
+import type { EventForm } from '../produce/event-form.ts';
+import type { EventInput } from '../produce/event-input.ts';
+import type { Event } from '../read/event.ts';
 import {
   AggregateDefinition,
   type AggregateRules,
   type CheckedEntityScope,
   type EntityScope,
   type KeyNames,
-} from './aggregate-definition.js';
-import { EventCatalog } from './event-catalog.js';
-import { type EventDefinition, EventKind, type SchemaOrNone } from './event-kind.js';
+} from './aggregate-definition.ts';
+import { EventCatalog } from './event-catalog.ts';
+import { type EventDefinition, EventKind, type SchemaOrNone } from './event-kind.ts';
 import type {
   CheckedGlob,
   CreatedAt,
@@ -22,10 +22,10 @@ import type {
   InputAt,
   LiteralAt,
   TemplateOf,
-} from './event-types.js';
-import type { NamespaceOf, ParameterNames, Values } from './namespace-template.js';
-import type { StandardSchema } from './standard-schema.js';
-import { globOf } from './template-globs.js';
+} from './event-types.ts';
+import type { NamespaceOf, ParameterNames, Values } from './namespace-template.ts';
+import type { StandardSchema } from './standard-schema.ts';
+import { globOf } from './template-globs.ts';
 
 /**
  * A set of event types, created by {@link defineEvents} for {@link FlotillaClient.typed}. `IsStrict` is true unless all

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
-import { invalidArgument } from '../../base/index.js';
-import { decodePayload, encodePayload, invalidPayload, STRING_TYPE } from '../../codecs/index.js';
+import { invalidArgument } from '../../base/index.ts';
+import { decodePayload, encodePayload, invalidPayload, STRING_TYPE } from '../../codecs/index.ts';
 import {
   COMPATIBLE_KEY,
   escapeParameter,
@@ -11,21 +11,21 @@ import {
   unescapeParameter,
   VERSION_KEY,
   withDataVersion,
-} from '../../event/index.js';
-import { checkTexts } from '../options/arguments.js';
-import { withDefaultOccurrence } from '../options/default-occurrence.js';
-import { isMetadata, type Metadata, mapOf } from '../options/metadata.js';
-import { optionsCheck } from '../options/option-check.js';
-import { isJsonValue } from '../options/plain-values.js';
-import type { TagValues } from '../options/tag-types.js';
-import type { EventInput } from '../produce/event-input.js';
-import { contentTypeOf, ORIGIN_KEYS, type Origin } from '../produce/typed-copy.js';
-import type { Event } from '../read/event.js';
-import { mayReturnName, returnsLiteral } from './derived-tags.js';
-import type { TypedEvent } from './event-types.js';
-import { differsOnlyInGenerated } from './generated-values.js';
-import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.js';
-import { ReadOriginal, staleTagsOf } from './stale-tags.js';
+} from '../../event/index.ts';
+import { checkTexts } from '../options/arguments.ts';
+import { withDefaultOccurrence } from '../options/default-occurrence.ts';
+import { isMetadata, type Metadata, mapOf } from '../options/metadata.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { isJsonValue } from '../options/plain-values.ts';
+import type { TagValues } from '../options/tag-types.ts';
+import type { EventInput } from '../produce/event-input.ts';
+import { contentTypeOf, ORIGIN_KEYS, type Origin } from '../produce/typed-copy.ts';
+import type { Event } from '../read/event.ts';
+import { mayReturnName, returnsLiteral } from './derived-tags.ts';
+import type { TypedEvent } from './event-types.ts';
+import { differsOnlyInGenerated } from './generated-values.ts';
+import { NamespaceTemplate, type ParametersOf, parameterValue } from './namespace-template.ts';
+import { ReadOriginal, staleTagsOf } from './stale-tags.ts';
 import {
   isSchema,
   type SchemaInput,
@@ -33,10 +33,10 @@ import {
   type StandardSchema,
   validate,
   withDateAdvice,
-} from './standard-schema.js';
-import { changesAgain, checksumOf, type StoredData, storedData } from './stored-data.js';
-import { tagOf, tagsOf } from './tag-values.js';
-import { type VersionOptions, Versions, versionOf } from './versions.js';
+} from './standard-schema.ts';
+import { changesAgain, checksumOf, type StoredData, storedData } from './stored-data.ts';
+import { tagOf, tagsOf } from './tag-values.ts';
+import { type VersionOptions, Versions, versionOf } from './versions.ts';
 
 const JSON_TYPE = 'application/json';
 

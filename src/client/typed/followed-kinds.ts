@@ -1,5 +1,5 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
+import { invalidArgument, LIMITS } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
 import {
   compileNamespaces,
   globsOfPatterns,
@@ -7,15 +7,15 @@ import {
   type OrderRule,
   patternsOf,
   RuleIndex,
-} from '../../event/index.js';
-import type { FollowedDefinitions } from '../consumers/followed-definitions.js';
-import { warnOnce } from '../options/warnings.js';
-import type { Event } from '../read/event.js';
-import type { FilterOptions } from '../read/filter-options.js';
-import { givesValue } from './derived-tags.js';
-import type { EventCatalog } from './event-catalog.js';
-import type { EventKind } from './event-kind.js';
-import { textsOf } from './migration/tag-selection.js';
+} from '../../event/index.ts';
+import type { FollowedDefinitions } from '../consumers/followed-definitions.ts';
+import { warnOnce } from '../options/warnings.ts';
+import type { Event } from '../read/event.ts';
+import type { FilterOptions } from '../read/filter-options.ts';
+import { givesValue } from './derived-tags.ts';
+import type { EventCatalog } from './event-catalog.ts';
+import type { EventKind } from './event-kind.ts';
+import { textsOf } from './migration/tag-selection.ts';
 
 /** The definitions of a typed consumer group or projection. Checks that the order that they ask for holds. */
 export class FollowedKinds implements FollowedDefinitions {

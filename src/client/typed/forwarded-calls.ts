@@ -1,19 +1,19 @@
-import { Administration } from '../admin/administration.js';
-import type { ChannelInfo } from '../admin/channel.js';
-import type { ErasedRanges, Erasure } from '../admin/erasure.js';
-import type { PageOptions } from '../admin/list-page.js';
-import type { RecordedDefinition } from '../admin/recorded-definitions.js';
-import type { RecurringInfo } from '../admin/recurring.js';
-import type { ScheduledState } from '../admin/schedule.js';
-import type { WebhookInfo } from '../admin/webhook.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { CallOptions } from '../connection/signals.js';
-import type { GroupInfo } from '../consumers/group-info.js';
-import type { ImportInfo } from '../imports/import-types.js';
-import type { Receipt } from '../produce/receipt.js';
-import type { ProjectionInfo } from '../projections/projection-info.js';
-import type { Trace, TraceOptions } from '../read/trace.js';
-import type { UntypedClient } from './untyped-client.js';
+import { Administration } from '../admin/administration.ts';
+import type { ChannelInfo } from '../admin/channel.ts';
+import type { ErasedRanges, Erasure } from '../admin/erasure.ts';
+import type { PageOptions } from '../admin/list-page.ts';
+import type { RecordedDefinition } from '../admin/recorded-definitions.ts';
+import type { RecurringInfo } from '../admin/recurring.ts';
+import type { ScheduledState } from '../admin/schedule.ts';
+import type { WebhookInfo } from '../admin/webhook.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { CallOptions } from '../connection/signals.ts';
+import type { GroupInfo } from '../consumers/group-info.ts';
+import type { ImportInfo } from '../imports/import-types.ts';
+import type { Receipt } from '../produce/receipt.ts';
+import type { ProjectionInfo } from '../projections/projection-info.ts';
+import type { Trace, TraceOptions } from '../read/trace.ts';
+import type { UntypedClient } from './untyped-client.ts';
 
 /** The methods of a typed client that do not depend on its definitions. Each forwards to FlotillaClient. */
 export abstract class ForwardedCalls extends Administration implements AsyncDisposable {

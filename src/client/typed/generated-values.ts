@@ -1,7 +1,7 @@
 /** Recognizes a retry whose data differs only in defaults that the schema generates, such as an id or the time. */
 import { setTimeout } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
-import { isPlain } from '../options/plain-values.js';
+import { isPlain } from '../options/plain-values.ts';
 
 type Path = readonly string[];
 

@@ -1,13 +1,13 @@
-import { actorId, counter, FlotillaError, invalidArgument } from '../../base/index.js';
-import { newEventFromJson, occurredAtFrom } from '../../codecs/index.js';
-import { excerpt, type NewEvent, parseEventId } from '../../event/index.js';
-import { storedAs } from '../aggregates/history.js';
-import { Fold, type Model } from '../aggregates/model.js';
-import { Scope, type Selector } from '../aggregates/scope.js';
-import { checkEventKeys, type EventInput, toNewEvent } from '../produce/event-input.js';
-import type { Event } from '../read/event.js';
-import type { EventCatalog } from './event-catalog.js';
-import type { TypedEvent } from './event-types.js';
+import { actorId, counter, FlotillaError, invalidArgument } from '../../base/index.ts';
+import { newEventFromJson, occurredAtFrom } from '../../codecs/index.ts';
+import { excerpt, type NewEvent, parseEventId } from '../../event/index.ts';
+import { storedAs } from '../aggregates/history.ts';
+import { Fold, type Model } from '../aggregates/model.ts';
+import { Scope, type Selector } from '../aggregates/scope.ts';
+import { checkEventKeys, type EventInput, toNewEvent } from '../produce/event-input.ts';
+import type { Event } from '../read/event.ts';
+import type { EventCatalog } from './event-catalog.ts';
+import type { TypedEvent } from './event-types.ts';
 
 /** An event that either client has read, or one that could be appended. */
 export type FoldedEvent = TypedEvent | Event | EventInput;

@@ -1,6 +1,6 @@
-import { invalidArgument } from '../../base/index.js';
-import { excerpt } from '../../event/index.js';
-import { checkOptions } from '../options/arguments.js';
+import { invalidArgument } from '../../base/index.ts';
+import { excerpt } from '../../event/index.ts';
+import { checkOptions } from '../options/arguments.ts';
 
 /** The parameters of a template, such as `id` for `/orders/{id}`. */
 export type ParametersOf<Template extends string> = { readonly [Name in ParameterNames<Template>]: string };

@@ -1,12 +1,12 @@
 /** Finds the tags of a copy that were derived from its original's data. All other tags are the caller's. */
-import { invalidArgument } from '../../base/index.js';
-import { fitsTemplate, textsFrom } from '../../event/index.js';
-import { nameOf } from '../options/tag-terms.js';
-import type { TagValues } from '../options/tag-types.js';
-import type { EventInput } from '../produce/event-input.js';
-import type { Origin } from '../produce/typed-copy.js';
-import { onlyDeclares } from './derived-tags.js';
-import { tagsOf } from './tag-values.js';
+import { invalidArgument } from '../../base/index.ts';
+import { fitsTemplate, textsFrom } from '../../event/index.ts';
+import { nameOf } from '../options/tag-terms.ts';
+import type { TagValues } from '../options/tag-types.ts';
+import type { EventInput } from '../produce/event-input.ts';
+import type { Origin } from '../produce/typed-copy.ts';
+import { onlyDeclares } from './derived-tags.ts';
+import { tagsOf } from './tag-values.ts';
 
 type Input = EventInput & Origin & { readonly params?: unknown };
 

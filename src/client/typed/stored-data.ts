@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
-import { decodePayload, encodePayload } from '../../codecs/index.js';
-import { isPlain } from '../options/plain-values.js';
-import { type StandardSchema, validate } from './standard-schema.js';
+import { decodePayload, encodePayload } from '../../codecs/index.ts';
+import { isPlain } from '../options/plain-values.ts';
+import { type StandardSchema, validate } from './standard-schema.ts';
 
 export interface StoredData {
   readonly data: Uint8Array | undefined;

@@ -1,15 +1,15 @@
-import { invalidArgument } from '../../base/index.js';
-import { compileFilter, filterToProto, type proto } from '../../codecs/index.js';
-import { compileQuery, matchesQuery, type NewEvent } from '../../event/index.js';
-import type { IsSelected, Model, NewEventsCheck } from '../aggregates/model.js';
-import { checkTexts } from '../options/arguments.js';
-import { optionsCheck } from '../options/option-check.js';
-import { isNearParameter } from '../options/option-names.js';
-import { nameOf } from '../options/tag-terms.js';
-import type { EventCatalog } from './event-catalog.js';
-import { parameterOf, parameterValue } from './namespace-template.js';
-import { checkedTagOf } from './tag-values.js';
-import { globOf } from './template-globs.js';
+import { invalidArgument } from '../../base/index.ts';
+import { compileFilter, filterToProto, type proto } from '../../codecs/index.ts';
+import { compileQuery, matchesQuery, type NewEvent } from '../../event/index.ts';
+import type { IsSelected, Model, NewEventsCheck } from '../aggregates/model.ts';
+import { checkTexts } from '../options/arguments.ts';
+import { optionsCheck } from '../options/option-check.ts';
+import { isNearParameter } from '../options/option-names.ts';
+import { nameOf } from '../options/tag-terms.ts';
+import type { EventCatalog } from './event-catalog.ts';
+import { parameterOf, parameterValue } from './namespace-template.ts';
+import { checkedTagOf } from './tag-values.ts';
+import { globOf } from './template-globs.ts';
 
 /** Selects the events that have all of the named tags. */
 export interface TagNames {

@@ -1,8 +1,8 @@
-import { invalidArgument } from '../../base/index.js';
-import { tagProblem } from '../../event/index.js';
-import { checkOptions } from '../options/arguments.js';
-import type { TagValues } from '../options/tag-types.js';
-import { textOfValue } from './namespace-template.js';
+import { invalidArgument } from '../../base/index.ts';
+import { tagProblem } from '../../event/index.ts';
+import { checkOptions } from '../options/arguments.ts';
+import type { TagValues } from '../options/tag-types.ts';
+import { textOfValue } from './namespace-template.ts';
 
 /** Skips the names whose value is undefined. */
 export function tagsOf(values: TagValues, field: string): string[] {

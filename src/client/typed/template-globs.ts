@@ -1,10 +1,10 @@
-import { invalidArgument, withinField } from '../../base/index.js';
-import { escapeParameter, excerpt, GLOB_KEYS, literalGlob, UNRESTRICTED } from '../../event/index.js';
-import { nameOf } from '../options/tag-terms.js';
-import type { TagValues } from '../options/tag-types.js';
-import { unknownTag } from './derived-tags.js';
-import { parameterOf, parameterValue } from './namespace-template.js';
-import { tagsOf } from './tag-values.js';
+import { invalidArgument, withinField } from '../../base/index.ts';
+import { escapeParameter, excerpt, GLOB_KEYS, literalGlob, UNRESTRICTED } from '../../event/index.ts';
+import { nameOf } from '../options/tag-terms.ts';
+import type { TagValues } from '../options/tag-types.ts';
+import { unknownTag } from './derived-tags.ts';
+import { parameterOf, parameterValue } from './namespace-template.ts';
+import { tagsOf } from './tag-values.ts';
 
 /** The parameter names of a set of definitions, and whether using any other name is an error. */
 interface Vocabulary {

@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
-import { FlotillaError } from '../../base/index.js';
-import { TRACE_CONTEXT } from '../../codecs/index.js';
+import { FlotillaError } from '../../base/index.ts';
+import { TRACE_CONTEXT } from '../../codecs/index.ts';
 import {
   COMPATIBLE_KEY,
   dueMsOf,
@@ -9,21 +9,21 @@ import {
   givenOccurrenceOf,
   type NewEvent,
   VERSION_KEY,
-} from '../../event/index.js';
-import type { ClientContext } from '../connection/client-context.js';
-import type { Metadata } from '../options/metadata.js';
-import { nameOf } from '../options/tag-terms.js';
-import { type AppendOptions, DERIVED_TAGS } from '../produce/append-options.js';
-import type { FormAppend } from '../produce/event-form.js';
-import { type EventInput, toNewEvents } from '../produce/event-input.js';
-import { findReceipt } from '../produce/find-receipt.js';
-import type { Receipt } from '../produce/receipt.js';
-import { eventsOfReceipt } from '../produce/receipt-events.js';
-import { TagGuard } from '../produce/tag-guard.js';
-import type { Event } from '../read/event.js';
-import { checkConditions } from './condition-checks.js';
-import type { EventCatalog } from './event-catalog.js';
-import type { TagCoverage } from './migration/tag-coverage.js';
+} from '../../event/index.ts';
+import type { ClientContext } from '../connection/client-context.ts';
+import type { Metadata } from '../options/metadata.ts';
+import { nameOf } from '../options/tag-terms.ts';
+import { type AppendOptions, DERIVED_TAGS } from '../produce/append-options.ts';
+import type { FormAppend } from '../produce/event-form.ts';
+import { type EventInput, toNewEvents } from '../produce/event-input.ts';
+import { findReceipt } from '../produce/find-receipt.ts';
+import type { Receipt } from '../produce/receipt.ts';
+import { eventsOfReceipt } from '../produce/receipt-events.ts';
+import { TagGuard } from '../produce/tag-guard.ts';
+import type { Event } from '../read/event.ts';
+import { checkConditions } from './condition-checks.ts';
+import type { EventCatalog } from './event-catalog.ts';
+import type { TagCoverage } from './migration/tag-coverage.ts';
 
 /**
  * Encodes and appends typed events. The stream compares a retry with the stored bytes, which depend on the definitions

@@ -1,5 +1,5 @@
-import type { EventForm } from '../produce/event-form.js';
-import type { EventIterator } from '../read/event.js';
+import type { EventForm } from '../produce/event-form.ts';
+import type { EventIterator } from '../read/event.ts';
 
 /** Iterates over the typed events of a read. */
 export class TypedEvents<Out> implements AsyncIterable<Out>, AsyncIterator<Out, undefined, undefined> {

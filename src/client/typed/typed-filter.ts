@@ -1,12 +1,12 @@
-import { LIMITS } from '../../base/index.js';
-import { checkSelectingKeys } from '../../event/index.js';
-import type { NamedTagValues, TagNameOf } from '../options/tag-types.js';
-import type { TypedQuery } from '../produce/typed-query.js';
-import { type Event, plainMetadataOf } from '../read/event.js';
-import type { FilterOptions } from '../read/filter-options.js';
-import type { EventCatalog } from './event-catalog.js';
-import type { EventKind } from './event-kind.js';
-import type { CheckedGlob, EventSchemas } from './event-types.js';
+import { LIMITS } from '../../base/index.ts';
+import { checkSelectingKeys } from '../../event/index.ts';
+import type { NamedTagValues, TagNameOf } from '../options/tag-types.ts';
+import type { TypedQuery } from '../produce/typed-query.ts';
+import { type Event, plainMetadataOf } from '../read/event.ts';
+import type { FilterOptions } from '../read/filter-options.ts';
+import type { EventCatalog } from './event-catalog.ts';
+import type { EventKind } from './event-kind.ts';
+import type { CheckedGlob, EventSchemas } from './event-types.ts';
 
 /**
  * The options of a typed client. A glob may be a template and narrows the event type. Without one, all defined events

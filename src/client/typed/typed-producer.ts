@@ -1,9 +1,9 @@
-import type { CallOptions } from '../connection/signals.js';
-import type { FormAppend } from '../produce/event-form.js';
-import type { Producer } from '../produce/producer.js';
-import type { Receipt } from '../produce/receipt.js';
-import type { TypedAppendOptions } from '../produce/typed-query.js';
-import type { TagCoverage } from './migration/tag-coverage.js';
+import type { CallOptions } from '../connection/signals.ts';
+import type { FormAppend } from '../produce/event-form.ts';
+import type { Producer } from '../produce/producer.ts';
+import type { Receipt } from '../produce/receipt.ts';
+import type { TypedAppendOptions } from '../produce/typed-query.ts';
+import type { TagCoverage } from './migration/tag-coverage.ts';
 
 /** A {@link Producer} that checks events against their definitions. */
 export class TypedProducer<In> implements AsyncDisposable {

@@ -1,22 +1,22 @@
-import type { ChannelInfo } from '../admin/channel.js';
-import type { ErasedRanges, Erasure } from '../admin/erasure.js';
-import type { PageOptions } from '../admin/list-page.js';
-import type { RecordedDefinition } from '../admin/recorded-definitions.js';
-import type { RecurringInfo } from '../admin/recurring.js';
-import type { ScheduledOptions, ScheduledState } from '../admin/schedule.js';
-import type { WebhookInfo } from '../admin/webhook.js';
-import type { CallOptions } from '../connection/signals.js';
-import type { GroupInfo } from '../consumers/group-info.js';
-import type { ImportInfo } from '../imports/import-types.js';
-import type { AppendOptions } from '../produce/append-options.js';
-import type { EventInput } from '../produce/event-input.js';
-import type { Producer } from '../produce/producer.js';
-import type { Receipt } from '../produce/receipt.js';
-import type { ProjectionInfo } from '../projections/projection-info.js';
-import type { Event, EventIterator } from '../read/event.js';
-import type { NamespaceSummary, NamespacesOptions } from '../read/namespaces.js';
-import type { ReadOptions } from '../read/read-options.js';
-import type { Trace, TraceOptions } from '../read/trace.js';
+import type { ChannelInfo } from '../admin/channel.ts';
+import type { ErasedRanges, Erasure } from '../admin/erasure.ts';
+import type { PageOptions } from '../admin/list-page.ts';
+import type { RecordedDefinition } from '../admin/recorded-definitions.ts';
+import type { RecurringInfo } from '../admin/recurring.ts';
+import type { ScheduledOptions, ScheduledState } from '../admin/schedule.ts';
+import type { WebhookInfo } from '../admin/webhook.ts';
+import type { CallOptions } from '../connection/signals.ts';
+import type { GroupInfo } from '../consumers/group-info.ts';
+import type { ImportInfo } from '../imports/import-types.ts';
+import type { AppendOptions } from '../produce/append-options.ts';
+import type { EventInput } from '../produce/event-input.ts';
+import type { Producer } from '../produce/producer.ts';
+import type { Receipt } from '../produce/receipt.ts';
+import type { ProjectionInfo } from '../projections/projection-info.ts';
+import type { Event, EventIterator } from '../read/event.ts';
+import type { NamespaceSummary, NamespacesOptions } from '../read/namespaces.ts';
+import type { ReadOptions } from '../read/read-options.ts';
+import type { Trace, TraceOptions } from '../read/trace.ts';
 
 /** The members of FlotillaClient that a typed client delegates to. Importing the class would create a cycle. */
 export interface UntypedClient {

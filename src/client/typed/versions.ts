@@ -1,7 +1,7 @@
-import { invalidArgument, messageOf } from '../../base/index.js';
-import { COMPATIBLE_KEY, isVersionText, VERSION_KEY } from '../../event/index.js';
-import { isMetadata, type Metadata, mapOf, withJsonForm } from '../options/metadata.js';
-import type { EventInput } from '../produce/event-input.js';
+import { invalidArgument, messageOf } from '../../base/index.ts';
+import { COMPATIBLE_KEY, isVersionText, VERSION_KEY } from '../../event/index.ts';
+import { isMetadata, type Metadata, mapOf, withJsonForm } from '../options/metadata.ts';
+import type { EventInput } from '../produce/event-input.ts';
 
 /** Converts data to the next version. Annotate the parameter with the old type, or parse it with the old schema. */
 export type Upcast<Next = unknown> = { upcast(data: unknown): Next }['upcast'];

@@ -9,7 +9,7 @@ import {
   uint64At,
   viewOf,
   type Work,
-} from '../../base/index.js';
+} from '../../base/index.ts';
 import {
   COMPRESSED_PREFIX_BYTES,
   decodeSchedule,
@@ -25,11 +25,11 @@ import {
   type Schedule,
   withOccurrence,
   withTags,
-} from '../../event/index.js';
-import { BodyCursor, binaryHeader, malformed } from './body-cursor.js';
-import { DataBlocks } from './data-blocks.js';
-import { type OccurrencesColumn, occurrenceAt, readOccurrences } from './occurrences-column.js';
-import { readTags, type TagsColumn, tagsAt } from './tags-column.js';
+} from '../../event/index.ts';
+import { BodyCursor, binaryHeader, malformed } from './body-cursor.ts';
+import { DataBlocks } from './data-blocks.ts';
+import { type OccurrencesColumn, occurrenceAt, readOccurrences } from './occurrences-column.ts';
+import { readTags, type TagsColumn, tagsAt } from './tags-column.ts';
 
 /**
  * A batch's body is encoded once, when its events enter the system. The same bytes are replicated, stored, cached and

@@ -1,4 +1,4 @@
-import { consecutive, counter, FlotillaError, finish, messageOf, type Work } from '../../base/index.js';
+import { consecutive, counter, FlotillaError, finish, messageOf, type Work } from '../../base/index.ts';
 import {
   ANY_NAMESPACE,
   DEAD_LETTERS_FLAG,
@@ -7,9 +7,9 @@ import {
   matchesItems,
   type QueriedFields,
   type StoredBatch,
-} from '../../event/index.js';
-import type { Filter } from '../filter/filter.js';
-import { type BodyReader, namespacesIn, openingBody } from './batch-body.js';
+} from '../../event/index.ts';
+import type { Filter } from '../filter/filter.ts';
+import { type BodyReader, namespacesIn, openingBody } from './batch-body.ts';
 
 /** The latest time that a Date can represent. */
 export const LATEST_TIMESTAMP_MS = 8.64e15;

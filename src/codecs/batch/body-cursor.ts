@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { type FlotillaError, invalidArgument } from '../../base/index.js';
+import { type FlotillaError, invalidArgument } from '../../base/index.ts';
 
 const NIL = 0xc0;
 const ARRAY_OF_ONE = 0x91;

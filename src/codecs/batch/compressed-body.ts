@@ -1,11 +1,11 @@
 import { crc32 } from 'node:zlib';
-import { finish, LIMITS, messageOf, type Work } from '../../base/index.js';
+import { finish, LIMITS, messageOf, type Work } from '../../base/index.ts';
 import {
   COMPRESSED_PREFIX_BYTES,
   PLAIN_CHECKSUM_OFFSET,
   PLAIN_LENGTH_OFFSET,
   plainChecksumOf,
-} from '../../event/index.js';
+} from '../../event/index.ts';
 import {
   BODY_VERSION,
   COMPRESSED_VERSION,
@@ -13,9 +13,9 @@ import {
   type PackedBody,
   PLAIN_PREFIX_BYTES,
   SUMMARY_BYTES,
-} from './batch-body.js';
-import { binaryHeader, malformed } from './body-cursor.js';
-import { compressingData, type DataBlocks } from './data-blocks.js';
+} from './batch-body.ts';
+import { binaryHeader, malformed } from './body-cursor.ts';
+import { compressingData, type DataBlocks } from './data-blocks.ts';
 
 /** Smaller data is not worth the fixed cost of compression. */
 const DATA_BYTES_MIN = 2048;

@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
 import { crc32 } from 'node:zlib';
-import type { Work } from '../../base/index.js';
-import type { BodyReader } from './batch-body.js';
-import { STRING_TYPE } from './payload.js';
+import type { Work } from '../../base/index.ts';
+import type { BodyReader } from './batch-body.ts';
+import { STRING_TYPE } from './payload.ts';
 
 /**
  * The metadata keys that tracing adds to each call. Their values differ between two attempts to append the same events.

@@ -1,6 +1,6 @@
-import { FlotillaError, messageOf, present, type Work } from '../../base/index.js';
-import { compressBlock, decompressBlock } from './block-codec.js';
-import { malformed } from './body-cursor.js';
+import { FlotillaError, messageOf, present, type Work } from '../../base/index.ts';
+import { compressBlock, decompressBlock } from './block-codec.ts';
+import { malformed } from './body-cursor.ts';
 
 /** The decompressed size of every block but the last. This is part of the stored format. */
 export const BLOCK_BYTES = 16 * 1024;

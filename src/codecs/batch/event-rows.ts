@@ -1,4 +1,4 @@
-import { type ActorId, ByteSink, ByteSource, type Counter, uint32At, uint64At } from '../../base/index.js';
+import { type ActorId, ByteSink, ByteSource, type Counter, uint32At, uint64At } from '../../base/index.ts';
 import {
   BODY_HEADERS,
   EARLIEST_OCCURRENCE_MS,
@@ -9,8 +9,8 @@ import {
   sizeOf,
   withOccurrence,
   withTags,
-} from '../../event/index.js';
-import { BodyCursor } from './body-cursor.js';
+} from '../../event/index.ts';
+import { BodyCursor } from './body-cursor.ts';
 
 /*
  * Rows encode events one by one, so that events from many places can be filtered, ordered and joined without being

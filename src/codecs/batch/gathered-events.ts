@@ -11,11 +11,11 @@ import {
   uint64At,
   viewOf,
   writeUint64,
-} from '../../base/index.js';
-import type { Event } from '../../event/index.js';
-import { type BodyReader, openBody } from './batch-body.js';
-import { LATEST_TIMESTAMP_MS } from './batch-events.js';
-import { encodeBody } from './packed-body.js';
+} from '../../base/index.ts';
+import type { Event } from '../../event/index.ts';
+import { type BodyReader, openBody } from './batch-body.ts';
+import { LATEST_TIMESTAMP_MS } from './batch-events.ts';
+import { encodeBody } from './packed-body.ts';
 
 /**
  * Events from many batches, packed together. Counters, actor ids and timestamps, which normally come from the batch

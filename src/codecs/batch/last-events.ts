@@ -1,6 +1,6 @@
-import { LIMITS } from '../../base/index.js';
-import { type LastEvent, withTags } from '../../event/index.js';
-import type { BodyReader } from './batch-body.js';
+import { LIMITS } from '../../base/index.ts';
+import { type LastEvent, withTags } from '../../event/index.ts';
+import type { BodyReader } from './batch-body.ts';
 
 /** The number of events per slice, which takes a few milliseconds with the longest namespaces. */
 const SLICE_EVENTS = 256;

@@ -1,6 +1,6 @@
-import { viewOf } from '../../base/index.js';
-import { isOccurrenceTime, type NewEvent } from '../../event/index.js';
-import { type BodyCursor, malformed } from './body-cursor.js';
+import { viewOf } from '../../base/index.ts';
+import { isOccurrenceTime, type NewEvent } from '../../event/index.ts';
+import { type BodyCursor, malformed } from './body-cursor.ts';
 
 /*
  * A body with occurrence times has these elements after the two of the tags, which are nil if no event has any:

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
 import { Packr } from 'msgpackr';
-import { assert, finish, invalidArgument, LIMITS, viewOf, type Work, writeUint64 } from '../../base/index.js';
+import { assert, finish, invalidArgument, LIMITS, viewOf, type Work, writeUint64 } from '../../base/index.ts';
 import {
   bodyHeaderOf,
   checkAttributes,
@@ -12,7 +12,7 @@ import {
   namespaceProblem,
   SCHEDULE_BYTES,
   utf8Length,
-} from '../../event/index.js';
+} from '../../event/index.ts';
 import {
   BODY_VERSION,
   type BodyReader,
@@ -20,12 +20,12 @@ import {
   PARENT_BYTES,
   type PackedBody,
   type TextColumn,
-} from './batch-body.js';
-import { binaryHeader, malformed } from './body-cursor.js';
-import { checkingBlocks } from './compressed-body.js';
-import { DataBlocks } from './data-blocks.js';
-import { encodeOccurrences } from './occurrences-column.js';
-import { checkingTags, encodeTags } from './tags-column.js';
+} from './batch-body.ts';
+import { binaryHeader, malformed } from './body-cursor.ts';
+import { checkingBlocks } from './compressed-body.ts';
+import { DataBlocks } from './data-blocks.ts';
+import { encodeOccurrences } from './occurrences-column.ts';
+import { checkingTags, encodeTags } from './tags-column.ts';
 
 /** Encodes a batch of 1 to 65,536 events that have passed `checkNewEvent`. Each event's data is copied once. */
 export function packBody(events: readonly NewEvent[]): PackedBody {

@@ -1,6 +1,6 @@
 import { Packr } from 'msgpackr';
-import { type FlotillaError, invalidArgument, isStackOverflow, messageOf } from '../../base/index.js';
-import { findUnrepresentable, UnrepresentableValue } from './unrepresentable.js';
+import { type FlotillaError, invalidArgument, isStackOverflow, messageOf } from '../../base/index.ts';
+import { findUnrepresentable, UnrepresentableValue } from './unrepresentable.ts';
 
 /**
  * The content type of a draft or a typed event whose data is a string. Untyped writers store a string as it is, so

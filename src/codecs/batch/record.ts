@@ -13,10 +13,10 @@ import {
   uint64At,
   viewOf,
   writeUint64,
-} from '../../base/index.js';
-import { readBatch, type StoredBatch, savedBytesIn, skipEmptyBatches } from '../../event/index.js';
-import type { Configuration, EntryInfo, ReplicaInstance } from '../../raft/index.js';
-import { type RecordKind, recordKindOf, traitsOf } from '../../state-machines/index.js';
+} from '../../base/index.ts';
+import { readBatch, type StoredBatch, savedBytesIn, skipEmptyBatches } from '../../event/index.ts';
+import type { Configuration, EntryInfo, ReplicaInstance } from '../../raft/index.ts';
+import { type RecordKind, recordKindOf, traitsOf } from '../../state-machines/index.ts';
 
 /**
  * A log record is one Raft entry with a header, in the same format on disk and on the network.

@@ -1,6 +1,6 @@
-import { ByteSource, FlotillaError } from '../../base/index.js';
-import type { Event, EventId } from '../../event/index.js';
-import { type Attributes, eventWith, NAMESPACE, readAttributes, readText } from './event-rows.js';
+import { ByteSource, FlotillaError } from '../../base/index.ts';
+import type { Event, EventId } from '../../event/index.ts';
+import { type Attributes, eventWith, NAMESPACE, readAttributes, readText } from './event-rows.ts';
 
 /** The part of an event source that returns single attributes, for sources that hold them in one object. */
 export abstract class AttributeReader {

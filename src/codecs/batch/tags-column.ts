@@ -3,9 +3,9 @@
  * a bin with each event's number of tags (u8), followed by the positions of all events' tags in the first column: u8
  * for up to 256 distinct tags, u16 for up to 65,536, otherwise u32. An event's tags are sorted by UTF-16 code units.
  */
-import { invalidArgument, LIMITS, uint32At, type Work } from '../../base/index.js';
-import { canonicalTags, type NewEvent, NO_TAGS, tagProblem } from '../../event/index.js';
-import { type BodyCursor, malformed } from './body-cursor.js';
+import { invalidArgument, LIMITS, uint32At, type Work } from '../../base/index.ts';
+import { canonicalTags, type NewEvent, NO_TAGS, tagProblem } from '../../event/index.ts';
+import { type BodyCursor, malformed } from './body-cursor.ts';
 
 export interface TagsColumn {
   readonly distinct: readonly string[];

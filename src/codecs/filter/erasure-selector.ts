@@ -1,4 +1,4 @@
-import { checkRange, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { checkRange, FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
 import {
   checkList,
   checkPatterns,
@@ -11,10 +11,10 @@ import {
   parseEventId,
   type QueryItem,
   type TermChecks,
-} from '../../event/index.js';
-import { compileFilter, type Filter, type FilterTerms } from './filter.js';
-import { skippedByGlobs } from './skipped-namespaces.js';
-import { parseTerm } from './where-term.js';
+} from '../../event/index.ts';
+import { compileFilter, type Filter, type FilterTerms } from './filter.ts';
+import { skippedByGlobs } from './skipped-namespaces.ts';
+import { parseTerm } from './where-term.ts';
 
 /** Selects the events to erase. If both are given, an event must match both. */
 export interface ErasureTerms {

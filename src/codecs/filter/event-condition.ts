@@ -1,9 +1,9 @@
-import type { Work } from '../../base/index.js';
-import { type Event, formatEventId } from '../../event/index.js';
-import { jsonScalarAt } from '../json/json-value.js';
-import { compareDecimals, isDecimal } from './decimal.js';
-import { matchesLike, parseLike } from './like.js';
-import type { Operator, WhereTerm } from './where-term.js';
+import type { Work } from '../../base/index.ts';
+import { type Event, formatEventId } from '../../event/index.ts';
+import { jsonScalarAt } from '../json/json-value.ts';
+import { compareDecimals, isDecimal } from './decimal.ts';
+import { matchesLike, parseLike } from './like.ts';
+import type { Operator, WhereTerm } from './where-term.ts';
 
 /** A predicate on the fields of an event other than its namespace. */
 export type EventCondition = (event: Event) => Work<boolean>;

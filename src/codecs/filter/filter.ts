@@ -1,4 +1,4 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
+import { invalidArgument, LIMITS } from '../../base/index.ts';
 import {
   compileNamespaces,
   compileQuery,
@@ -7,9 +7,9 @@ import {
   occurredMsOf,
   type Query,
   type QueryTerms,
-} from '../../event/index.js';
-import { compileCondition, type EventCondition } from './event-condition.js';
-import { parseStoredTerm, parseTerm } from './where-term.js';
+} from '../../event/index.ts';
+import { compileCondition, type EventCondition } from './event-condition.ts';
+import { parseStoredTerm, parseTerm } from './where-term.ts';
 
 /** Selects the events that satisfy all given options. */
 export interface FilterTerms extends QueryTerms {

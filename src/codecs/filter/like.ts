@@ -1,4 +1,4 @@
-import type { Work } from '../../base/index.js';
+import type { Work } from '../../base/index.ts';
 
 /** The number of characters to compare between yields. */
 const STEPS_PER_YIELD = 64 * 1024;

@@ -1,5 +1,5 @@
-import { compileStoredFilter, type FilterTerms } from './filter.js';
-import { outdatedTermProblem, parseTerm } from './where-term.js';
+import { compileStoredFilter, type FilterTerms } from './filter.ts';
+import { outdatedTermProblem, parseTerm } from './where-term.ts';
 
 /**
  * Checks a filter that a client wants to store, and returns the problems of terms that only earlier releases accepted.

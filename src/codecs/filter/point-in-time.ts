@@ -1,5 +1,5 @@
-import { DURATION_UNITS, parseQuantity, quantityHint } from '../../base/index.js';
-import { timeProblem } from './times.js';
+import { DURATION_UNITS, parseQuantity, quantityHint } from '../../base/index.ts';
+import { timeProblem } from './times.ts';
 
 const YEAR = /^(?:19|2\d)\d{2}$/;
 const MONTHS = 'january february march april may june july august september october november december'.split(' ');

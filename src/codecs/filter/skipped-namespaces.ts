@@ -1,5 +1,5 @@
 /** Describes the events that a glob appears to cover, but does not match. */
-import { type FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { type FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
 import {
   compileNamespaces,
   compileQuery,
@@ -14,8 +14,8 @@ import {
   type NamespaceTerms,
   narrowed,
   type QueryItem,
-} from '../../event/index.js';
-import { compileFilter, compileStoredFilter, type Filter, type FilterTerms } from './filter.js';
+} from '../../event/index.ts';
+import { compileFilter, compileStoredFilter, type Filter, type FilterTerms } from './filter.ts';
 
 /** The message quotes no glob or namespace, because a node logs it and they can hold personal data. */
 export function skippedEventsError(): FlotillaError {

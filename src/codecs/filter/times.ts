@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.ts';
 
 /** The range of numbers that are plausible as Unix milliseconds, from 1973 to the year 33658. */
 const PLAUSIBLE_FROM_MS = 1e11;

@@ -1,6 +1,6 @@
-import { findWord, invalidArgument, messageOf } from '../../base/index.js';
-import { excerpt, formatEventId, parseEventId } from '../../event/index.js';
-import { parseAbsoluteTime } from './point-in-time.js';
+import { findWord, invalidArgument, messageOf } from '../../base/index.ts';
+import { excerpt, formatEventId, parseEventId } from '../../event/index.ts';
+import { parseAbsoluteTime } from './point-in-time.ts';
 
 const OPERATORS = ['=', '!=', '<', '<=', '>', '>=', 'like', 'ilike'] as const;
 const FIELDS = ['type', 'contentType', 'timestamp', 'parentId'] as const;

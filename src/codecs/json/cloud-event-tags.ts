@@ -2,7 +2,7 @@
  * The extension `flotillatags`. An attribute cannot be a list, so tags are separated by commas. In a tag, a comma is
  * `%2C`, a `%` is `%25`, and a space as the first or last character is `%20`.
  */
-import { checkTags, type NewEvent } from '../../event/index.js';
+import { checkTags, type NewEvent } from '../../event/index.ts';
 
 export function tagsToAttribute(tags: readonly string[]): string {
   return tags.map((tag) => tag.replace(/[,%]|^ | $/g, encodeURIComponent)).join(',');

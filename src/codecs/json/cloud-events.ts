@@ -1,4 +1,4 @@
-import { invalidArgument } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.ts';
 import {
   CLOUD_EVENT_TIME_KEY,
   cloudEventTimeMs,
@@ -9,15 +9,15 @@ import {
   RFC_3339,
   type Schedule,
   VERSION_KEY,
-} from '../../event/index.js';
-import { isJsonType } from '../batch/payload.js';
-import { hasAmbiguousComma, tagsFromAttribute, tagsToAttribute, withProtectedCommas } from './cloud-event-tags.js';
-import { bytesOfBase64, bytesOfText, type EventJson } from './event-json.js';
-import { decodeHeader, decodePercent, unquote } from './header-text.js';
-import { valueText } from './json-keys.js';
-import { JsonOutline } from './json-outline.js';
-import { isJsonText } from './json-value.js';
-import { scheduleFrom } from './time-input.js';
+} from '../../event/index.ts';
+import { isJsonType } from '../batch/payload.ts';
+import { hasAmbiguousComma, tagsFromAttribute, tagsToAttribute, withProtectedCommas } from './cloud-event-tags.ts';
+import { bytesOfBase64, bytesOfText, type EventJson } from './event-json.ts';
+import { decodeHeader, decodePercent, unquote } from './header-text.ts';
+import { valueText } from './json-keys.ts';
+import { JsonOutline } from './json-outline.ts';
+import { isJsonText } from './json-value.ts';
+import { scheduleFrom } from './time-input.ts';
 
 /**
  * Maps events to and from CloudEvents 1.0 (https://github.com/cloudevents/spec), in the JSON format and the HTTP binary

@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { invalidArgument, isRecord } from '../../base/index.js';
+import { invalidArgument, isRecord } from '../../base/index.ts';
 import {
   asUnstored,
   type Event,
@@ -15,11 +15,11 @@ import {
   withDataVersion,
   withGivenOccurrence,
   withTags,
-} from '../../event/index.js';
-import { isJsonType } from '../batch/payload.js';
-import { valueText } from './json-keys.js';
-import { JsonOutline } from './json-outline.js';
-import { occurredAtFrom, scheduleFrom } from './time-input.js';
+} from '../../event/index.ts';
+import { isJsonType } from '../batch/payload.ts';
+import { valueText } from './json-keys.ts';
+import { JsonOutline } from './json-outline.ts';
+import { occurredAtFrom, scheduleFrom } from './time-input.ts';
 
 /**
  * An event's JSON form, with keys in this order. Data that is not UTF-8, or has tens of thousands of control

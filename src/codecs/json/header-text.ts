@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
-import { invalidArgument } from '../../base/index.js';
-import { excerpt } from '../../event/index.js';
+import { invalidArgument } from '../../base/index.ts';
+import { excerpt } from '../../event/index.ts';
 
 /** Node.js decodes headers as Latin-1. That suits `fetch`, but curl and most other clients send UTF-8. */
 export function decodeHeader(latin1: string): string {

@@ -1,4 +1,4 @@
-import { valueEnd } from './json-value.js';
+import { valueEnd } from './json-value.ts';
 
 /** Finds a duplicate key in any object of a valid JSON text. JSON.parse would silently keep only the last value. */
 export function repeatedKey(json: string): string | undefined {

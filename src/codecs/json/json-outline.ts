@@ -1,8 +1,8 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { excerpt } from '../../event/index.js';
-import { repeatedKey, valueCount, valueStart } from './json-keys.js';
-import { isJsonText, valueEnd } from './json-value.js';
-import { jsonSyntaxProblem } from './syntax-problem.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
+import { excerpt } from '../../event/index.ts';
+import { repeatedKey, valueCount, valueStart } from './json-keys.ts';
+import { isJsonText, valueEnd } from './json-value.ts';
+import { jsonSyntaxProblem } from './syntax-problem.ts';
 
 /**
  * A JSON text from a user, before it is parsed. Parsed arrays and objects take up to 30 times the memory of their text,

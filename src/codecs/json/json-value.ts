@@ -1,4 +1,4 @@
-import type { Work } from '../../base/index.js';
+import type { Work } from '../../base/index.ts';
 
 /** An object or array that is being parsed. */
 interface Container {

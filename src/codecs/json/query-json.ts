@@ -1,7 +1,7 @@
-import { invalidArgument } from '../../base/index.js';
-import { excerpt, type QueryItem, queryItemsFrom } from '../../event/index.js';
-import { repeatedKey } from './json-keys.js';
-import { jsonSyntaxProblem } from './syntax-problem.js';
+import { invalidArgument } from '../../base/index.ts';
+import { excerpt, type QueryItem, queryItemsFrom } from '../../event/index.ts';
+import { repeatedKey } from './json-keys.ts';
+import { jsonSyntaxProblem } from './syntax-problem.ts';
 
 /** Parses a query that was sent as text. Throws INVALID_ARGUMENT, which names `field`. */
 export function queryItemsFromJson(text: string, field: string): QueryItem[] {

@@ -1,4 +1,4 @@
-import { messageOf } from '../../base/index.js';
+import { messageOf } from '../../base/index.ts';
 
 /** Common mistakes outside the strings of a JSON text, with advice for each. */
 const CAUSES: readonly (readonly [pattern: RegExp, cause: string])[] = [

@@ -1,13 +1,13 @@
 import { types } from 'node:util';
-import { invalidArgument, messageOf } from '../../base/index.js';
+import { invalidArgument, messageOf } from '../../base/index.ts';
 import {
   checkOccurrenceTime,
   checkSchedule,
   EARLIEST_OCCURRENCE_MS,
   excerpt,
   type Schedule,
-} from '../../event/index.js';
-import { parseAbsoluteTime, parsePointInTime } from '../filter/point-in-time.js';
+} from '../../event/index.ts';
+import { parseAbsoluteTime, parsePointInTime } from '../filter/point-in-time.ts';
 
 /**
  * Converts the `deliverAt` and `delayMs` that a program or a JSON document supplied. Fractions are rounded up, so that

@@ -7,8 +7,8 @@ import {
   sign,
   verify,
 } from 'node:crypto';
-import { LIMITS, present, type Voucher, type VoucherClaim } from '../../base/index.js';
-import type * as proto from '../protobuf/proto.js';
+import { LIMITS, present, type Voucher, type VoucherClaim } from '../../base/index.ts';
+import type * as proto from '../protobuf/proto.ts';
 
 /** The sizes of an Ed25519 public key and signature (RFC 8032). */
 export const PUBLIC_KEY_BYTES = 32;

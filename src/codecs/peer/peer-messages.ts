@@ -1,8 +1,8 @@
-import { type GroupId, groupId, invalidArgument, logIndex, present, term, unreachable } from '../../base/index.js';
-import type { Append, AppendResult, EntryInfo, Heartbeat, HeartbeatResult, Message } from '../../raft/index.js';
-import { LATEST_TIMESTAMP_MS } from '../batch/batch-events.js';
-import { entryInfoOf, follows, type LogRecord, openRecord, tailAfter } from '../batch/record.js';
-import type * as proto from '../protobuf/proto.js';
+import { type GroupId, groupId, invalidArgument, logIndex, present, term, unreachable } from '../../base/index.ts';
+import type { Append, AppendResult, EntryInfo, Heartbeat, HeartbeatResult, Message } from '../../raft/index.ts';
+import { LATEST_TIMESTAMP_MS } from '../batch/batch-events.ts';
+import { entryInfoOf, follows, type LogRecord, openRecord, tailAfter } from '../batch/record.ts';
+import type * as proto from '../protobuf/proto.ts';
 
 /** A Raft message between two nodes, including the records of an append. */
 export interface PeerMessage {
@@ -145,7 +145,7 @@ function fromWire(
 const DISK_PRESSURES: readonly HeartbeatResult['diskPressure'][] = [undefined, 'low', 'full'];
 
 function heartbeatResultToWire({ term, round, quiesced, diskPressure }: HeartbeatResult): proto.HeartbeatResult {
-  return { term, round, quiesced, diskPressure: DISK_PRESSURES.indexOf(diskPressure) };
+  return { term, round, quiesced, diskPressure: DISK_PRESSURES.indexOf(diskPressure) as proto.DiskPressure };
 }
 
 function heartbeatResultFromWire(wire: proto.HeartbeatResult): HeartbeatResult {

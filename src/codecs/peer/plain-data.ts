@@ -1,8 +1,8 @@
 import { deserialize } from 'node:v8';
-import { invalidArgument } from '../../base/index.js';
-import { unpackTagged } from './tagged-values.js';
+import { invalidArgument } from '../../base/index.ts';
+import { unpackTagged } from './tagged-values.ts';
 
-export { packTagged as encodePlainData } from './tagged-values.js';
+export { packTagged as encodePlainData } from './tagged-values.ts';
 
 const V8_HEADER = 0xff;
 

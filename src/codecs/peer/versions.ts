@@ -1,4 +1,4 @@
-import { VERSION_9 } from '../../base/index.js';
+import { VERSION_9 } from '../../base/index.ts';
 
 /** An inclusive range of cluster versions, which cover both the peer protocol and the log format. */
 export interface VersionRange {

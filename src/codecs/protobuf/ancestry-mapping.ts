@@ -1,4 +1,4 @@
-import type * as proto from './proto.js';
+import type * as proto from './proto.ts';
 
 /** A stream from which another was restored or recovered. */
 export interface StreamAncestor {

@@ -1,4 +1,4 @@
-import { invalidArgument, logIndex } from '../../base/index.js';
+import { invalidArgument, logIndex } from '../../base/index.ts';
 import {
   asUnstored,
   type Event,
@@ -14,10 +14,10 @@ import {
   type ProducerStamp,
   parseEventId,
   withGivenOccurrence,
-} from '../../event/index.js';
-import { LATEST_TIMESTAMP_MS } from '../batch/batch-events.js';
-import { occurredAtFrom } from '../json/time-input.js';
-import type * as proto from './proto.js';
+} from '../../event/index.ts';
+import { LATEST_TIMESTAMP_MS } from '../batch/batch-events.ts';
+import { occurredAtFrom } from '../json/time-input.ts';
+import type * as proto from './proto.ts';
 
 /** Converts an event that must still pass `checkNewEvent`. Throws INVALID_ARGUMENT for an invalid id or time. */
 export function newEventFromProto(message: proto.NewEvent, field: string): NewEvent {

@@ -1,5 +1,5 @@
-import { errorFromRecord, errorToRecord, type FlotillaError } from '../../base/index.js';
-import type * as proto from './proto.js';
+import { errorFromRecord, errorToRecord, type FlotillaError } from '../../base/index.ts';
+import type * as proto from './proto.ts';
 
 /** Encodes the failure of one request within a streaming call. */
 export function failureToProto(error: FlotillaError): proto.Failure {

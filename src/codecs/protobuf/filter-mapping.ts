@@ -1,6 +1,6 @@
-import { type ConditionTerms, formatEventId, parseEventId, type QueryItem } from '../../event/index.js';
-import type { FilterTerms } from '../filter/filter.js';
-import type * as proto from './proto.js';
+import { type ConditionTerms, formatEventId, parseEventId, type QueryItem } from '../../event/index.ts';
+import type { FilterTerms } from '../filter/filter.ts';
+import type * as proto from './proto.ts';
 
 export function filterToProto(terms: FilterTerms): proto.Filter {
   const { exclude = [], where = [], anyOf = [], ignoreCase = false, skipDotted = false } = terms;

@@ -1,5 +1,5 @@
-import type { Finding } from '../../base/index.js';
-import type * as proto from './proto.js';
+import type { Finding } from '../../base/index.ts';
+import type * as proto from './proto.ts';
 
 export function findingToProto({ severity, node = 0, stream = '', ...finding }: Finding): proto.Finding {
   return { ...finding, failure: severity === 'failure', node, stream };

@@ -1,4 +1,4 @@
-import { KeepUnfinished } from './proto.js';
+import { KeepUnfinished } from './proto.ts';
 
 export function keepUnfinishedToProto(setting: boolean | null | undefined): KeepUnfinished {
   if (setting === undefined) return KeepUnfinished.UNSPECIFIED;

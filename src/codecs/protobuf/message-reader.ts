@@ -1,5 +1,5 @@
 import { BinaryReader, type WireType } from '@bufbuild/protobuf/wire';
-import { uint32At } from '../../base/index.js';
+import { uint32At } from '../../base/index.ts';
 
 const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 

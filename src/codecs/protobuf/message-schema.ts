@@ -9,7 +9,7 @@ import {
   FileDescriptorSetSchema,
   FieldDescriptorProto_Type as Type,
 } from '@bufbuild/protobuf/wkt';
-import { assert, LIMITS, present } from '../../base/index.js';
+import { assert, LIMITS, present } from '../../base/index.ts';
 
 /** The properties of a field that `scanMessage` needs. */
 export interface FieldSchema {

@@ -1,9 +1,9 @@
 import { gunzipSync, inflateSync } from 'node:zlib';
 import type { BinaryWriter } from '@bufbuild/protobuf/wire';
-import { FlotillaError, invalidArgument, messageOf, type Permission } from '../../base/index.js';
-import type { Permission as ProtoPermission } from '../gen/flotilla/v1/access_service.js';
-import { MessageReader } from './message-reader.js';
-import { type Allocate, MessageWriter } from './message-writer.js';
+import { FlotillaError, invalidArgument, messageOf, type Permission } from '../../base/index.ts';
+import type { Permission as ProtoPermission } from '../gen/flotilla/v1/access_service.ts';
+import { MessageReader } from './message-reader.ts';
+import { type Allocate, MessageWriter } from './message-writer.ts';
 
 /** The shared writer is discarded if its buffer grows beyond this size. */
 const KEPT_BYTES = 512 * 1024;

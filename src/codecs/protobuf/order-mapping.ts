@@ -1,5 +1,5 @@
-import type { OrderRule } from '../../event/index.js';
-import type * as proto from './proto.js';
+import type { OrderRule } from '../../event/index.ts';
+import type * as proto from './proto.ts';
 
 export function orderRulesToProto(rules: readonly OrderRule[] = []): proto.OrderRule[] {
   return rules.map(({ namespace = '', tag = '' }) => ({ namespace, tag }));

@@ -1,10 +1,10 @@
 /** The `priorities` and `fairness` of consumer groups and webhooks. In the protocol, an empty message removes one. */
-import type { GroupRateLimit } from '../../base/index.js';
-import type { OrderRule } from '../../event/index.js';
-import type { FilterTerms } from '../filter/filter.js';
-import { filterToProto } from './filter-mapping.js';
-import { orderRulesFromProto, orderRulesToProto } from './order-mapping.js';
-import type * as proto from './proto.js';
+import type { GroupRateLimit } from '../../base/index.ts';
+import type { OrderRule } from '../../event/index.ts';
+import type { FilterTerms } from '../filter/filter.ts';
+import { filterToProto } from './filter-mapping.ts';
+import { orderRulesFromProto, orderRulesToProto } from './order-mapping.ts';
+import type * as proto from './proto.ts';
 
 export interface FairnessTerms {
   readonly by: OrderRule;

@@ -1,7 +1,7 @@
 import { BinaryReader, WireType } from '@bufbuild/protobuf/wire';
-import { invalidArgument } from '../../base/index.js';
-import type { FieldSchema, MessageSchema, RepeatedMax } from './message-schema.js';
-import { malformedMessage } from './messages.js';
+import { invalidArgument } from '../../base/index.ts';
+import type { FieldSchema, MessageSchema, RepeatedMax } from './message-schema.ts';
+import { malformedMessage } from './messages.ts';
 
 /** The default recursion limit of the official protobuf parsers. */
 const DEPTH_MAX = 100;

@@ -1,9 +1,9 @@
-import { type Event, formatEventId } from '../../event/index.js';
-import { cloudEventSource, cloudEventToJson } from '../json/cloud-events.js';
-import { eventToJson } from '../json/event-json.js';
-import { eventToProto } from '../protobuf/event-mapping.js';
-import { encodeMessage } from '../protobuf/messages.js';
-import { ReadResponse } from '../protobuf/proto.js';
+import { type Event, formatEventId } from '../../event/index.ts';
+import { cloudEventSource, cloudEventToJson } from '../json/cloud-events.ts';
+import { eventToJson } from '../json/event-json.ts';
+import { eventToProto } from '../protobuf/event-mapping.ts';
+import { encodeMessage } from '../protobuf/messages.ts';
+import { ReadResponse } from '../protobuf/proto.ts';
 
 /** `json` and `cloud-events` are the elements of an array, without its brackets. */
 export type TextFormat = 'json' | 'ndjson' | 'sse' | 'cloud-events';

@@ -1,9 +1,9 @@
-import { FlotillaError, LIMITS, type Work } from '../../base/index.js';
-import { type Event, type EventId, readBatch, type StoredBatch, sizeOf, skipEmptyBatches } from '../../event/index.js';
-import { eventsIn, openingStoredBatch, positionsOf, selectingEvents } from '../batch/batch-events.js';
-import { fitOnePack, GatheredEvents, packGathered } from '../batch/gathered-events.js';
-import { type Filter, filterOfKey } from '../filter/filter.js';
-import { type EventFormat, encodeEvents } from './event-formats.js';
+import { FlotillaError, LIMITS, type Work } from '../../base/index.ts';
+import { type Event, type EventId, readBatch, type StoredBatch, sizeOf, skipEmptyBatches } from '../../event/index.ts';
+import { eventsIn, openingStoredBatch, positionsOf, selectingEvents } from '../batch/batch-events.ts';
+import { fitOnePack, GatheredEvents, packGathered } from '../batch/gathered-events.ts';
+import { type Filter, filterOfKey } from '../filter/filter.ts';
+import { type EventFormat, encodeEvents } from './event-formats.ts';
 
 /** One step of a read, as plain data for a worker thread. */
 export interface ScanTask {

@@ -1,6 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 import { TextDecoder } from 'node:util';
-import { invalidArgument } from '../../base/index.js';
+import { invalidArgument } from '../../base/index.ts';
 
 const MARKS = { 'utf-8': '\xef\xbb\xbf', 'utf-16le': '\xff\xfe', 'utf-16be': '\xfe\xff' };
 const NOTHING = new Uint8Array(0);

@@ -1,7 +1,7 @@
 import { isIP } from 'node:net';
 import { type ChannelOptions, experimental, Metadata, status as Status } from '@grpc/grpc-js';
-import { LIMITS, messageOf } from '../../base/index.js';
-import { nameLookups } from '../../blocking-io/index.js';
+import { LIMITS, messageOf } from '../../base/index.ts';
+import { nameLookups } from '../../blocking-io/index.ts';
 
 /** The URI scheme of targets that are resolved through a {@link Dialer}. */
 const SCHEME = 'flotilla';

@@ -2,16 +2,16 @@
  * Everything that depends on private or experimental parts of grpc-js. See docs/adr/0026-library-internals.md;
  * test/grpc-transport/grpc-internals.test.ts checks these assumptions against the installed version.
  */
-export { Dialer } from './dialer.js';
-export { gateReads } from './read-gate.js';
-export { requestMemory } from './request-memory.js';
+export { Dialer } from './dialer.ts';
+export { gateReads } from './read-gate.ts';
+export { requestMemory } from './request-memory.ts';
 export {
   type GrpcServerStream,
   http2ServersOf,
   raiseStreamWindows,
   type StreamListener,
   takeStreamListener,
-} from './server.js';
+} from './server.ts';
 export {
   cleanDetails,
   connectionFailure,
@@ -19,5 +19,5 @@ export {
   isEncodingFailure,
   mayHaveBeenSent,
   transportable,
-} from './status-texts.js';
-export { type TransportCall, transportCallOf } from './transport-call.js';
+} from './status-texts.ts';
+export { type TransportCall, transportCallOf } from './transport-call.ts';

@@ -1,7 +1,7 @@
 import type { EventEmitter } from 'node:events';
 import type { Http2Server, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Server } from '@grpc/grpc-js';
-import { assert, LIMITS } from '../../base/index.js';
+import { assert, LIMITS } from '../../base/index.ts';
 
 type UnchangedMembers = 'closed' | 'destroyed' | 'respond' | 'rstCode' | 'sendTrailers' | 'session';
 

@@ -1,6 +1,6 @@
 /** Interprets the error messages of grpc-js, which are not part of its API. */
 import { status as GrpcStatus, type StatusObject } from '@grpc/grpc-js';
-import type { ErrorReason } from '../../base/index.js';
+import type { ErrorReason } from '../../base/index.ts';
 
 /** grpc-js also uses these codes for a reset stream. They have their usual meaning only with these words. */
 const UNAMBIGUOUS_DETAILS: Readonly<Record<number, string>> = {

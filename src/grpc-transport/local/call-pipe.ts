@@ -1,7 +1,7 @@
 import { type ChannelInterface, status as GrpcStatus, Metadata, type StatusObject } from '@grpc/grpc-js';
-import { callerGone } from '../../base/index.js';
-import type { OnMessage } from '../flow-control.js';
-import { statusOfUnsent } from '../status.js';
+import { callerGone } from '../../base/index.ts';
+import type { OnMessage } from '../flow-control.ts';
+import { statusOfUnsent } from '../status.ts';
 
 type GrpcCall = ReturnType<ChannelInterface['createCall']>;
 type Listener = Parameters<GrpcCall['start']>[1];

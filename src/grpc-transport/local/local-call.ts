@@ -1,11 +1,11 @@
 import { status as GrpcStatus, Metadata } from '@grpc/grpc-js';
-import { type Caller, callerGone, FlotillaError, present } from '../../base/index.js';
-import { MESSAGE_BYTES_MAX } from '../connections.js';
-import { type OnMessage, Outgoing, ResponseSender, type UnsentResponses } from '../flow-control.js';
-import type { Nesting } from '../inbound.js';
-import type { AnyHandler, CallContext, CallSupport, DuplexStream, NestedCalls } from '../server-call.js';
-import { metadataOf, publicError, statusFromError, textOf } from '../status.js';
-import type { CallPipe } from './call-pipe.js';
+import { type Caller, callerGone, FlotillaError, present } from '../../base/index.ts';
+import { MESSAGE_BYTES_MAX } from '../connections.ts';
+import { type OnMessage, Outgoing, ResponseSender, type UnsentResponses } from '../flow-control.ts';
+import type { Nesting } from '../inbound.ts';
+import type { AnyHandler, CallContext, CallSupport, DuplexStream, NestedCalls } from '../server-call.ts';
+import { metadataOf, publicError, statusFromError, textOf } from '../status.ts';
+import type { CallPipe } from './call-pipe.ts';
 
 export interface LocalMethod extends Omit<CallSupport, 'inbound'> {
   readonly path: string;

@@ -1,10 +1,10 @@
 import { type ChannelInterface, connectivityState, credentials, type Deadline, status } from '@grpc/grpc-js';
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { ChannelParts } from '../channel-security.js';
-import { errorFromStatus } from '../status.js';
-import { connectionError } from '../transport-errors.js';
-import { CallPipe } from './call-pipe.js';
-import type { LocalServer } from './local-server.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import type { ChannelParts } from '../channel-security.ts';
+import { errorFromStatus } from '../status.ts';
+import { connectionError } from '../transport-errors.ts';
+import { CallPipe } from './call-pipe.ts';
+import type { LocalServer } from './local-server.ts';
 
 interface LocalRoute {
   /** Used in place of the caller's IP address and port. */

@@ -1,12 +1,12 @@
 import type { Metadata } from '@grpc/grpc-js';
-import { CallScheduler } from '../../async/index.js';
-import { ByteBudget, FlotillaError, LIMITS, present, UNNAMED_PRINCIPALS, unrestricted } from '../../base/index.js';
-import { CLIENT_ID_HEADER, clientIdIn } from '../client-id.js';
-import { CLUSTER_HEADER } from '../cluster-pin.js';
-import { UnsentResponses } from '../flow-control.js';
-import type { Nesting } from '../inbound.js';
-import type { CallPipe } from './call-pipe.js';
-import { LocalCall, type LocalMethod } from './local-call.js';
+import { CallScheduler } from '../../async/index.ts';
+import { ByteBudget, FlotillaError, LIMITS, present, UNNAMED_PRINCIPALS, unrestricted } from '../../base/index.ts';
+import { CLIENT_ID_HEADER, clientIdIn } from '../client-id.ts';
+import { CLUSTER_HEADER } from '../cluster-pin.ts';
+import { UnsentResponses } from '../flow-control.ts';
+import type { Nesting } from '../inbound.ts';
+import type { CallPipe } from './call-pipe.ts';
+import { LocalCall, type LocalMethod } from './local-call.ts';
 
 const HOST_PROCESS = unrestricted(UNNAMED_PRINCIPALS.hostProcess);
 

@@ -1,7 +1,7 @@
-import { LIMITS } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { frameOf, weightOf } from './protocol.js';
-import { SplitBudget } from './split-budget.js';
+import { LIMITS } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { frameOf, weightOf } from './protocol.ts';
+import { SplitBudget } from './split-budget.ts';
 
 /** The unsent frames of one call. */
 export class FrameQueue {

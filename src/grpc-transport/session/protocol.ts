@@ -1,7 +1,7 @@
 /** What both ends of a session agree on. See proto/flotilla/v1/session_service.proto. */
-import { present } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { methodPath, type RpcMethod, type RpcService } from '../service.js';
+import { present } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { methodPath, type RpcMethod, type RpcService } from '../service.ts';
 
 /** A request header. Its value `bulk` turns off the splitting of large messages. */
 export const SESSION_HEADER = 'flotilla-session';

@@ -1,4 +1,4 @@
-import { proto } from '../../codecs/index.js';
+import { proto } from '../../codecs/index.ts';
 
 /**
  * Limits the split messages that are partly sent, because their receiver must hold the parts. One message at a time

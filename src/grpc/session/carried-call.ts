@@ -1,6 +1,6 @@
-import { type SerialQueue, Wakeup } from '../../async/index.js';
-import { type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { encodeMessage, failureToProto, proto } from '../../codecs/index.js';
+import { type SerialQueue, Wakeup } from '../../async/index.ts';
+import { type Caller, FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
+import { encodeMessage, failureToProto, proto } from '../../codecs/index.ts';
 import {
   CARRIED,
   type CallContext,
@@ -13,10 +13,10 @@ import {
   type ResponseStream,
   serialise,
   weightOf,
-} from '../../grpc-transport/index.js';
-import { CALL_ENDED, decodeCharged, NestedDuplex, owned } from './nested-duplex.js';
-import { RequestParts } from './request-parts.js';
-import type { SessionResponses } from './session-responses.js';
+} from '../../grpc-transport/index.ts';
+import { CALL_ENDED, decodeCharged, NestedDuplex, owned } from './nested-duplex.ts';
+import { RequestParts } from './request-parts.ts';
+import type { SessionResponses } from './session-responses.ts';
 
 export interface Route {
   readonly method: CarriedMethod;

@@ -1,5 +1,5 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { type DuplexStream, type NestedCalls, type OnMessage, weightOf } from '../../grpc-transport/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import { type DuplexStream, type NestedCalls, type OnMessage, weightOf } from '../../grpc-transport/index.ts';
 
 export const CALL_ENDED = new FlotillaError('CANCELLED', 'the call has ended');
 

@@ -1,5 +1,5 @@
-import { type ByteBudget, type Evictable, FlotillaError } from '../../base/index.js';
-import { MESSAGE_BYTES_MAX, weightOf } from '../../grpc-transport/index.js';
+import { type ByteBudget, type Evictable, FlotillaError } from '../../base/index.ts';
+import { MESSAGE_BYTES_MAX, weightOf } from '../../grpc-transport/index.ts';
 
 /** Collects a request that arrives in parts, under the same memory limits as an incomplete gRPC message. */
 export class RequestParts implements Evictable {

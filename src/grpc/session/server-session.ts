@@ -1,7 +1,7 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { SerialQueue, withTimeout } from '../../async/index.js';
-import { callerGone, FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
+import { SerialQueue, withTimeout } from '../../async/index.ts';
+import { callerGone, FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
 import {
   CARRIED,
   type CallContext,
@@ -9,9 +9,9 @@ import {
   type Handlers,
   type NestedCalls,
   SESSION_HEADER,
-} from '../../grpc-transport/index.js';
-import { CarriedCall, type Carrier, type Route } from './carried-call.js';
-import { SessionResponses } from './session-responses.js';
+} from '../../grpc-transport/index.ts';
+import { CarriedCall, type Carrier, type Route } from './carried-call.ts';
+import { SessionResponses } from './session-responses.ts';
 
 export type CarriedHandlers = Pick<
   Handlers<typeof proto.EventServiceDefinition> &

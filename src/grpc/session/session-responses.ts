@@ -1,7 +1,7 @@
-import { Wakeup } from '../../async/index.js';
-import { LIMITS } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { type FrameQueue, type NestedCalls, Outbox, type OutboxOptions } from '../../grpc-transport/index.js';
+import { Wakeup } from '../../async/index.ts';
+import { LIMITS } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { type FrameQueue, type NestedCalls, Outbox, type OutboxOptions } from '../../grpc-transport/index.ts';
 
 /** How long a frame that is not urgent waits for others to share its message. */
 const LINGER_MS = 5;

@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
-import { FlotillaError } from '../../base/index.js';
-import { packageFile } from '../../grpc-transport/server.js';
-import type { Route, RouteResponse } from '../routes/route.js';
+import { FlotillaError } from '../../base/index.ts';
+import { packageFile } from '../../grpc-transport/server.ts';
+import type { Route, RouteResponse } from '../routes/route.ts';
 
 const FONT_TYPE = 'font/woff2';
 

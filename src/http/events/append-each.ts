@@ -1,13 +1,13 @@
-import { FlotillaError, invalidArgument } from '../../base/index.js';
-import { formatEventId, type NewEvent } from '../../event/index.js';
-import { labelChecksOf, type ProduceAnswer, type ProducerStream, type Service } from '../../service/index.js';
-import { APPENDED_LINE } from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { Request, Send } from '../routes/route.js';
-import { otherFormat, type TypedResponse } from '../routes/typed-response.js';
-import { problemOf } from '../server/problem.js';
-import { eventIn } from './event-texts.js';
-import { type JsonText, NDJSON_TYPE } from './json-texts.js';
+import { FlotillaError, invalidArgument } from '../../base/index.ts';
+import { formatEventId, type NewEvent } from '../../event/index.ts';
+import { labelChecksOf, type ProduceAnswer, type ProducerStream, type Service } from '../../service/index.ts';
+import { APPENDED_LINE } from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { Request, Send } from '../routes/route.ts';
+import { otherFormat, type TypedResponse } from '../routes/typed-response.ts';
+import { problemOf } from '../server/problem.ts';
+import { eventIn } from './event-texts.ts';
+import { type JsonText, NDJSON_TYPE } from './json-texts.ts';
 
 /** Appends each event as a separate batch, and streams one result line per event while the upload continues. */
 export function appendEach(

@@ -1,6 +1,6 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { type ErrorCode, FlotillaError, HISTORIES, invalidArgument, LIMITS, messageOf } from '../../base/index.js';
-import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../codecs/index.js';
+import { type ErrorCode, FlotillaError, HISTORIES, invalidArgument, LIMITS, messageOf } from '../../base/index.ts';
+import { decodeHeader, isCloudEvent, newEventFromHeaders, repeatedKey, type SentEvent } from '../../codecs/index.ts';
 import {
   type ConditionTerms,
   checkIdempotencyKey,
@@ -9,7 +9,7 @@ import {
   historyTerms,
   parseEventId,
   requiredTextsFrom,
-} from '../../event/index.js';
+} from '../../event/index.ts';
 import {
   type BatchContent,
   firstSentAfter,
@@ -17,18 +17,18 @@ import {
   type NewBatch,
   type Receipt,
   type Service,
-} from '../../service/index.js';
-import { ANY_OF, checkSelecting, SUBTREES, TAGS } from '../openapi/query-schemas.js';
-import { PUBLISHED, RECEIPT } from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { Schema, ValueOf } from '../openapi/schema.js';
-import { checkValue } from '../openapi/validation.js';
-import type { Request } from '../routes/route.js';
-import { created, type TypedResponse } from '../routes/typed-response.js';
-import { appendEach } from './append-each.js';
-import { EVENT_TYPES, eventIn } from './event-texts.js';
-import type { JsonText } from './json-texts.js';
-import { keyOfHeader } from './key-header.js';
+} from '../../service/index.ts';
+import { ANY_OF, checkSelecting, SUBTREES, TAGS } from '../openapi/query-schemas.ts';
+import { PUBLISHED, RECEIPT } from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { Schema, ValueOf } from '../openapi/schema.ts';
+import { checkValue } from '../openapi/validation.ts';
+import type { Request } from '../routes/route.ts';
+import { created, type TypedResponse } from '../routes/typed-response.ts';
+import { appendEach } from './append-each.ts';
+import { EVENT_TYPES, eventIn } from './event-texts.ts';
+import type { JsonText } from './json-texts.ts';
+import { keyOfHeader } from './key-header.ts';
 
 /** The client's names for `globs` and `subtrees`, which the items of a query accept too. */
 const TEXT_OR_TEXTS = { type: 'array', items: { type: 'string' }, parse: requiredTextsFrom } as const;

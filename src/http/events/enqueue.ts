@@ -1,12 +1,12 @@
-import { invalidArgument } from '../../base/index.js';
-import { formatEventId } from '../../event/index.js';
-import { labelChecksOf, type Service } from '../../service/index.js';
-import { ENQUEUED } from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { Request } from '../routes/route.js';
-import { created, type TypedResponse } from '../routes/typed-response.js';
-import { asIdempotencyError, conditionsIn, contentOf, deduplicationOf, eventsIn, receiptToJson } from './append.js';
-import { keyOfHeader } from './key-header.js';
+import { invalidArgument } from '../../base/index.ts';
+import { formatEventId } from '../../event/index.ts';
+import { labelChecksOf, type Service } from '../../service/index.ts';
+import { ENQUEUED } from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { Request } from '../routes/route.ts';
+import { created, type TypedResponse } from '../routes/typed-response.ts';
+import { asIdempotencyError, conditionsIn, contentOf, deduplicationOf, eventsIn, receiptToJson } from './append.ts';
+import { keyOfHeader } from './key-header.ts';
 
 export interface EnqueueQuery {
   readonly unique?: boolean;

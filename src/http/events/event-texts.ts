@@ -1,6 +1,6 @@
-import { invalidArgument } from '../../base/index.js';
-import { elementTexts, newEventFromCloudEvent, type SentEvent, sentEventFromJson } from '../../codecs/index.js';
-import { JSON_TYPE, type JsonText, NDJSON_TYPE } from './json-texts.js';
+import { invalidArgument } from '../../base/index.ts';
+import { elementTexts, newEventFromCloudEvent, type SentEvent, sentEventFromJson } from '../../codecs/index.ts';
+import { JSON_TYPE, type JsonText, NDJSON_TYPE } from './json-texts.ts';
 
 export const CLOUD_EVENT_TYPE = 'application/cloudevents+json';
 export const CLOUD_EVENTS_TYPE = 'application/cloudevents-batch+json';

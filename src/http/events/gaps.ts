@@ -1,5 +1,5 @@
-import { type Caller, FlotillaError, firstRetainedIdOf } from '../../base/index.js';
-import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.js';
+import { type Caller, FlotillaError, firstRetainedIdOf } from '../../base/index.ts';
+import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.ts';
 
 /** Retention has deleted events that a subscriber had not received. */
 export interface Gap {

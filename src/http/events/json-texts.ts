@@ -1,5 +1,5 @@
 import { isUtf8 } from 'node:buffer';
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
 
 export const JSON_TYPE = 'application/json';
 /** One JSON text per line. */

@@ -1,7 +1,7 @@
-import { LIMITS } from '../../base/index.js';
-import { decodeHeader } from '../../codecs/index.js';
-import type { EventUseCases } from '../../service/index.js';
-import type { Request } from '../routes/route.js';
+import { LIMITS } from '../../base/index.ts';
+import { decodeHeader } from '../../codecs/index.ts';
+import type { EventUseCases } from '../../service/index.ts';
+import type { Request } from '../routes/route.ts';
 
 /**
  * The key that an `Idempotency-Key` header stands for. Keys that were stored before cluster version 6 have its bytes

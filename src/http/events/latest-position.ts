@@ -1,5 +1,5 @@
-import { type EventId, formatEventId, parseEventId } from '../../event/index.js';
-import type { ReadRequest } from '../../service/index.js';
+import { type EventId, formatEventId, parseEventId } from '../../event/index.ts';
+import type { ReadRequest } from '../../service/index.ts';
 
 /**
  * Returns the id after which a `latest` tail resumes as a plain tail once it has caught up. Resuming after the last

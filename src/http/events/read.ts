@@ -1,4 +1,4 @@
-import { invalidArgument, LIMITS, messageOf } from '../../base/index.js';
+import { invalidArgument, LIMITS, messageOf } from '../../base/index.ts';
 import {
   type EventJson,
   eventsToText,
@@ -7,20 +7,20 @@ import {
   occurrenceRangeFrom,
   parsePointInTime,
   queryItemsFromJson,
-} from '../../codecs/index.js';
-import { checkPatterns, type Event, type EventId, formatEventId, type QueryItem } from '../../event/index.js';
-import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.js';
-import type { ListenerDelivery } from '../../stream/index.js';
-import { EVENTS_END } from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { QueryOf } from '../openapi/schema.js';
-import type { Request, Send } from '../routes/route.js';
-import { type ListWriter, otherFormat, prefixed, streamedList, type TypedResponse } from '../routes/typed-response.js';
-import { preferredType } from '../server/headers.js';
-import { CLOUD_EVENTS_TYPE } from './event-texts.js';
-import { type Gap, type TailSink, tailAcrossGaps } from './gaps.js';
-import { JSON_TYPE, NDJSON_TYPE } from './json-texts.js';
-import { caughtUpPosition } from './latest-position.js';
+} from '../../codecs/index.ts';
+import { checkPatterns, type Event, type EventId, formatEventId, type QueryItem } from '../../event/index.ts';
+import type { EventUseCases, ReadRequest, ReadSink } from '../../service/index.ts';
+import type { ListenerDelivery } from '../../stream/index.ts';
+import { EVENTS_END } from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { QueryOf } from '../openapi/schema.ts';
+import type { Request, Send } from '../routes/route.ts';
+import { type ListWriter, otherFormat, prefixed, streamedList, type TypedResponse } from '../routes/typed-response.ts';
+import { preferredType } from '../server/headers.ts';
+import { CLOUD_EVENTS_TYPE } from './event-texts.ts';
+import { type Gap, type TailSink, tailAcrossGaps } from './gaps.ts';
+import { JSON_TYPE, NDJSON_TYPE } from './json-texts.ts';
+import { caughtUpPosition } from './latest-position.ts';
 
 export const EVENT_STREAM_TYPE = 'text/event-stream';
 

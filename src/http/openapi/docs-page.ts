@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
-import { packageFile } from '../../grpc-transport/server.js';
-import type { Route, RouteResponse } from '../routes/route.js';
+import { packageFile } from '../../grpc-transport/server.ts';
+import type { Route, RouteResponse } from '../routes/route.ts';
 
 /** The API reference page. It needs only one script and sends requests only to this server. */
 const PAGE = `<!doctype html>

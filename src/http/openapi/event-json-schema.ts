@@ -1,4 +1,4 @@
-import type { Schema } from './schema.js';
+import type { Schema } from './schema.ts';
 
 const TEXT = { type: 'string' } as const;
 const ID = { type: 'string', description: '25 digits, or COUNTER.ACTOR such as 12345.1' } as const;

@@ -1,7 +1,7 @@
-import { JSON_TYPE, NDJSON_TYPE } from '../events/json-texts.js';
-import type { Operation, Route } from '../routes/route.js';
-import { NOTHING, PROBLEM } from './response-schemas.js';
-import type { Schema } from './schema.js';
+import { JSON_TYPE, NDJSON_TYPE } from '../events/json-texts.ts';
+import type { Operation, Route } from '../routes/route.ts';
+import { NOTHING, PROBLEM } from './response-schemas.ts';
+import type { Schema } from './schema.ts';
 
 const ABOUT =
   'Append, read and follow events, and administer the cluster. Any node accepts any request. A secured ' +

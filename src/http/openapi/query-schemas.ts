@@ -1,5 +1,5 @@
-import { checkSelectingKeys, queryItemsFrom, requiredTextsFrom } from '../../event/index.js';
-import type { Schema } from './schema.js';
+import { checkSelectingKeys, queryItemsFrom, requiredTextsFrom } from '../../event/index.ts';
+import type { Schema } from './schema.ts';
 
 const TEXTS = { type: 'array', items: { type: 'string' } } as const;
 export const REQUIRED_TEXTS = { ...TEXTS, parse: requiredTextsFrom } as const;

@@ -1,7 +1,7 @@
-import { invalidArgument, parseBoolean } from '../../base/index.js';
-import { checkPatterns, excerpt } from '../../event/index.js';
-import type { Parameters, QueryOf, Schema } from './schema.js';
-import { checkValue } from './validation.js';
+import { invalidArgument, parseBoolean } from '../../base/index.ts';
+import { checkPatterns, excerpt } from '../../event/index.ts';
+import type { Parameters, QueryOf, Schema } from './schema.ts';
+import { checkValue } from './validation.ts';
 
 /** Throws INVALID_ARGUMENT, naming the parameter, if one is unknown or invalid. */
 export function parseQuery<P extends Parameters>(parameters: P, query: URLSearchParams): QueryOf<P> {

@@ -11,11 +11,11 @@ import {
   RECURRING_PAUSES,
   SHARED_SETTING_NAMES,
   TENANT_LIMITS,
-} from '../../base/index.js';
-import { UNDELIVERABLE, WEBHOOK_FORMATS } from '../../state-machines/stream/index.js';
-import { EVENT, UNTIMED_EVENT } from './event-json-schema.js';
-import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from './query-schemas.js';
-import type { Schema } from './schema.js';
+} from '../../base/index.ts';
+import { UNDELIVERABLE, WEBHOOK_FORMATS } from '../../state-machines/stream/index.ts';
+import { EVENT, UNTIMED_EVENT } from './event-json-schema.ts';
+import { ANY_OF, SUBTREES, TAGS, TEMPLATES } from './query-schemas.ts';
+import type { Schema } from './schema.ts';
 
 type Keys = Readonly<Record<string, Schema>>;
 

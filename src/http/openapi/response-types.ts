@@ -1,5 +1,5 @@
 /** Checks at compile time that a response has the fields of its schema, and no others. */
-import type { RequiredOf, Schema, ValueOf } from './schema.js';
+import type { RequiredOf, Schema, ValueOf } from './schema.ts';
 
 /**
  * The values that serialize to a schema. An optional field may be undefined, because JSON omits it. Use this only as a

@@ -1,9 +1,9 @@
 /** Validates requests with Ajv, and words its errors. */
 import { createRequire } from 'node:module';
 import type * as Ajv from 'ajv';
-import { findWord, invalidArgument, isRecord } from '../../base/index.js';
-import { checkPatterns, excerpt } from '../../event/index.js';
-import type { Schema, TypeName, ValueOf } from './schema.js';
+import { findWord, invalidArgument, isRecord } from '../../base/index.ts';
+import { checkPatterns, excerpt } from '../../event/index.ts';
+import type { Schema, TypeName, ValueOf } from './schema.ts';
 
 /** The field name of a request body in error messages. Its keys are reported without this prefix. */
 export const BODY = 'body';

@@ -1,17 +1,17 @@
-import { ACTIONS_AND_ROLES, formatRateLimit, LIMITS, present } from '../../base/index.js';
-import { checkTokenLimits, grantsFrom } from '../../event/index.js';
-import { formatConnectionString, OPERATIONS, streamForKey } from '../../operations/index.js';
-import type { Revocation, Service } from '../../service/index.js';
-import type { ApiKey, User } from '../../state-machines/cluster/index.js';
-import { JSON_TYPE } from '../events/json-texts.js';
-import * as responses from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { Schema } from '../openapi/schema.js';
-import { forwardedHost } from '../server/headers.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
-import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
-import { created } from './typed-response.js';
+import { ACTIONS_AND_ROLES, formatRateLimit, LIMITS, present } from '../../base/index.ts';
+import { checkTokenLimits, grantsFrom } from '../../event/index.ts';
+import { formatConnectionString, OPERATIONS, streamForKey } from '../../operations/index.ts';
+import type { Revocation, Service } from '../../service/index.ts';
+import type { ApiKey, User } from '../../state-machines/cluster/index.ts';
+import { JSON_TYPE } from '../events/json-texts.ts';
+import * as responses from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { Schema } from '../openapi/schema.ts';
+import { forwardedHost } from '../server/headers.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
+import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.ts';
+import { created } from './typed-response.ts';
 
 const NAMES = { type: 'array', items: { type: 'string' } } as const;
 

@@ -1,8 +1,8 @@
-import { OPERATIONS } from '../../operations/index.js';
-import type { Service } from '../../service/index.js';
-import { listOf, object } from '../openapi/response-schemas.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Service } from '../../service/index.ts';
+import { listOf, object } from '../openapi/response-schemas.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
 
 const BUCKET = object({
   maxUs: { type: ['integer', 'null'], description: 'upper bound in microseconds; null in the last bucket' },

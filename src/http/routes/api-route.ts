@@ -1,9 +1,9 @@
-import { parseQuery } from '../openapi/query.js';
-import type { NOTHING } from '../openapi/response-schemas.js';
-import type { OnlyDeclared, ShapeOf } from '../openapi/response-types.js';
-import type { Parameters, QueryOf, Schema } from '../openapi/schema.js';
-import { json, type Method, type Operation, type Request, type Route, type RpcName } from './route.js';
-import { TypedResponse } from './typed-response.js';
+import { parseQuery } from '../openapi/query.ts';
+import type { NOTHING } from '../openapi/response-schemas.ts';
+import type { OnlyDeclared, ShapeOf } from '../openapi/response-types.ts';
+import type { Parameters, QueryOf, Schema } from '../openapi/schema.ts';
+import { json, type Method, type Operation, type Request, type Route, type RpcName } from './route.ts';
+import { TypedResponse } from './typed-response.ts';
 
 type NamesIn<Path> = Path extends `${string}{${infer Name}}${infer Rest}` ? Name | NamesIn<Rest> : never;
 

@@ -1,11 +1,11 @@
-import type { proto } from '../../codecs/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { NodeStatus, Service } from '../../service/index.js';
-import * as responses from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { ValueOf } from '../openapi/schema.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
+import type { proto } from '../../codecs/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { NodeStatus, Service } from '../../service/index.ts';
+import * as responses from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { ValueOf } from '../openapi/schema.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
 
 export function clusterRoutes({ cluster }: Service): Route[] {
   return [

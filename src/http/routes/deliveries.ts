@@ -1,15 +1,15 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import { eventToJson, type SentEvent } from '../../codecs/index.js';
-import { checkIdempotencyKey } from '../../event/index.js';
-import type { JobResponse } from '../../service/index.js';
-import type { Delivery, Settlement } from '../../stream/index.js';
-import { CONDITIONS, conditionsOf, overheadOf } from '../events/append.js';
-import { eventIn, eventTexts } from '../events/event-texts.js';
-import { JSON_TYPE } from '../events/json-texts.js';
-import { DELIVERY } from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { Schema, ValueOf } from '../openapi/schema.js';
-import type { RequestBody } from '../server/request-body.js';
+import { invalidArgument, LIMITS } from '../../base/index.ts';
+import { eventToJson, type SentEvent } from '../../codecs/index.ts';
+import { checkIdempotencyKey } from '../../event/index.ts';
+import type { JobResponse } from '../../service/index.ts';
+import type { Delivery, Settlement } from '../../stream/index.ts';
+import { CONDITIONS, conditionsOf, overheadOf } from '../events/append.ts';
+import { eventIn, eventTexts } from '../events/event-texts.ts';
+import { JSON_TYPE } from '../events/json-texts.ts';
+import { DELIVERY } from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { Schema, ValueOf } from '../openapi/schema.ts';
+import type { RequestBody } from '../server/request-body.ts';
 
 const DELIVERY_ID = { type: 'integer', minimum: 1, description: 'delivery id returned by pull' } as const;
 export const ANSWERS = {

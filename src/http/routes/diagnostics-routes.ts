@@ -1,10 +1,10 @@
-import type { Finding } from '../../base/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { Service } from '../../service/index.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { Schema } from '../openapi/schema.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
+import type { Finding } from '../../base/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Service } from '../../service/index.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { Schema } from '../openapi/schema.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
 
 const FINDING = {
   type: 'object',

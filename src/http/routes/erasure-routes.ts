@@ -1,14 +1,14 @@
-import { CounterSet } from '../../base/index.js';
-import { ancestorsIn, type proto } from '../../codecs/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { Service } from '../../service/index.js';
-import { JSON_TYPE } from '../events/json-texts.js';
-import * as responses from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { Schema } from '../openapi/schema.js';
-import { apiRoute } from './api-route.js';
-import { FILTER } from './group-routes.js';
-import type { Route } from './route.js';
+import { CounterSet } from '../../base/index.ts';
+import { ancestorsIn, type proto } from '../../codecs/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Service } from '../../service/index.ts';
+import { JSON_TYPE } from '../events/json-texts.ts';
+import * as responses from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { Schema } from '../openapi/schema.ts';
+import { apiRoute } from './api-route.ts';
+import { FILTER } from './group-routes.ts';
+import type { Route } from './route.ts';
 
 const ERASURES = '/v1/streams/{stream}/erasures';
 

@@ -1,19 +1,19 @@
-import { LIMITS } from '../../base/index.js';
-import { eventToJson } from '../../codecs/index.js';
-import { formatEventId } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { Service, TracedEvent } from '../../service/index.js';
-import { append } from '../events/append.js';
-import { enqueue } from '../events/enqueue.js';
-import { CLOUD_EVENT_TYPE, CLOUD_EVENTS_TYPE } from '../events/event-texts.js';
-import { JSON_TYPE, NDJSON_TYPE } from '../events/json-texts.js';
-import { EVENT_STREAM_TYPE, EVENTS_QUERY, read } from '../events/read.js';
-import { CLOUD_EVENT, EVENT, NEW_EVENT } from '../openapi/event-json-schema.js';
-import * as responses from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
-import { streamedList } from './typed-response.js';
+import { LIMITS } from '../../base/index.ts';
+import { eventToJson } from '../../codecs/index.ts';
+import { formatEventId } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Service, TracedEvent } from '../../service/index.ts';
+import { append } from '../events/append.ts';
+import { enqueue } from '../events/enqueue.ts';
+import { CLOUD_EVENT_TYPE, CLOUD_EVENTS_TYPE } from '../events/event-texts.ts';
+import { JSON_TYPE, NDJSON_TYPE } from '../events/json-texts.ts';
+import { EVENT_STREAM_TYPE, EVENTS_QUERY, read } from '../events/read.ts';
+import { CLOUD_EVENT, EVENT, NEW_EVENT } from '../openapi/event-json-schema.ts';
+import * as responses from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
+import { streamedList } from './typed-response.ts';
 
 const TRACE_QUERY = {
   up: { type: 'boolean', description: 'return ancestors instead of descendants' },

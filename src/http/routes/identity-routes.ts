@@ -1,8 +1,8 @@
-import { OPERATIONS } from '../../operations/index.js';
-import { requireAnyPermission } from '../../service/index.js';
-import { listOf, object, PERMISSION } from '../openapi/response-schemas.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
+import { OPERATIONS } from '../../operations/index.ts';
+import { requireAnyPermission } from '../../service/index.ts';
+import { listOf, object, PERMISSION } from '../openapi/response-schemas.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
 
 const IDENTITY = object(
   { permissions: listOf(PERMISSION) },

@@ -1,8 +1,8 @@
-import { OPERATIONS } from '../../operations/index.js';
-import type { Service } from '../../service/index.js';
-import * as responses from '../openapi/response-schemas.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Service } from '../../service/index.ts';
+import * as responses from '../openapi/response-schemas.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
 
 const IMPORTS = '/v1/streams/{stream}/imports';
 

@@ -1,12 +1,12 @@
-import { LIMITS } from '../../base/index.js';
-import { eventToJson } from '../../codecs/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { Service } from '../../service/index.js';
-import type { Job, JobDetails, JobInfo } from '../../stream/index.js';
-import * as responses from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
+import { LIMITS } from '../../base/index.ts';
+import { eventToJson } from '../../codecs/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Service } from '../../service/index.ts';
+import type { Job, JobDetails, JobInfo } from '../../stream/index.ts';
+import * as responses from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
 
 const JOBS = '/v1/streams/{stream}/groups/{name}/jobs';
 const MISSED = '/v1/streams/{stream}/groups/{name}/missed';

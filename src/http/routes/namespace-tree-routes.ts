@@ -1,10 +1,10 @@
-import { LIMITS } from '../../base/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import { namespaceChildren, type Service } from '../../service/index.js';
-import { object, page } from '../openapi/response-schemas.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
-import { nextPath, PAGE_QUERY } from './stream-routes.js';
+import { LIMITS } from '../../base/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import { namespaceChildren, type Service } from '../../service/index.ts';
+import { object, page } from '../openapi/response-schemas.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
+import { nextPath, PAGE_QUERY } from './stream-routes.ts';
 
 const QUERY = {
   ...PAGE_QUERY,

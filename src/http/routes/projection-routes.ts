@@ -1,16 +1,16 @@
-import { invalidArgument, present } from '../../base/index.js';
-import { filterToProto } from '../../codecs/index.js';
-import { parseEventId } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { ProjectionStatus, Service } from '../../service/index.js';
-import { JSON_TYPE } from '../events/json-texts.js';
-import * as responses from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { Schema, ValueOf } from '../openapi/schema.js';
-import { apiRoute } from './api-route.js';
-import { FILTER, filterToJson } from './group-routes.js';
-import type { Request, Route } from './route.js';
-import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
+import { invalidArgument, present } from '../../base/index.ts';
+import { filterToProto } from '../../codecs/index.ts';
+import { parseEventId } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { ProjectionStatus, Service } from '../../service/index.ts';
+import { JSON_TYPE } from '../events/json-texts.ts';
+import * as responses from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { Schema, ValueOf } from '../openapi/schema.ts';
+import { apiRoute } from './api-route.ts';
+import { FILTER, filterToJson } from './group-routes.ts';
+import type { Request, Route } from './route.ts';
+import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.ts';
 
 const PROJECTIONS = '/v1/streams/{stream}/projections';
 

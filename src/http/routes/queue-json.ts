@@ -1,8 +1,8 @@
 /** The `priorities` and `fairness` of consumer groups and webhooks, and the backlog of their queues, as JSON. */
-import { withoutEmptyLists } from '../../codecs/index.js';
-import type { GroupInfo } from '../../service/index.js';
-import * as responses from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
+import { withoutEmptyLists } from '../../codecs/index.ts';
+import type { GroupInfo } from '../../service/index.ts';
+import * as responses from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
 
 /** A filter has no empty lists, so that it can be sent back. */
 export function queueSettingsToJson({ priorities, fairness }: GroupInfo['settings']): Json<typeof responses.QUEUES> {

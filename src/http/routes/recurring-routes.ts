@@ -1,17 +1,17 @@
-import { LIMITS } from '../../base/index.js';
-import { hasKnownVersion, newEventFromJson, untimedEventToJson } from '../../codecs/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { RecurringStatus, Service } from '../../service/index.js';
-import { receiptToJson } from '../events/append.js';
-import { JSON_TYPE } from '../events/json-texts.js';
-import { NEW_UNTIMED_EVENT } from '../openapi/event-json-schema.js';
-import * as responses from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { Schema } from '../openapi/schema.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
-import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
-import { created } from './typed-response.js';
+import { LIMITS } from '../../base/index.ts';
+import { hasKnownVersion, newEventFromJson, untimedEventToJson } from '../../codecs/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { RecurringStatus, Service } from '../../service/index.ts';
+import { receiptToJson } from '../events/append.ts';
+import { JSON_TYPE } from '../events/json-texts.ts';
+import { NEW_UNTIMED_EVENT } from '../openapi/event-json-schema.ts';
+import * as responses from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { Schema } from '../openapi/schema.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
+import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.ts';
+import { created } from './typed-response.ts';
 
 const RECURRING = '/v1/streams/{stream}/recurring';
 

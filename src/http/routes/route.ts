@@ -1,10 +1,10 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { type Caller, type ErrorCode, stringifyJson } from '../../base/index.js';
-import type { OPERATIONS } from '../../operations/index.js';
-import { JSON_TYPE } from '../events/json-texts.js';
-import type { Parameters, Schema } from '../openapi/schema.js';
-import type { RequestBody } from '../server/request-body.js';
-import type { JsonSocket } from '../websocket/json-socket.js';
+import { type Caller, type ErrorCode, stringifyJson } from '../../base/index.ts';
+import type { OPERATIONS } from '../../operations/index.ts';
+import { JSON_TYPE } from '../events/json-texts.ts';
+import type { Parameters, Schema } from '../openapi/schema.ts';
+import type { RequestBody } from '../server/request-body.ts';
+import type { JsonSocket } from '../websocket/json-socket.ts';
 
 export type Method = 'GET' | 'POST' | 'PATCH' | 'DELETE';
 

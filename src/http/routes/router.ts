@@ -1,5 +1,5 @@
 import findMyWay from 'find-my-way';
-import type { Route } from './route.js';
+import type { Route } from './route.ts';
 
 interface RouteMatch {
   /** The decoded path parameters. */

@@ -1,11 +1,11 @@
-import { LIMITS } from '../../base/index.js';
-import { eventToJson } from '../../codecs/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { Service } from '../../service/index.js';
-import * as responses from '../openapi/response-schemas.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
-import { nextPath, PAGE_QUERY } from './stream-routes.js';
+import { LIMITS } from '../../base/index.ts';
+import { eventToJson } from '../../codecs/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Service } from '../../service/index.ts';
+import * as responses from '../openapi/response-schemas.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
+import { nextPath, PAGE_QUERY } from './stream-routes.ts';
 
 const SCHEDULED = '/v1/streams/{stream}/scheduled';
 

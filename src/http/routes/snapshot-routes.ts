@@ -1,7 +1,7 @@
-import { OPERATIONS } from '../../operations/index.js';
-import type { Service } from '../../service/index.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Service } from '../../service/index.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
 
 export function snapshotRoutes({ aggregates }: Service): Route[] {
   return [

@@ -5,20 +5,20 @@ import {
   type PageRequest,
   pageOf,
   schemaNestingProblem,
-} from '../../base/index.js';
-import { ancestorsIn } from '../../codecs/index.js';
-import { checkPatterns, excerpt, formatEventId } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { NamespaceSummary, Service, StreamInfo, StreamSummary } from '../../service/index.js';
-import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../state-machines/stream/index.js';
-import { JSON_TYPE } from '../events/json-texts.js';
-import { CONSISTENCY } from '../events/read.js';
-import * as responses from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { Schema, ValueOf } from '../openapi/schema.js';
-import { apiRoute } from './api-route.js';
-import type { Route } from './route.js';
-import { created, streamedList, type TypedResponse } from './typed-response.js';
+} from '../../base/index.ts';
+import { ancestorsIn } from '../../codecs/index.ts';
+import { checkPatterns, excerpt, formatEventId } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { NamespaceSummary, Service, StreamInfo, StreamSummary } from '../../service/index.ts';
+import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../state-machines/stream/index.ts';
+import { JSON_TYPE } from '../events/json-texts.ts';
+import { CONSISTENCY } from '../events/read.ts';
+import * as responses from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { Schema, ValueOf } from '../openapi/schema.ts';
+import { apiRoute } from './api-route.ts';
+import type { Route } from './route.ts';
+import { created, streamedList, type TypedResponse } from './typed-response.ts';
 
 const LIMIT = { type: ['integer', 'null'], minimum: 1, description: 'null for no limit' } as const;
 

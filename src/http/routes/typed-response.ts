@@ -1,5 +1,5 @@
-import { JSON_TYPE } from '../events/json-texts.js';
-import { json, type RouteResponse, type Send } from './route.js';
+import { JSON_TYPE } from '../events/json-texts.ts';
+import { json, type RouteResponse, type Send } from './route.ts';
 
 /** A response that keeps the type of its JSON body, so that `apiRoute` can compare it with the schema. */
 export class TypedResponse<Body> {

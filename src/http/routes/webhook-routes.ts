@@ -1,17 +1,17 @@
-import { LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import { backlogOf, parkedLossOf, type Service, type WebhookInfo } from '../../service/index.js';
-import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../state-machines/stream/index.js';
-import { JSON_TYPE } from '../events/json-texts.js';
-import * as responses from '../openapi/response-schemas.js';
-import { type Json, jsonOf } from '../openapi/response-types.js';
-import type { Schema } from '../openapi/schema.js';
-import { apiRoute } from './api-route.js';
-import { FILTER, filterToJson, ORDERING, RELEASE_QUERY, START, startOf } from './group-routes.js';
-import { queueBacklogToJson, queueSettingsToJson } from './queue-json.js';
-import type { Route } from './route.js';
-import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.js';
-import { created } from './typed-response.js';
+import { LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import { backlogOf, parkedLossOf, type Service, type WebhookInfo } from '../../service/index.ts';
+import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../state-machines/stream/index.ts';
+import { JSON_TYPE } from '../events/json-texts.ts';
+import * as responses from '../openapi/response-schemas.ts';
+import { type Json, jsonOf } from '../openapi/response-types.ts';
+import type { Schema } from '../openapi/schema.ts';
+import { apiRoute } from './api-route.ts';
+import { FILTER, filterToJson, ORDERING, RELEASE_QUERY, START, startOf } from './group-routes.ts';
+import { queueBacklogToJson, queueSettingsToJson } from './queue-json.ts';
+import type { Route } from './route.ts';
+import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.ts';
+import { created } from './typed-response.ts';
 
 const COUNT = { type: 'integer', minimum: 1 } as const;
 

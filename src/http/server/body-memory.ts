@@ -1,5 +1,5 @@
-import { WeightedSemaphore } from '../../async/index.js';
-import { LIMITS } from '../../base/index.js';
+import { WeightedSemaphore } from '../../async/index.ts';
+import { LIMITS } from '../../base/index.ts';
 
 const LIMIT_MESSAGE = 'this node has reached its memory limit for HTTP request bodies; try again or use another node';
 

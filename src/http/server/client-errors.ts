@@ -1,7 +1,7 @@
 import { ServerResponse, STATUS_CODES } from 'node:http';
 import type { Duplex } from 'node:stream';
-import { LIMITS } from '../../base/index.js';
-import { PROBLEM_TYPE, problemText } from './problem.js';
+import { LIMITS } from '../../base/index.ts';
+import { PROBLEM_TYPE, problemText } from './problem.ts';
 
 /** The errors to which Node.js responds with a status other than 400. */
 const STATUSES: Readonly<Record<string, number>> = {

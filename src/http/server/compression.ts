@@ -2,7 +2,7 @@ import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:
 import { finished, pipeline, Readable, type Transform, type Writable } from 'node:stream';
 import zlib from 'node:zlib';
 import Negotiator from 'negotiator';
-import { ignoreFailure, invalidArgument } from '../../base/index.js';
+import { ignoreFailure, invalidArgument } from '../../base/index.ts';
 
 type Decoder = Transform & zlib.Zlib;
 

@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import Negotiator from 'negotiator';
-import { invalidArgument } from '../../base/index.js';
-import { excerpt } from '../../event/index.js';
+import { invalidArgument } from '../../base/index.ts';
+import { excerpt } from '../../event/index.ts';
 
 /** Returns the offered type that `Accept` prefers. Wildcards select none, so that the route's default applies. */
 export function preferredType(headers: IncomingHttpHeaders, offers: readonly string[]): string | undefined {

@@ -1,11 +1,11 @@
 import type { Socket } from 'node:net';
-import { descriptorBudget } from '../../base/index.js';
+import { descriptorBudget } from '../../base/index.ts';
 import {
   budgetExhausted,
   type ConnectionBudgetOptions,
   ConnectionShare,
   PortConnections,
-} from '../../grpc-transport/server.js';
+} from '../../grpc-transport/server.ts';
 
 export type RequestKind = 'http_requests' | 'sse_connections' | 'websockets';
 

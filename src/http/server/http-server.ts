@@ -9,18 +9,18 @@ import {
 } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import { isIPv6, type Socket } from 'node:net';
-import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import { limitHandshakes, type ServerCertificates, type TrustedProxies } from '../../grpc-transport/server.js';
-import type { Logger } from '../../raft-group/index.js';
-import { consoleRoutes } from '../console/console-routes.js';
-import { apiRoutes } from '../routes/api-routes.js';
-import { json, type Route, type RouteResponse } from '../routes/route.js';
-import { acceptSocket } from '../websocket/json-socket.js';
-import { handleClientError } from './client-errors.js';
-import { type HttpConnectionOptions, HttpConnections } from './http-connections.js';
-import { Http2Diverter } from './http2-diverter.js';
-import { type Api, RequestHandler } from './request-handler.js';
-import { RequestScheduler } from './request-scheduler.js';
+import { FlotillaError, LIMITS, messageOf } from '../../base/index.ts';
+import { limitHandshakes, type ServerCertificates, type TrustedProxies } from '../../grpc-transport/server.ts';
+import type { Logger } from '../../raft-group/index.ts';
+import { consoleRoutes } from '../console/console-routes.ts';
+import { apiRoutes } from '../routes/api-routes.ts';
+import { json, type Route, type RouteResponse } from '../routes/route.ts';
+import { acceptSocket } from '../websocket/json-socket.ts';
+import { handleClientError } from './client-errors.ts';
+import { type HttpConnectionOptions, HttpConnections } from './http-connections.ts';
+import { Http2Diverter } from './http2-diverter.ts';
+import { type Api, RequestHandler } from './request-handler.ts';
+import { RequestScheduler } from './request-scheduler.ts';
 
 /** Whether the node is ready to serve, with one sentence per reason if it is not. */
 export interface Readiness {

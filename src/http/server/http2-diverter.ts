@@ -1,5 +1,5 @@
 import type { Server, Socket } from 'node:net';
-import { LIMITS } from '../../base/index.js';
+import { LIMITS } from '../../base/index.ts';
 
 /** The start of the HTTP/2 connection preface (RFC 9113, section 3.4). No HTTP/1.1 method starts this way. */
 const PREFACE = 'PRI';

@@ -1,8 +1,8 @@
 import type { IncomingHttpHeaders, IncomingMessage, ServerResponse } from 'node:http';
 import { isIP, type Socket } from 'node:net';
-import { FlotillaError } from '../../base/index.js';
-import { excerpt } from '../../event/index.js';
-import { forwardedHost } from './headers.js';
+import { FlotillaError } from '../../base/index.ts';
+import { excerpt } from '../../event/index.ts';
+import { forwardedHost } from './headers.ts';
 
 /** How long a browser may cache a preflight response, in seconds. */
 const PREFLIGHT_MAX_AGE_S = 600;

@@ -1,6 +1,6 @@
 import { STATUS_CODES } from 'node:http';
-import { ERRORS, type ErrorCode, type ErrorReason, FlotillaError, rejectedFieldOf } from '../../base/index.js';
-import { ExpiredDeliveries } from '../../stream/index.js';
+import { ERRORS, type ErrorCode, type ErrorReason, FlotillaError, rejectedFieldOf } from '../../base/index.ts';
+import { ExpiredDeliveries } from '../../stream/index.ts';
 
 export const PROBLEM_TYPE = 'application/problem+json';
 

@@ -1,12 +1,12 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Writable } from 'node:stream';
 import { constants, gzipSync } from 'node:zlib';
-import { callerGone, FlotillaError, LIMITS } from '../../base/index.js';
-import { ResponseSender, type UnsentResponses } from '../../grpc-transport/server.js';
-import { EVENT_STREAM_TYPE, isEventSource } from '../events/read.js';
-import type { RouteResponse, Send } from '../routes/route.js';
-import { acceptsGzip, gzipTo } from './compression.js';
-import { PROBLEM_TYPE, type Problem, problemText } from './problem.js';
+import { callerGone, FlotillaError, LIMITS } from '../../base/index.ts';
+import { ResponseSender, type UnsentResponses } from '../../grpc-transport/server.ts';
+import { EVENT_STREAM_TYPE, isEventSource } from '../events/read.ts';
+import type { RouteResponse, Send } from '../routes/route.ts';
+import { acceptsGzip, gzipTo } from './compression.ts';
+import { PROBLEM_TYPE, type Problem, problemText } from './problem.ts';
 
 /** Shorter texts are not worth compressing. */
 const COMPRESSED_LENGTH_MIN = 1024;

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { TimeSlicer } from '../../async/index.js';
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { decodeText, JsonOutline, redactedSyntaxProblem, Utf8Converter } from '../../codecs/index.js';
+import type { TimeSlicer } from '../../async/index.ts';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
+import { decodeText, JsonOutline, redactedSyntaxProblem, Utf8Converter } from '../../codecs/index.ts';
 import {
   JSON_TYPE,
   type JsonSplitter,
@@ -10,11 +10,11 @@ import {
   NDJSON_TYPE,
   PendingText,
   ValueSplitter,
-} from '../events/json-texts.js';
-import type { Schema, ValueOf } from '../openapi/schema.js';
-import { BODY, checkValue } from '../openapi/validation.js';
-import type { BodyMemory, BodyShare } from './body-memory.js';
-import { decoded, isEncodingError } from './compression.js';
+} from '../events/json-texts.ts';
+import type { Schema, ValueOf } from '../openapi/schema.ts';
+import { BODY, checkValue } from '../openapi/validation.ts';
+import type { BodyMemory, BodyShare } from './body-memory.ts';
+import { decoded, isEncodingError } from './compression.ts';
 
 export interface RequestBodyOptions {
   readonly request: IncomingMessage;

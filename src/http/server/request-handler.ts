@@ -1,6 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { TimeSlicer } from '../../async/index.js';
+import { TimeSlicer } from '../../async/index.ts';
 import {
   type Caller,
   ERRORS,
@@ -9,23 +9,23 @@ import {
   invalidArgument,
   LIMITS,
   UNAUTHENTICATED_CALLER,
-} from '../../base/index.js';
-import { cloudEventWarning } from '../../codecs/index.js';
-import { type OnConnected, type TrustedProxies, UnsentResponses, whenExpired } from '../../grpc-transport/server.js';
-import type { Logger } from '../../raft-group/index.js';
-import type { Service } from '../../service/index.js';
-import { acceptsEventStream } from '../events/read.js';
-import type { CallName, Request, Route, Upgrade } from '../routes/route.js';
-import { routerOf } from '../routes/router.js';
-import { credentialIn, type JsonSocket } from '../websocket/json-socket.js';
-import { BodyMemory } from './body-memory.js';
-import { checkHeaders } from './headers.js';
-import type { HttpConnections, RequestKind } from './http-connections.js';
-import { Origins } from './origins.js';
-import { isReportable, type Problem, problemOf } from './problem.js';
-import { Reply } from './reply.js';
-import { RequestBody } from './request-body.js';
-import { decodeTarget, splitTarget } from './request-target.js';
+} from '../../base/index.ts';
+import { cloudEventWarning } from '../../codecs/index.ts';
+import { type OnConnected, type TrustedProxies, UnsentResponses, whenExpired } from '../../grpc-transport/server.ts';
+import type { Logger } from '../../raft-group/index.ts';
+import type { Service } from '../../service/index.ts';
+import { acceptsEventStream } from '../events/read.ts';
+import type { CallName, Request, Route, Upgrade } from '../routes/route.ts';
+import { routerOf } from '../routes/router.ts';
+import { credentialIn, type JsonSocket } from '../websocket/json-socket.ts';
+import { BodyMemory } from './body-memory.ts';
+import { checkHeaders } from './headers.ts';
+import type { HttpConnections, RequestKind } from './http-connections.ts';
+import { Origins } from './origins.ts';
+import { isReportable, type Problem, problemOf } from './problem.ts';
+import { Reply } from './reply.ts';
+import { RequestBody } from './request-body.ts';
+import { decodeTarget, splitTarget } from './request-target.ts';
 
 /** The service behind /v1, with its authentication and audit hooks. */
 export interface Api {

@@ -1,7 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
-import { CallScheduler } from '../../async/index.js';
-import { LIMITS } from '../../base/index.js';
+import { CallScheduler } from '../../async/index.ts';
+import { LIMITS } from '../../base/index.ts';
 
 /**
  * Schedules requests: one at a time per connection, and only as many per event loop iteration as time allows. Node.js

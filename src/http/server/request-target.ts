@@ -1,7 +1,7 @@
 import type { IncomingHttpHeaders } from 'node:http';
-import { decodeHeader, decodePercent } from '../../codecs/index.js';
-import type { Request } from '../routes/route.js';
-import { forwardedPrefix } from './headers.js';
+import { decodeHeader, decodePercent } from '../../codecs/index.ts';
+import type { Request } from '../routes/route.ts';
+import { forwardedPrefix } from './headers.ts';
 
 /** Splits a URL into path and query. Clients that append a path to a base URL often double the first slash. */
 export function splitTarget(url: string): readonly [path: string, query: string] {

@@ -1,6 +1,6 @@
-import { Wakeup } from '../../async/index.js';
-import { type Caller, LIMITS } from '../../base/index.js';
-import type { NewBatch, ProducerStream, Receipt, Service } from '../../service/index.js';
+import { Wakeup } from '../../async/index.ts';
+import { type Caller, LIMITS } from '../../base/index.ts';
+import type { NewBatch, ProducerStream, Receipt, Service } from '../../service/index.ts';
 
 export interface QueuedAppend {
   readonly batch: NewBatch;

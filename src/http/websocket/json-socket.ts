@@ -1,9 +1,9 @@
 import type { IncomingMessage } from 'node:http';
 import type { Duplex } from 'node:stream';
 import { createWebSocketStream, type WebSocket, WebSocketServer } from 'ws';
-import { FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../base/index.js';
-import { ResponseSender, type UnsentResponses } from '../../grpc-transport/server.js';
-import { problemOf } from '../server/problem.js';
+import { FlotillaError, ignoreFailure, invalidArgument, LIMITS } from '../../base/index.ts';
+import { ResponseSender, type UnsentResponses } from '../../grpc-transport/server.ts';
+import { problemOf } from '../server/problem.ts';
 
 /** The subprotocol that a browser sends along with its credential, because it cannot set other headers. */
 const SUBPROTOCOL = 'flotilla';

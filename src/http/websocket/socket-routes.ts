@@ -1,8 +1,8 @@
-import { invalidArgument } from '../../base/index.js';
-import type { Service } from '../../service/index.js';
-import { READ_QUERY } from '../events/read.js';
-import type { Route } from '../routes/route.js';
-import { SocketSession } from './socket-session.js';
+import { invalidArgument } from '../../base/index.ts';
+import type { Service } from '../../service/index.ts';
+import { READ_QUERY } from '../events/read.ts';
+import type { Route } from '../routes/route.ts';
+import { SocketSession } from './socket-session.ts';
 
 /** The route for publishing and subscribing over a WebSocket. */
 export function socketRoutes(service: Service): Route[] {

@@ -6,21 +6,21 @@ import {
   invalidArgument,
   LIMITS,
   UNAUTHENTICATED_CALLER,
-} from '../../base/index.js';
-import { JsonOutline, type SentEvent, sentEventFromJson } from '../../codecs/index.js';
-import { labelChecksOf, type Service } from '../../service/index.js';
-import { contentOf, receiptToJson } from '../events/append.js';
-import { eventTexts } from '../events/event-texts.js';
-import { READ_QUERY, readOf } from '../events/read.js';
-import { ANY_OF, REQUIRED_TEXTS, TAGS } from '../openapi/query-schemas.js';
-import type { Schema, ValueOf } from '../openapi/schema.js';
-import { checkValue } from '../openapi/validation.js';
-import { ANSWERS, responseOf, settlementOf } from '../routes/deliveries.js';
-import type { CallName } from '../routes/route.js';
-import { isReportable } from '../server/problem.js';
-import { AppendQueue, type QueuedAppend } from './append-queue.js';
-import type { JsonSocket } from './json-socket.js';
-import { GroupSubscription, type Subscription, TailSubscription } from './subscriptions.js';
+} from '../../base/index.ts';
+import { JsonOutline, type SentEvent, sentEventFromJson } from '../../codecs/index.ts';
+import { labelChecksOf, type Service } from '../../service/index.ts';
+import { contentOf, receiptToJson } from '../events/append.ts';
+import { eventTexts } from '../events/event-texts.ts';
+import { READ_QUERY, readOf } from '../events/read.ts';
+import { ANY_OF, REQUIRED_TEXTS, TAGS } from '../openapi/query-schemas.ts';
+import type { Schema, ValueOf } from '../openapi/schema.ts';
+import { checkValue } from '../openapi/validation.ts';
+import { ANSWERS, responseOf, settlementOf } from '../routes/deliveries.ts';
+import type { CallName } from '../routes/route.ts';
+import { isReportable } from '../server/problem.ts';
+import { AppendQueue, type QueuedAppend } from './append-queue.ts';
+import type { JsonSocket } from './json-socket.ts';
+import { GroupSubscription, type Subscription, TailSubscription } from './subscriptions.ts';
 
 const TEXT = { type: 'string' } as const;
 const COUNT = { type: 'integer', minimum: 1, maximum: LIMITS.groupMemberEvents } as const;

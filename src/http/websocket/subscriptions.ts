@@ -1,13 +1,13 @@
-import { type Caller, FlotillaError, invalidArgument } from '../../base/index.js';
-import { eventToJson, nonDurableToJson } from '../../codecs/index.js';
-import { type Event, formatEventId } from '../../event/index.js';
-import type { JobResponse, MemberAnswer, MemberRequest, ReadRequest, Service } from '../../service/index.js';
-import type { Settlement } from '../../stream/index.js';
-import { receiptToJson } from '../events/append.js';
-import { type TailSink, tailAcrossGaps } from '../events/gaps.js';
-import { caughtUpPosition } from '../events/latest-position.js';
-import { deliveryToJson } from '../routes/deliveries.js';
-import type { JsonSocket } from './json-socket.js';
+import { type Caller, FlotillaError, invalidArgument } from '../../base/index.ts';
+import { eventToJson, nonDurableToJson } from '../../codecs/index.ts';
+import { type Event, formatEventId } from '../../event/index.ts';
+import type { JobResponse, MemberAnswer, MemberRequest, ReadRequest, Service } from '../../service/index.ts';
+import type { Settlement } from '../../stream/index.ts';
+import { receiptToJson } from '../events/append.ts';
+import { type TailSink, tailAcrossGaps } from '../events/gaps.ts';
+import { caughtUpPosition } from '../events/latest-position.ts';
+import { deliveryToJson } from '../routes/deliveries.ts';
+import type { JsonSocket } from './json-socket.ts';
 
 /** The content of an `ack` message. */
 export interface AckMessage extends Omit<Settlement, 'batch'> {

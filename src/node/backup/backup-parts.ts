@@ -1,10 +1,10 @@
-import type { Caller } from '../../base/index.js';
-import type { Cluster } from '../../cluster/index.js';
-import type { Clock } from '../../raft-group/index.js';
-import type { Service } from '../../service/index.js';
-import type { ClusterMember } from '../cluster-member.js';
-import type { BackupConfig } from '../config/index.js';
-import type { NodeParts } from '../node-parts.js';
+import type { Caller } from '../../base/index.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import type { Clock } from '../../raft-group/index.ts';
+import type { Service } from '../../service/index.ts';
+import type { ClusterMember } from '../cluster-member.ts';
+import type { BackupConfig } from '../config/index.ts';
+import type { NodeParts } from '../node-parts.ts';
 
 /** What a node needs to upload. */
 export interface BackupParts {

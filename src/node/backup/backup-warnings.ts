@@ -1,7 +1,7 @@
 import { join } from 'node:path';
-import type { BackupWarning } from '../../backup/index.js';
-import { ignoreFailure } from '../../base/index.js';
-import type { NodeParts } from '../node-parts.js';
+import type { BackupWarning } from '../../backup/index.ts';
+import { ignoreFailure } from '../../base/index.ts';
+import type { NodeParts } from '../node-parts.ts';
 
 /** A warning describes a state that may be intended. Returns those that the operator has not dismissed with a file. */
 export async function openWarnings(

@@ -1,8 +1,8 @@
-import type { BackupSource, SourcePart } from '../../backup/index.js';
-import { type ActorId, FlotillaError, type GroupId, ignoreFailure, toFlotillaError } from '../../base/index.js';
-import { type LogTail, openRecord } from '../../codecs/index.js';
-import type { LogPart, ReplicaHead } from '../../service/index.js';
-import type { BackupParts } from './backup-parts.js';
+import type { BackupSource, SourcePart } from '../../backup/index.ts';
+import { type ActorId, FlotillaError, type GroupId, ignoreFailure, toFlotillaError } from '../../base/index.ts';
+import { type LogTail, openRecord } from '../../codecs/index.ts';
+import type { LogPart, ReplicaHead } from '../../service/index.ts';
+import type { BackupParts } from './backup-parts.ts';
 
 type SourceStream = Parameters<BackupSource['readLog']>[0];
 

@@ -1,13 +1,13 @@
-import { type Caller, counter, FlotillaError, unrestricted } from '../../base/index.js';
-import type { Cluster } from '../../cluster/index.js';
-import { BASELINE } from '../../operations/index.js';
-import type { BackupAgent, ReplicaHead, Service, StreamLag, UploaderState } from '../../service/index.js';
-import { hasBackup } from '../../state-machines/cluster/index.js';
-import type { Stream } from '../../stream/index.js';
-import type { ClusterMember } from '../cluster-member.js';
-import type { DirectoryOrigin } from '../directory-origin.js';
-import type { NodeParts } from '../node-parts.js';
-import { Uploader, type UploaderObserver } from './uploader.js';
+import { type Caller, counter, FlotillaError, unrestricted } from '../../base/index.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import { BASELINE } from '../../operations/index.ts';
+import type { BackupAgent, ReplicaHead, Service, StreamLag, UploaderState } from '../../service/index.ts';
+import { hasBackup } from '../../state-machines/cluster/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import type { ClusterMember } from '../cluster-member.ts';
+import type { DirectoryOrigin } from '../directory-origin.ts';
+import type { NodeParts } from '../node-parts.ts';
+import { Uploader, type UploaderObserver } from './uploader.ts';
 
 type Parts = Pick<NodeParts, 'config' | 'directory' | 'environment' | 'logging' | 'metrics'> & {
   readonly origin: DirectoryOrigin;

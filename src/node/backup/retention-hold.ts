@@ -1,6 +1,6 @@
-import type { BackupPosition } from '../../state-machines/cluster/index.js';
-import type { SpaceGuard } from '../../storage/index.js';
-import type { BackupHold } from '../../stream/index.js';
+import type { BackupPosition } from '../../state-machines/cluster/index.ts';
+import type { SpaceGuard } from '../../storage/index.ts';
+import type { BackupHold } from '../../stream/index.ts';
 
 /** The share of the spare disk space that one stream may fill. It shrinks as other streams fill theirs. */
 const SPARE_SHARE = 1 / 4;

@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
-import { withTimeout } from '../../async/index.js';
-import { type BackupWarning, ContinuousBackup } from '../../backup/index.js';
-import { FlotillaError, ignoreFailure, messageOf } from '../../base/index.js';
-import { openObjectStore } from '../../object-store/index.js';
-import { catalogueCopyOf } from '../../service/index.js';
-import type { BackupChange, ClusterState, UploadedStream } from '../../state-machines/cluster/index.js';
-import type { BackupParts } from './backup-parts.js';
-import { ClusterLogs } from './cluster-logs.js';
+import { withTimeout } from '../../async/index.ts';
+import { type BackupWarning, ContinuousBackup } from '../../backup/index.ts';
+import { FlotillaError, ignoreFailure, messageOf } from '../../base/index.ts';
+import { openObjectStore } from '../../object-store/index.ts';
+import { catalogueCopyOf } from '../../service/index.ts';
+import type { BackupChange, ClusterState, UploadedStream } from '../../state-machines/cluster/index.ts';
+import type { BackupParts } from './backup-parts.ts';
+import { ClusterLogs } from './cluster-logs.ts';
 
 /** Further changes between two uploads are merged into the last one. */
 const PENDING_CATALOGUES_MAX = 16;

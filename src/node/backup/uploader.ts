@@ -1,13 +1,13 @@
-import { SerialQueue, withTimeout } from '../../async/index.js';
-import { type ActorId, ignoreFailure, LIMITS, messageOf } from '../../base/index.js';
-import { outsideFiles } from '../../blocking-io/index.js';
-import { BASELINE } from '../../operations/index.js';
-import type { Timer } from '../../raft-group/index.js';
-import type { UploaderState } from '../../service/index.js';
-import { readRestoreNotes } from '../../storage/directory/index.js';
-import type { BackupParts } from './backup-parts.js';
-import { openWarnings } from './backup-warnings.js';
-import { UploadSession } from './upload-session.js';
+import { SerialQueue, withTimeout } from '../../async/index.ts';
+import { type ActorId, ignoreFailure, LIMITS, messageOf } from '../../base/index.ts';
+import { outsideFiles } from '../../blocking-io/index.ts';
+import { BASELINE } from '../../operations/index.ts';
+import type { Timer } from '../../raft-group/index.ts';
+import type { UploaderState } from '../../service/index.ts';
+import { readRestoreNotes } from '../../storage/directory/index.ts';
+import type { BackupParts } from './backup-parts.ts';
+import { openWarnings } from './backup-warnings.ts';
+import { UploadSession } from './upload-session.ts';
 
 export interface UploaderObserver {
   /** Called once when a problem appears. */

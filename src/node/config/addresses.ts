@@ -1,5 +1,5 @@
 import { isIP, isIPv4, isIPv6 } from 'node:net';
-import { hasCredentials } from '../../base/index.js';
+import { hasCredentials } from '../../base/index.ts';
 
 const PORT_MAX = 65535;
 

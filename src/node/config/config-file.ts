@@ -1,9 +1,9 @@
 import type { Document, Pair } from 'yaml';
-import { FlotillaError, LIMITS, MASK, messageOf } from '../../base/index.js';
-import { isOptionName, OPTION_NAMES, type OptionName } from './options.js';
-import type { RawSetting, SourceReading } from './server-config.js';
-import { unknownSetting } from './unknown-setting.js';
-import { yaml } from './yaml-library.js';
+import { FlotillaError, LIMITS, MASK, messageOf } from '../../base/index.ts';
+import { isOptionName, OPTION_NAMES, type OptionName } from './options.ts';
+import type { RawSetting, SourceReading } from './server-config.ts';
+import { unknownSetting } from './unknown-setting.ts';
+import { yaml } from './yaml-library.ts';
 
 /** Parses a configuration file. `read` returns the file's text or throws. */
 export function settingsOfFile(path: string, read: (path: string) => string): SourceReading {

@@ -1,7 +1,7 @@
 import type { Document } from 'yaml';
-import { LIMITS, maskSecrets } from '../../base/index.js';
-import { unknownSetting } from './unknown-setting.js';
-import { yaml } from './yaml-library.js';
+import { LIMITS, maskSecrets } from '../../base/index.ts';
+import { unknownSetting } from './unknown-setting.ts';
+import { yaml } from './yaml-library.ts';
 
 /** The long names of the client options that a context can set. */
 export const CONTEXT_OPTIONS = ['host', 'port', 'stream', 'api-key', 'token', 'ca', 'cluster-key'] as const;

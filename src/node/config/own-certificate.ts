@@ -1,7 +1,7 @@
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import { createSecureContext } from 'node:tls';
-import { invalidArgument, messageOf, parseSecretFile } from '../../base/index.js';
-import type { Identity } from '../../grpc-transport/index.js';
+import { invalidArgument, messageOf, parseSecretFile } from '../../base/index.ts';
+import type { Identity } from '../../grpc-transport/index.ts';
 
 /** Whether an option's value is PEM text, and not the path of a file. */
 export function isPem(value: unknown): boolean {

@@ -1,12 +1,12 @@
 import { resolve } from 'node:path';
-import { actorId, containsSecret, defaultSegmentBytes, LIMITS, maskSecrets, messageOf } from '../../base/index.js';
-import { isTypo } from '../../codecs/index.js';
-import { isBackupKey, readBackupKey } from '../../object-store/index.js';
-import { ClusterKey } from '../../security/index.js';
-import { plainSettings } from '../../state-machines/stream/index.js';
-import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from './addresses.js';
-import { ENVIRONMENT_PREFIX, environmentName, OPTION_NAMES, type OptionName, optionOf } from './options.js';
-import { isPem, OwnCertificate, validityProblem } from './own-certificate.js';
+import { actorId, containsSecret, defaultSegmentBytes, LIMITS, maskSecrets, messageOf } from '../../base/index.ts';
+import { isTypo } from '../../codecs/index.ts';
+import { isBackupKey, readBackupKey } from '../../object-store/index.ts';
+import { ClusterKey } from '../../security/index.ts';
+import { plainSettings } from '../../state-machines/stream/index.ts';
+import { type Address, formatAddress, isLoopback, isWildcard, parseAddress } from './addresses.ts';
+import { ENVIRONMENT_PREFIX, environmentName, OPTION_NAMES, type OptionName, optionOf } from './options.ts';
+import { isPem, OwnCertificate, validityProblem } from './own-certificate.ts';
 import type {
   BackupConfig,
   ConfigInput,
@@ -15,7 +15,7 @@ import type {
   Resolution,
   ServerConfig,
   Settings,
-} from './server-config.js';
+} from './server-config.ts';
 import {
   actor,
   address,
@@ -41,7 +41,7 @@ import {
   size,
   systemStreamName,
   text,
-} from './values.js';
+} from './values.ts';
 
 const DAY_MS = 86_400_000;
 const PORT_MAX = 65535;
@@ -113,7 +113,7 @@ async function resolveUnmasked(input: ConfigInput): Promise<Resolution> {
   // Imported lazily, because few nodes have a configuration file and the YAML parser uses memory.
   const file =
     typeof path === 'string' && !containsSecret(path)
-      ? (await import('./config-file.js')).settingsOfFile(path, input.readFile)
+      ? (await import('./config-file.ts')).settingsOfFile(path, input.readFile)
       : undefined;
   const settings = withPlatformPort(new Map([...(file?.settings ?? []), ...explicit]), input.env);
   const problems = [...(file?.problems ?? []), ...misspelledVariables(input.env)];

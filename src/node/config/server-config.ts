@@ -1,11 +1,11 @@
-import type { ActorId, RateLimit } from '../../base/index.js';
-import type { ClusterKey } from '../../security/index.js';
-import type { StreamSettings } from '../../state-machines/stream/index.js';
-import type { LogDestination, LogLevels } from '../../telemetry/index.js';
-import type { Network } from '../../webhook/index.js';
-import type { Address } from './addresses.js';
-import type { OptionName } from './options.js';
-import type { OwnCertificate } from './own-certificate.js';
+import type { ActorId, RateLimit } from '../../base/index.ts';
+import type { ClusterKey } from '../../security/index.ts';
+import type { StreamSettings } from '../../state-machines/stream/index.ts';
+import type { LogDestination, LogLevels } from '../../telemetry/index.ts';
+import type { Network } from '../../webhook/index.ts';
+import type { Address } from './addresses.ts';
+import type { OptionName } from './options.ts';
+import type { OwnCertificate } from './own-certificate.ts';
 
 export interface BackupConfig {
   readonly url: string;

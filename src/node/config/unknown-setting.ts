@@ -1,4 +1,4 @@
-import { MASK } from '../../base/index.js';
+import { MASK } from '../../base/index.ts';
 
 /** A node has more settings than a readable message can list. */
 const LISTED_MAX = 20;

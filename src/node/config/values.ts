@@ -13,12 +13,12 @@ import {
   quantityHint,
   SIZE_UNITS,
   type Units,
-} from '../../base/index.js';
-import { checkStreamName, DEFAULT_STREAM } from '../../event/index.js';
-import { isObjectUrl, openObjectStore } from '../../object-store/index.js';
-import { LOG_LEVELS, LOG_MODULES, type LogLevel, type LogLevels, type LogModule } from '../../telemetry/index.js';
-import { type Network, parseNetwork } from '../../webhook/index.js';
-import { type Address, formatAddress, parseAddress, parseHost, parsePort } from './addresses.js';
+} from '../../base/index.ts';
+import { checkStreamName, DEFAULT_STREAM } from '../../event/index.ts';
+import { isObjectUrl, openObjectStore } from '../../object-store/index.ts';
+import { LOG_LEVELS, LOG_MODULES, type LogLevel, type LogLevels, type LogModule } from '../../telemetry/index.ts';
+import { type Network, parseNetwork } from '../../webhook/index.ts';
+import { type Address, formatAddress, parseAddress, parseHost, parsePort } from './addresses.ts';
 
 /** Parses a setting's raw value. Throws an Error if it is invalid. */
 export type Reader<T> = (written: unknown) => T;

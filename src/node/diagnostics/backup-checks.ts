@@ -1,7 +1,7 @@
-import { type Finding, shellCommand } from '../../base/index.js';
-import type { BackupAgent } from '../../service/index.js';
-import type { ClusterMember } from '../cluster-member.js';
-import type { BackupConfig } from '../config/index.js';
+import { type Finding, shellCommand } from '../../base/index.ts';
+import type { BackupAgent } from '../../service/index.ts';
+import type { ClusterMember } from '../cluster-member.ts';
+import type { BackupConfig } from '../config/index.ts';
 
 /** Added to the two intervals within which an event is normally uploaded. */
 const LAG_SLACK_MS = 60_000;

@@ -1,4 +1,4 @@
-import { type Finding, LIMITS, type RetentionHold, retentionHoldText, shellCommand } from '../../base/index.js';
+import { type Finding, LIMITS, type RetentionHold, retentionHoldText, shellCommand } from '../../base/index.ts';
 import {
   type ConsumerGroup,
   failingCountOf,
@@ -7,9 +7,9 @@ import {
   type ParkedLoss,
   pauseOf,
   waitsForJobs,
-} from '../../state-machines/stream/index.js';
-import type { ConsumerGroupStats, Stream } from '../../stream/index.js';
-import { checkRecurring } from './recurring-checks.js';
+} from '../../state-machines/stream/index.ts';
+import type { ConsumerGroupStats, Stream } from '../../stream/index.ts';
+import { checkRecurring } from './recurring-checks.ts';
 
 /** Checks the consumer groups, webhooks and schedule of a stream that this node leads. */
 export async function checkConsumers(

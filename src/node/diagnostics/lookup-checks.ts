@@ -1,6 +1,6 @@
-import type { Finding } from '../../base/index.js';
-import { nameLookups } from '../../blocking-io/index.js';
-import type { NodeParts } from '../node-parts.js';
+import type { Finding } from '../../base/index.ts';
+import { nameLookups } from '../../blocking-io/index.ts';
+import type { NodeParts } from '../node-parts.ts';
 
 /** A receiver chooses the host of a redirect, which may hold personal data, so webhook hosts are only counted. */
 export function checkLookups(): Finding[] {

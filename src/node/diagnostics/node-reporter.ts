@@ -1,4 +1,4 @@
-import { withTimeout } from '../../async/index.js';
+import { withTimeout } from '../../async/index.ts';
 import {
   type BudgetName,
   type BudgetUse,
@@ -6,21 +6,21 @@ import {
   ignoreFailure,
   LIMITS,
   shellCommand,
-} from '../../base/index.js';
-import { SUPPORTED_VERSIONS } from '../../codecs/index.js';
-import type { BackupAgent, NodeReport } from '../../service/index.js';
-import { describeLost, type Stream } from '../../stream/index.js';
-import type { ClusterMember } from '../cluster-member.js';
-import { indexBuilds } from '../index-builds.js';
-import type { NodeParts } from '../node-parts.js';
-import { VERSION } from '../version.js';
-import { checkBackup } from './backup-checks.js';
-import { checkConsumers } from './consumer-checks.js';
-import { checkLookups } from './lookup-checks.js';
-import { checkPeers } from './peer-checks.js';
-import { checkProjections } from './projection-checks.js';
-import { checkCertificate, checkDescriptors, checkSpace, checkSync, hangingDisk } from './resource-checks.js';
-import { checkRestore, checkRestoredWebhooks } from './restore-checks.js';
+} from '../../base/index.ts';
+import { SUPPORTED_VERSIONS } from '../../codecs/index.ts';
+import type { BackupAgent, NodeReport } from '../../service/index.ts';
+import { describeLost, type Stream } from '../../stream/index.ts';
+import type { ClusterMember } from '../cluster-member.ts';
+import { indexBuilds } from '../index-builds.ts';
+import type { NodeParts } from '../node-parts.ts';
+import { VERSION } from '../version.ts';
+import { checkBackup } from './backup-checks.ts';
+import { checkConsumers } from './consumer-checks.ts';
+import { checkLookups } from './lookup-checks.ts';
+import { checkPeers } from './peer-checks.ts';
+import { checkProjections } from './projection-checks.ts';
+import { checkCertificate, checkDescriptors, checkSpace, checkSync, hangingDisk } from './resource-checks.ts';
+import { checkRestore, checkRestoredWebhooks } from './restore-checks.ts';
 
 /** How long the other checks may continue after the disk has failed its test. */
 const GRACE_MS = 500;

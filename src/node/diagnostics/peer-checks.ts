@@ -1,8 +1,8 @@
-import { type Finding, ignoreFailure, shellCommand } from '../../base/index.js';
-import { proto } from '../../codecs/index.js';
-import { RpcClient } from '../../grpc-transport/index.js';
-import type { ClusterMember } from '../cluster-member.js';
-import type { NodeParts } from '../node-parts.js';
+import { type Finding, ignoreFailure, shellCommand } from '../../base/index.ts';
+import { proto } from '../../codecs/index.ts';
+import { RpcClient } from '../../grpc-transport/index.ts';
+import type { ClusterMember } from '../cluster-member.ts';
+import type { NodeParts } from '../node-parts.ts';
 
 const STATUS_TIMEOUT_MS = 1500;
 

@@ -1,6 +1,6 @@
-import { type Finding, shellCommand } from '../../base/index.js';
-import type { Projection } from '../../state-machines/stream/index.js';
-import type { ProjectionHealth, Stream } from '../../stream/index.js';
+import { type Finding, shellCommand } from '../../base/index.ts';
+import type { Projection } from '../../state-machines/stream/index.ts';
+import type { ProjectionHealth, Stream } from '../../stream/index.ts';
 
 /** Checks the projections of a stream that this node leads. */
 export async function checkProjections(stream: string, led: Stream, stalledAfterMs: number): Promise<Finding[]> {

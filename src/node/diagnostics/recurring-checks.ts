@@ -1,5 +1,5 @@
-import { type Finding, RECURRING_PAUSES, shellCommand } from '../../base/index.js';
-import { type Stream, timingRefusalOf } from '../../stream/index.js';
+import { type Finding, RECURRING_PAUSES, shellCommand } from '../../base/index.ts';
+import { type Stream, timingRefusalOf } from '../../stream/index.ts';
 
 const NAMES_MAX = 20;
 const AHEAD = 'waits for a future time, because the clocks are or were wrong';

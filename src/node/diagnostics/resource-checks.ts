@@ -1,6 +1,6 @@
-import { withTimeout } from '../../async/index.js';
-import { type BudgetUse, type Finding, ignoreFailure, messageOf, shellCommand } from '../../base/index.js';
-import { type DiskMonitor, descriptorUsage, diskSpaceOf, type SpaceGuard } from '../../storage/index.js';
+import { withTimeout } from '../../async/index.ts';
+import { type BudgetUse, type Finding, ignoreFailure, messageOf, shellCommand } from '../../base/index.ts';
+import { type DiskMonitor, descriptorUsage, diskSpaceOf, type SpaceGuard } from '../../storage/index.ts';
 
 const MIB = 1024 * 1024;
 const DAY_MS = 24 * 60 * 60 * 1000;

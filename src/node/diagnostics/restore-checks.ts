@@ -1,9 +1,9 @@
-import { type Finding, shellCommand } from '../../base/index.js';
-import { hasBackup } from '../../state-machines/cluster/index.js';
-import { type RestoreNotes, readRestoreNotes, restoreNotePath } from '../../storage/directory/index.js';
-import type { Stream } from '../../stream/index.js';
-import type { ClusterMember } from '../cluster-member.js';
-import type { NodeParts } from '../node-parts.js';
+import { type Finding, shellCommand } from '../../base/index.ts';
+import { hasBackup } from '../../state-machines/cluster/index.ts';
+import { type RestoreNotes, readRestoreNotes, restoreNotePath } from '../../storage/directory/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import type { ClusterMember } from '../cluster-member.ts';
+import type { NodeParts } from '../node-parts.ts';
 
 const STEP = { check: 'restore', severity: 'warning' } as const;
 

@@ -1,11 +1,11 @@
-import { type FlotillaError, toFlotillaError } from '../../base/index.js';
-import type { LocalServer } from '../../grpc-transport/server.js';
-import { createLogging, createMetrics } from '../../telemetry/index.js';
-import type { ClusterMember } from '../cluster-member.js';
-import type { ServerConfig } from '../config/index.js';
-import type { NodeEnvironment } from '../environment.js';
-import { NodeSupervisor } from '../node-supervisor.js';
-import { ScopedClock } from './scoped-clock.js';
+import { type FlotillaError, toFlotillaError } from '../../base/index.ts';
+import type { LocalServer } from '../../grpc-transport/server.ts';
+import { createLogging, createMetrics } from '../../telemetry/index.ts';
+import type { ClusterMember } from '../cluster-member.ts';
+import type { ServerConfig } from '../config/index.ts';
+import type { NodeEnvironment } from '../environment.ts';
+import { NodeSupervisor } from '../node-supervisor.ts';
+import { ScopedClock } from './scoped-clock.ts';
 
 /** A node in an application's process. However it stops, it leaves no file, socket, thread or timer behind. */
 export class GuestNode {

@@ -1,6 +1,6 @@
-import { FlotillaError, invalidArgument } from '../../base/index.js';
-import { type ChannelSecurity, ROUTED_CHANNEL } from '../../grpc-transport/index.js';
-import { type ClientOptions, FlotillaClient } from './client-entry.js';
+import { FlotillaError, invalidArgument } from '../../base/index.ts';
+import { type ChannelSecurity, ROUTED_CHANNEL } from '../../grpc-transport/index.ts';
+import { type ClientOptions, FlotillaClient } from './client-entry.ts';
 
 const NETWORK_OPTIONS = ['url', 'hosts', 'ca', 'apiKey', 'token', 'identity'] as const;
 

@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { invalidArgument } from '../../base/index.js';
-import { permissionsOf } from '../../platform/index.js';
+import { invalidArgument } from '../../base/index.ts';
+import { permissionsOf } from '../../platform/index.ts';
 import {
   type Flags,
   NO_BACKUP,
@@ -8,7 +8,7 @@ import {
   type OptionName,
   resolveConfig,
   type ServerConfig,
-} from '../config/index.js';
+} from '../config/index.ts';
 
 export interface OpenOptions {
   /** The directory for the data, as for `flotilla serve --data-dir`. It is created if it does not exist. */

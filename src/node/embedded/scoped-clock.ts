@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../raft-group/index.js';
+import type { Clock, Timer } from '../../raft-group/index.ts';
 
 /** A view of a clock whose timers cannot outlive their node or throw into the host process. */
 export class ScopedClock implements Clock {

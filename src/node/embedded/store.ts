@@ -8,14 +8,14 @@ import {
   processWarning,
   toFlotillaError,
   type WarningCode,
-} from '../../base/index.js';
-import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../grpc-transport/index.js';
-import { localChannel } from '../../grpc-transport/server.js';
-import { HOST, type NodeEnvironment } from '../environment.js';
-import type { FlotillaClient } from './client-entry.js';
-import { GuestNode } from './guest-node.js';
-import { type ConnectOptions, LocalClients } from './local-clients.js';
-import { configOf, type OpenOptions, withOptionNames } from './options.js';
+} from '../../base/index.ts';
+import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../grpc-transport/index.ts';
+import { localChannel } from '../../grpc-transport/server.ts';
+import { HOST, type NodeEnvironment } from '../environment.ts';
+import type { FlotillaClient } from './client-entry.ts';
+import { GuestNode } from './guest-node.ts';
+import { type ConnectOptions, LocalClients } from './local-clients.ts';
+import { configOf, type OpenOptions, withOptionNames } from './options.ts';
 
 /** A node that runs in this process. It keeps the process alive until it is closed. */
 export interface Store extends AsyncDisposable {

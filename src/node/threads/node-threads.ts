@@ -1,8 +1,8 @@
 import { availableParallelism, totalmem } from 'node:os';
-import { LIMITS } from '../../base/index.js';
-import { processBudget } from '../../storage/index.js';
-import type { NodeParts } from '../node-parts.js';
-import { ThreadPool } from './thread-pool.js';
+import { LIMITS } from '../../base/index.ts';
+import { processBudget } from '../../storage/index.ts';
+import type { NodeParts } from '../node-parts.ts';
+import { ThreadPool } from './thread-pool.ts';
 
 /** Sizes a node's pool from `--threads`, the available cores and memory, and the limit of open files. */
 export function threadPoolOf({

@@ -1,10 +1,10 @@
 /** The tasks of a worker thread. `ThreadPool` calls them by name. */
 import { getHeapStatistics } from 'node:v8';
 import { Tinypool } from 'tinypool';
-import { LIMITS } from '../../base/index.js';
-import { runScan, type ScanTask } from '../../codecs/index.js';
-import type { BatchTask } from '../../grpc/decode-batch.js';
-import { collectGarbage } from '../../platform/index.js';
+import { LIMITS } from '../../base/index.ts';
+import { runScan, type ScanTask } from '../../codecs/index.ts';
+import type { BatchTask } from '../../grpc/decode-batch.ts';
+import { collectGarbage } from '../../platform/index.ts';
 
 /** Completes as soon as a thread has loaded this module. */
 export function start(): boolean {
@@ -18,7 +18,7 @@ export function scan(task: ScanTask): unknown {
 
 export async function decode(task: BatchTask): Promise<unknown> {
   // Threads that only scan start faster without this module.
-  const { runBatchTask } = await import('../../grpc/decode-batch.js');
+  const { runBatchTask } = await import('../../grpc/decode-batch.ts');
   const result = runBatchTask(task);
   setImmediate(freeMemory);
   const body = result.taken?.body;

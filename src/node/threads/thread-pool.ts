@@ -1,12 +1,13 @@
+import { extname } from 'node:path';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { Tinypool } from 'tinypool';
-import { SerialQueue } from '../../async/index.js';
-import { FlotillaError, ignoreFailure, LIMITS } from '../../base/index.js';
-import type { ScanResult, ScanTask } from '../../codecs/index.js';
-import { type BatchResult, type BatchTask, runBatchTask } from '../../grpc/decode-batch.js';
-import type { ScanThreads } from '../../service/index.js';
-import type { Metrics } from '../../telemetry/index.js';
-import { WritesFirstQueue } from './task-queue.js';
+import { SerialQueue } from '../../async/index.ts';
+import { FlotillaError, ignoreFailure, LIMITS } from '../../base/index.ts';
+import type { ScanResult, ScanTask } from '../../codecs/index.ts';
+import { type BatchResult, type BatchTask, runBatchTask } from '../../grpc/decode-batch.ts';
+import type { ScanThreads } from '../../service/index.ts';
+import type { Metrics } from '../../telemetry/index.ts';
+import { WritesFirstQueue } from './task-queue.ts';
 
 export interface ThreadPoolOptions {
   /** The maximum number of threads. With 0, everything runs on the calling thread. */
@@ -18,7 +19,7 @@ export interface ThreadPoolOptions {
   readonly idleMs?: number;
 }
 
-const WORKER = import.meta.url.endsWith('.ts') ? './pool-worker.ts' : './pool-worker.js';
+const WORKER = `./pool-worker${extname(import.meta.url)}`;
 
 const DECODE_ATTEMPTS = 2;
 

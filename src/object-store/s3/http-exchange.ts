@@ -1,5 +1,5 @@
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
-import { nameLookups } from '../../blocking-io/index.js';
+import { nameLookups } from '../../blocking-io/index.ts';
 
 export interface HttpRequest {
   readonly method: string;

@@ -1,5 +1,5 @@
 import type { S3, S3ServiceException } from '@aws-sdk/client-s3';
-import { ignoreFailure, messageOf } from '../../base/index.js';
+import { ignoreFailure, messageOf } from '../../base/index.ts';
 
 /** Why a request failed. */
 export interface Refusal {

@@ -3,9 +3,9 @@
 import { Readable } from 'node:stream';
 import type { S3 } from '@aws-sdk/client-s3';
 import type { HttpRequest as SdkRequest } from '@smithy/core/protocols';
-import { messageOf } from '../../base/index.js';
-import { exchange, type HttpResponse } from './http-exchange.js';
-import { NOT_S3 } from './refusal.js';
+import { messageOf } from '../../base/index.ts';
+import { exchange, type HttpResponse } from './http-exchange.ts';
+import { NOT_S3 } from './refusal.ts';
 
 const ATTEMPTS = 4;
 const IDLE_MS = 10_000;

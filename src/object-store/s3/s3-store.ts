@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import type { ListObjectsV2Output, S3 } from '@aws-sdk/client-s3';
-import { ignoreFailure } from '../../base/index.js';
-import type { BucketLocation } from '../location.js';
+import { ignoreFailure } from '../../base/index.ts';
+import type { BucketLocation } from '../location.ts';
 import {
   checkedKey,
   checkedPrefix,
@@ -11,9 +11,9 @@ import {
   type ObjectStore,
   sortedByKey,
   unavailable,
-} from '../store.js';
-import { type Refusal, refusalOf } from './refusal.js';
-import { openS3 } from './s3-client.js';
+} from '../store.ts';
+import { type Refusal, refusalOf } from './refusal.ts';
+import { openS3 } from './s3-client.ts';
 
 export interface S3Options {
   /** Cancels the requests in flight and all later ones. */

@@ -12,14 +12,14 @@ import {
   runOfFolder,
   tailOf,
   writeBackupList,
-} from '../../backup/directory/index.js';
-import { checkpointNotesOf } from '../../backup/index.js';
-import { FlotillaError, ignoreFailure, toFlotillaError } from '../../base/index.js';
-import type { StreamSummary } from '../../client/index.js';
-import type { CatalogueCopy } from '../../codecs/index.js';
-import { unlessDataLoss } from '../../storage/disk/index.js';
-import type { LogClient } from '../log-client.js';
-import { type BackupRun, backUpAfter } from './backup.js';
+} from '../../backup/directory/index.ts';
+import { checkpointNotesOf } from '../../backup/index.ts';
+import { FlotillaError, ignoreFailure, toFlotillaError } from '../../base/index.ts';
+import type { StreamSummary } from '../../client/index.ts';
+import type { CatalogueCopy } from '../../codecs/index.ts';
+import { unlessDataLoss } from '../../storage/disk/index.ts';
+import type { LogClient } from '../log-client.ts';
+import { type BackupRun, backUpAfter } from './backup.ts';
 
 const STREAMS_AT_ONCE = 16;
 /**

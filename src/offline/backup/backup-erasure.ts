@@ -1,22 +1,22 @@
 import { resolve } from 'node:path';
-import { BackupFolder, backupsIn, lockBackupFolder } from '../../backup/directory/index.js';
-import { ancestorsOf, chooseHistory, eraseInHistory, listHistories } from '../../backup/index.js';
-import { FlotillaError, invalidArgument } from '../../base/index.js';
+import { BackupFolder, backupsIn, lockBackupFolder } from '../../backup/directory/index.ts';
+import { ancestorsOf, chooseHistory, eraseInHistory, listHistories } from '../../backup/index.ts';
+import { FlotillaError, invalidArgument } from '../../base/index.ts';
 import {
   compileErasureSelector,
   ERASURE_CHECKS,
   type ErasureSelector,
   type ErasureTerms,
   requireAtMost,
-} from '../../codecs/index.js';
-import { checkPatterns, checkSelection, DEFAULT_STREAM, optionOfType, type TermChecks } from '../../event/index.js';
-import { isObjectUrl, type ObjectStore } from '../../object-store/index.js';
-import type { Removal } from '../../state-machines/stream/index.js';
-import { storeAt } from '../restore/restore-histories.js';
-import { isNamed } from '../restore/restore-source.js';
-import { purgeBackup, removeEvents, removeFromAncestor } from './directory-purge.js';
-import { ancestorFolders } from './directory-relatives.js';
-import { ErasureSearch } from './erasure-search.js';
+} from '../../codecs/index.ts';
+import { checkPatterns, checkSelection, DEFAULT_STREAM, optionOfType, type TermChecks } from '../../event/index.ts';
+import { isObjectUrl, type ObjectStore } from '../../object-store/index.ts';
+import type { Removal } from '../../state-machines/stream/index.ts';
+import { storeAt } from '../restore/restore-histories.ts';
+import { isNamed } from '../restore/restore-source.ts';
+import { purgeBackup, removeEvents, removeFromAncestor } from './directory-purge.ts';
+import { ancestorFolders } from './directory-relatives.ts';
+import { ErasureSearch } from './erasure-search.ts';
 
 export interface BackupErasureOptions extends ErasureTerms {
   /** The backup of one stream or of a whole cluster, or the URL of a continuous backup. */

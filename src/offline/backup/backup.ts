@@ -6,16 +6,16 @@ import {
   backupPathOf,
   lockBackupFolder,
   tailOf,
-} from '../../backup/directory/index.js';
-import { type BackedUpRun, type BackupGap, gapOf } from '../../backup/index.js';
-import { FlotillaError, messageOf } from '../../base/index.js';
-import type { FlotillaClient, LogStart } from '../../client/index.js';
-import { warnIfRejected } from '../../client/options/index.js';
-import type { LogTail } from '../../codecs/index.js';
-import { type Ancestry, without } from '../../state-machines/stream/index.js';
-import { extentOf } from '../counter-extent.js';
-import type { LogClient } from '../log-client.js';
-import { purgeBackup } from './directory-purge.js';
+} from '../../backup/directory/index.ts';
+import { type BackedUpRun, type BackupGap, gapOf } from '../../backup/index.ts';
+import { FlotillaError, messageOf } from '../../base/index.ts';
+import type { FlotillaClient, LogStart } from '../../client/index.ts';
+import { warnIfRejected } from '../../client/options/index.ts';
+import type { LogTail } from '../../codecs/index.ts';
+import { type Ancestry, without } from '../../state-machines/stream/index.ts';
+import { extentOf } from '../counter-extent.ts';
+import type { LogClient } from '../log-client.ts';
+import { purgeBackup } from './directory-purge.ts';
 
 /** Summarizes a backup's contents. */
 export interface BackupSummary

@@ -6,16 +6,16 @@ import {
   CHECKPOINT,
   lockBackupFolder,
   recordsFileName,
-} from '../../backup/directory/index.js';
-import { mayHoldErased, purgeCheckpoint, purgingChunk, sharedRemoval } from '../../backup/index.js';
-import { CounterSet, finish, logIndex } from '../../base/index.js';
-import { encodeCheckpoint, type LogRecord, sha256Hex } from '../../codecs/index.js';
-import type { Erased, Removal } from '../../state-machines/stream/index.js';
-import { replaceFile } from '../../storage/disk/index.js';
-import { countBlanks } from '../../stream/index.js';
-import { erasedBy } from '../erased-data.js';
-import { InheritedErasures } from '../inherited-erasures.js';
-import { ancestorFolders } from './directory-relatives.js';
+} from '../../backup/directory/index.ts';
+import { mayHoldErased, purgeCheckpoint, purgingChunk, sharedRemoval } from '../../backup/index.ts';
+import { CounterSet, finish, logIndex } from '../../base/index.ts';
+import { encodeCheckpoint, type LogRecord, sha256Hex } from '../../codecs/index.ts';
+import type { Erased, Removal } from '../../state-machines/stream/index.ts';
+import { replaceFile } from '../../storage/disk/index.ts';
+import { countBlanks } from '../../stream/index.ts';
+import { erasedBy } from '../erased-data.ts';
+import { InheritedErasures } from '../inherited-erasures.ts';
+import { ancestorFolders } from './directory-relatives.ts';
 
 /**
  * Reads the erasures after a log index. By default, those are the ones that an interrupted backup has copied but not

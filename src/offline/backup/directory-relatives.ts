@@ -1,9 +1,9 @@
 /** Relates the subdirectories of a cluster backup after a stream was deleted and restored under its own name. */
 import { basename, dirname, join } from 'node:path';
-import { BackupFolder, STREAM_FOLDER } from '../../backup/directory/index.js';
-import { lastShared } from '../../backup/index.js';
-import { unlessDataLoss } from '../../storage/disk/index.js';
-import { timeOfGap } from '../ancestry-record.js';
+import { BackupFolder, STREAM_FOLDER } from '../../backup/directory/index.ts';
+import { lastShared } from '../../backup/index.ts';
+import { unlessDataLoss } from '../../storage/disk/index.ts';
+import { timeOfGap } from '../ancestry-record.ts';
 
 /** When the stream was last restored or recovered, or 0. */
 export function restoredMs(folder: BackupFolder): number {

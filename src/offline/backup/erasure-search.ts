@@ -1,8 +1,8 @@
-import { type BackedUpStream, lastShared, sharedRemoval } from '../../backup/index.js';
-import { CounterSet } from '../../base/index.js';
-import { batchesOf, type ErasureSelector, eventsOf, type LogRecord, skippedEventsError } from '../../codecs/index.js';
-import { type RecurringEvent, Removal, recurringEventIn, StreamMachine } from '../../state-machines/stream/index.js';
-import { ErasureMatcher, parseRecurringEvent, selectsOccurrences } from '../../stream/index.js';
+import { type BackedUpStream, lastShared, sharedRemoval } from '../../backup/index.ts';
+import { CounterSet } from '../../base/index.ts';
+import { batchesOf, type ErasureSelector, eventsOf, type LogRecord, skippedEventsError } from '../../codecs/index.ts';
+import { type RecurringEvent, Removal, recurringEventIn, StreamMachine } from '../../state-machines/stream/index.ts';
+import { ErasureMatcher, parseRecurringEvent, selectsOccurrences } from '../../stream/index.ts';
 
 /** Finds the events, copies and recurring schedules that a selector covers in the incarnations of a stream. */
 export class ErasureSearch {

@@ -1,21 +1,21 @@
 import { copyFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type Counter, counter, FlotillaError, type GroupId, type LogIndex, logIndex } from '../../base/index.js';
-import { CLUSTER_GROUP } from '../../cluster/index.js';
-import { batchesOf, type EventJson, eventsOf, eventToJson, type LogRecord, sha256Hex } from '../../codecs/index.js';
-import { DEFAULT_STREAM, ERASED_NAMESPACE, type Event, type EventId, formatEventId } from '../../event/index.js';
-import { isOnlyVoter } from '../../raft/index.js';
-import { ClusterMachine, type ClusterState, isHeldBy, streamNamed } from '../../state-machines/cluster/index.js';
-import { type Erased, StreamMachine } from '../../state-machines/stream/index.js';
-import { groupsPathOf, newIdentity, readCurrentIdentity, readIdentity } from '../../storage/directory/index.js';
-import { rethrowEnvironmentFailure } from '../../storage/disk/index.js';
-import { nodeDisk, pathExists, withMirror } from '../../storage/level/index.js';
-import { JOURNAL_NAMES, quarantineNotePath, readJournal } from '../../storage/log/index.js';
-import { DEFAULT_GROUP, type StreamLog } from '../../stream/index.js';
-import { needsMigration } from '../../upgrade/index.js';
-import { erasedBy } from '../erased-data.js';
-import { type LockedNode, type StoppedNodeAddress, withLockedNode } from '../locked-node.js';
-import { clusterStateIn, openFolder, recordsBetween } from '../new-cluster-membership.js';
+import { type Counter, counter, FlotillaError, type GroupId, type LogIndex, logIndex } from '../../base/index.ts';
+import { CLUSTER_GROUP } from '../../cluster/index.ts';
+import { batchesOf, type EventJson, eventsOf, eventToJson, type LogRecord, sha256Hex } from '../../codecs/index.ts';
+import { DEFAULT_STREAM, ERASED_NAMESPACE, type Event, type EventId, formatEventId } from '../../event/index.ts';
+import { isOnlyVoter } from '../../raft/index.ts';
+import { ClusterMachine, type ClusterState, isHeldBy, streamNamed } from '../../state-machines/cluster/index.ts';
+import { type Erased, StreamMachine } from '../../state-machines/stream/index.ts';
+import { groupsPathOf, newIdentity, readCurrentIdentity, readIdentity } from '../../storage/directory/index.ts';
+import { rethrowEnvironmentFailure } from '../../storage/disk/index.ts';
+import { nodeDisk, pathExists, withMirror } from '../../storage/level/index.ts';
+import { JOURNAL_NAMES, quarantineNotePath, readJournal } from '../../storage/log/index.ts';
+import { DEFAULT_GROUP, type StreamLog } from '../../stream/index.ts';
+import { needsMigration } from '../../upgrade/index.ts';
+import { erasedBy } from '../erased-data.ts';
+import { type LockedNode, type StoppedNodeAddress, withLockedNode } from '../locked-node.ts';
+import { clusterStateIn, openFolder, recordsBetween } from '../new-cluster-membership.ts';
 
 /** The last event of a dump: its counter and, optionally, its actor id. */
 export type DumpEnd = Pick<EventId, 'counter'> & Partial<EventId>;

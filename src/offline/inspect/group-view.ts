@@ -1,13 +1,13 @@
 import { join } from 'node:path';
-import type { GroupId, LogIndex } from '../../base/index.js';
-import { describeOutdated, hardStatePath } from '../../storage/directory/index.js';
+import type { GroupId, LogIndex } from '../../base/index.ts';
+import { describeOutdated, hardStatePath } from '../../storage/directory/index.ts';
 import {
   type Disk,
   listIfPresent,
   readSlots,
   rethrowEnvironmentFailure,
   type SlotsOnDisk,
-} from '../../storage/disk/index.js';
+} from '../../storage/disk/index.ts';
 import {
   describeOutdatedMarker,
   isStagedLogCurrent,
@@ -16,7 +16,7 @@ import {
   type StoredHardState,
   segmentsPath,
   stagedPath,
-} from '../../storage/log/index.js';
+} from '../../storage/log/index.ts';
 import {
   type ContentsSummary,
   checkpointPath,
@@ -26,7 +26,7 @@ import {
   readHeader,
   type SegmentHeader,
   segmentSequenceOf,
-} from '../../storage/segment/index.js';
+} from '../../storage/segment/index.ts';
 
 /** The result of reading a file: its content, or that it is missing or corrupt. */
 export type Found<Content> =

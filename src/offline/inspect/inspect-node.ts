@@ -10,26 +10,26 @@ import {
   type Member,
   messageOf,
   type Term,
-} from '../../base/index.js';
-import type { LogTail, Membership } from '../../codecs/index.js';
-import { DEFAULT_STREAM } from '../../event/index.js';
-import type { HardState } from '../../raft/index.js';
-import { type ClusterState, streamOf } from '../../state-machines/cluster/index.js';
+} from '../../base/index.ts';
+import type { LogTail, Membership } from '../../codecs/index.ts';
+import { DEFAULT_STREAM } from '../../event/index.ts';
+import type { HardState } from '../../raft/index.ts';
+import { type ClusterState, streamOf } from '../../state-machines/cluster/index.ts';
 import {
   groupIdsAmong,
   groupsPathOf,
   type NodeIdentity,
   type Predecessor,
   readIdentity,
-} from '../../storage/directory/index.js';
-import { listIfPresent, rethrowEnvironmentFailure, unlessDataLoss } from '../../storage/disk/index.js';
-import { nodeDisk } from '../../storage/level/index.js';
-import { hardStateOf, type Marker, readJournal } from '../../storage/log/index.js';
-import { DEFAULT_GROUP } from '../../stream/index.js';
-import { type StoppedNodeAddress, withLockedNode } from '../locked-node.js';
-import { storedClusterState } from './dump.js';
-import { contentOf, type Found, type FoundSegment, viewGroup } from './group-view.js';
-import { SegmentScan } from './segment-scan.js';
+} from '../../storage/directory/index.ts';
+import { listIfPresent, rethrowEnvironmentFailure, unlessDataLoss } from '../../storage/disk/index.ts';
+import { nodeDisk } from '../../storage/level/index.ts';
+import { hardStateOf, type Marker, readJournal } from '../../storage/log/index.ts';
+import { DEFAULT_GROUP } from '../../stream/index.ts';
+import { type StoppedNodeAddress, withLockedNode } from '../locked-node.ts';
+import { storedClusterState } from './dump.ts';
+import { contentOf, type Found, type FoundSegment, viewGroup } from './group-view.ts';
+import { SegmentScan } from './segment-scan.ts';
 
 /** A summary of a stopped node's directory, based on its metadata files and open segments. */
 export interface InspectedNode {

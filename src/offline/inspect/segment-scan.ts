@@ -1,8 +1,8 @@
-import { FlotillaError, LIMITS, type LogIndex, logIndex, messageOf } from '../../base/index.js';
-import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../codecs/index.js';
-import { type DatabaseEntry, rethrowEnvironmentFailure } from '../../storage/disk/index.js';
-import { databasePath, SegmentContents } from '../../storage/segment/index.js';
-import { withDatabase } from '../locked-node.js';
+import { FlotillaError, LIMITS, type LogIndex, logIndex, messageOf } from '../../base/index.ts';
+import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../codecs/index.ts';
+import { type DatabaseEntry, rethrowEnvironmentFailure } from '../../storage/disk/index.ts';
+import { databasePath, SegmentContents } from '../../storage/segment/index.ts';
+import { withDatabase } from '../locked-node.ts';
 
 /** A range of corrupt or missing records in a segment. */
 export interface CorruptRange {

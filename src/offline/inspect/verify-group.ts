@@ -1,14 +1,14 @@
 import { join } from 'node:path';
-import { FlotillaError, type LogIndex, messageOf } from '../../base/index.js';
-import { warnIfRejected } from '../../client/options/index.js';
-import type { LogRecord, LogTail } from '../../codecs/index.js';
-import { rethrowEnvironmentFailure } from '../../storage/disk/index.js';
+import { FlotillaError, type LogIndex, messageOf } from '../../base/index.ts';
+import { warnIfRejected } from '../../client/options/index.ts';
+import type { LogRecord, LogTail } from '../../codecs/index.ts';
+import { rethrowEnvironmentFailure } from '../../storage/disk/index.ts';
 import {
   describeIncarnationMismatch,
   type JournaledRecords,
   journaledAfter,
   type Marker,
-} from '../../storage/log/index.js';
+} from '../../storage/log/index.ts';
 import {
   type ContentsSummary,
   checkpointPath,
@@ -16,10 +16,10 @@ import {
   footerPath,
   headerPath,
   type SegmentHeader,
-} from '../../storage/segment/index.js';
-import { BlankLedger, describeLost } from '../../stream/index.js';
-import { contentOf, type FoundSegment, type FoundSlots, type GroupView } from './group-view.js';
-import { SegmentScan } from './segment-scan.js';
+} from '../../storage/segment/index.ts';
+import { BlankLedger, describeLost } from '../../stream/index.ts';
+import { contentOf, type FoundSegment, type FoundSlots, type GroupView } from './group-view.ts';
+import { SegmentScan } from './segment-scan.ts';
 
 /** Corrupt or missing data on disk. */
 export interface Corruption {

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { type ActorId, FlotillaError } from '../../base/index.js';
-import { missingGroups } from '../../cluster/index.js';
+import { type ActorId, FlotillaError } from '../../base/index.ts';
+import { missingGroups } from '../../cluster/index.ts';
 import {
   groupIdsAmong,
   groupsPathOf,
@@ -10,10 +10,10 @@ import {
   readCurrentIdentity,
   readKnownMembers,
   readPlan,
-} from '../../storage/directory/index.js';
-import { FileError, isRemoved, listIfPresent, rethrowEnvironmentFailure } from '../../storage/disk/index.js';
-import { UncachedIndexReader } from '../../storage/index-files/index.js';
-import { nodeDisk } from '../../storage/level/index.js';
+} from '../../storage/directory/index.ts';
+import { FileError, isRemoved, listIfPresent, rethrowEnvironmentFailure } from '../../storage/disk/index.ts';
+import { UncachedIndexReader } from '../../storage/index-files/index.ts';
+import { nodeDisk } from '../../storage/level/index.ts';
 import {
   isUnfinished,
   type JournaledRecords,
@@ -22,18 +22,18 @@ import {
   readJournal,
   readQuarantineNotes,
   Tombstones,
-} from '../../storage/log/index.js';
-import { findIndexFault } from '../../stream/event-index/index.js';
-import { needsMigration } from '../../upgrade/index.js';
-import { type StoppedNodeAddress, withLockedNode } from '../locked-node.js';
-import { contentOf, type GroupView, viewGroup } from './group-view.js';
+} from '../../storage/log/index.ts';
+import { findIndexFault } from '../../stream/event-index/index.ts';
+import { needsMigration } from '../../upgrade/index.ts';
+import { type StoppedNodeAddress, withLockedNode } from '../locked-node.ts';
+import { contentOf, type GroupView, viewGroup } from './group-view.ts';
 import {
   type Corruption,
   GroupVerification,
   type OnProgress,
   type RepairAction,
   type VerifiedGroup,
-} from './verify-group.js';
+} from './verify-group.ts';
 
 /** The result of verifying a node's directory. */
 export interface Verification {

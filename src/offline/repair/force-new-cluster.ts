@@ -1,14 +1,14 @@
 import { randomBytes } from 'node:crypto';
-import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../cluster/index.js';
-import type { Membership } from '../../codecs/index.js';
-import { isOnlyVoter } from '../../raft/index.js';
-import { countUnusedErasures, type ExportedErasure, lastUnsearched } from '../../state-machines/stream/index.js';
-import { groupsPathOf, readPlan, readRestoreNotes, writeRestoreNotes } from '../../storage/directory/index.js';
-import { DEFAULT_GROUP, incarnationOf } from '../../stream/index.js';
-import { legacyMembersOf, migrateDirectory, needsMigration } from '../../upgrade/index.js';
-import { withLockedNode } from '../locked-node.js';
-import { isMember, latestOf, type StoppedFolder } from '../new-cluster-membership.js';
-import { type Inventory, type LostStream, takeInventory } from './rebuild/inventory.js';
+import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../cluster/index.ts';
+import type { Membership } from '../../codecs/index.ts';
+import { isOnlyVoter } from '../../raft/index.ts';
+import { countUnusedErasures, type ExportedErasure, lastUnsearched } from '../../state-machines/stream/index.ts';
+import { groupsPathOf, readPlan, readRestoreNotes, writeRestoreNotes } from '../../storage/directory/index.ts';
+import { DEFAULT_GROUP, incarnationOf } from '../../stream/index.ts';
+import { legacyMembersOf, migrateDirectory, needsMigration } from '../../upgrade/index.ts';
+import { withLockedNode } from '../locked-node.ts';
+import { isMember, latestOf, type StoppedFolder } from '../new-cluster-membership.ts';
+import { type Inventory, type LostStream, takeInventory } from './rebuild/inventory.ts';
 import {
   completePlan,
   digestOfErasures,
@@ -17,9 +17,9 @@ import {
   rebuild,
   unchangedError,
   withLockedMember,
-} from './rebuild/plan.js';
-import { openReplicaFolder, withSources } from './salvage/replica-folder.js';
-import type { StreamLoss } from './salvage/stream-loss.js';
+} from './rebuild/plan.ts';
+import { openReplicaFolder, withSources } from './salvage/replica-folder.ts';
+import type { StreamLoss } from './salvage/stream-loss.ts';
 
 /** A surviving node's data and the members that recovery would remove. */
 export interface Survivor {

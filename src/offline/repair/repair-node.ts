@@ -1,12 +1,12 @@
 import { randomBytes } from 'node:crypto';
-import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../cluster/index.js';
-import { readKnownMembers, readPlan } from '../../storage/directory/index.js';
-import { unlessDataLoss } from '../../storage/disk/index.js';
-import { DEFAULT_GROUP, incarnationOf } from '../../stream/index.js';
-import { needsMigration } from '../../upgrade/index.js';
-import { withLockedNode } from '../locked-node.js';
-import type { NewCluster, StoppedFolder } from '../new-cluster-membership.js';
-import { type Inventory, type InventoryStream, takeInventory } from './rebuild/inventory.js';
+import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../cluster/index.ts';
+import { readKnownMembers, readPlan } from '../../storage/directory/index.ts';
+import { unlessDataLoss } from '../../storage/disk/index.ts';
+import { DEFAULT_GROUP, incarnationOf } from '../../stream/index.ts';
+import { needsMigration } from '../../upgrade/index.ts';
+import { withLockedNode } from '../locked-node.ts';
+import type { NewCluster, StoppedFolder } from '../new-cluster-membership.ts';
+import { type Inventory, type InventoryStream, takeInventory } from './rebuild/inventory.ts';
 import {
   completePlan,
   memberFolder,
@@ -14,9 +14,9 @@ import {
   rebuild,
   unchangedError,
   withLockedMember,
-} from './rebuild/plan.js';
-import { withSources } from './salvage/replica-folder.js';
-import { isLossless, type StreamLoss } from './salvage/stream-loss.js';
+} from './rebuild/plan.ts';
+import { withSources } from './salvage/replica-folder.ts';
+import { isLossless, type StreamLoss } from './salvage/stream-loss.ts';
 
 export interface RepairOptions extends NodeOnDisk {
   /** Additional paths to search for the node's data, such as quarantine directories that were moved elsewhere. */

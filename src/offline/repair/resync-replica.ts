@@ -1,9 +1,9 @@
-import type { GroupId } from '../../base/index.js';
-import { groupsPathOf } from '../../storage/directory/index.js';
-import { moveToQuarantine, readJournal } from '../../storage/log/index.js';
-import { groupNamed, withStoppedGroup } from '../inspect/dump.js';
-import { type StoppedNodeAddress, withLockedNode } from '../locked-node.js';
-import { unchangedError, withLockedMember } from './rebuild/plan.js';
+import type { GroupId } from '../../base/index.ts';
+import { groupsPathOf } from '../../storage/directory/index.ts';
+import { moveToQuarantine, readJournal } from '../../storage/log/index.ts';
+import { groupNamed, withStoppedGroup } from '../inspect/dump.ts';
+import { type StoppedNodeAddress, withLockedNode } from '../locked-node.ts';
+import { unchangedError, withLockedMember } from './rebuild/plan.ts';
 
 export interface ResyncOptions extends StoppedNodeAddress {
   /** The name of the stream, or its Raft group. */

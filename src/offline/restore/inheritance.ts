@@ -1,6 +1,6 @@
-import { purgeCheckpoint } from '../../backup/index.js';
-import { CounterSet, type LogIndex, logIndex } from '../../base/index.js';
-import type { Checkpoint, LogRecord, LogTail } from '../../codecs/index.js';
+import { purgeCheckpoint } from '../../backup/index.ts';
+import { CounterSet, type LogIndex, logIndex } from '../../base/index.ts';
+import type { Checkpoint, LogRecord, LogTail } from '../../codecs/index.ts';
 import {
   type AncestorLog,
   type Ancestry,
@@ -14,11 +14,11 @@ import {
   Removal,
   recurringRecordsOf,
   StreamMachine,
-} from '../../state-machines/stream/index.js';
-import { asRestored, purgeRecord } from '../../stream/index.js';
-import { ancestryRecord } from '../ancestry-record.js';
-import { InheritedErasures } from '../inherited-erasures.js';
-import { tailAfterAll } from '../new-cluster-membership.js';
+} from '../../state-machines/stream/index.ts';
+import { asRestored, purgeRecord } from '../../stream/index.ts';
+import { ancestryRecord } from '../ancestry-record.ts';
+import { InheritedErasures } from '../inherited-erasures.ts';
+import { tailAfterAll } from '../new-cluster-membership.ts';
 
 /** The backed-up log from which a stream is restored. */
 export interface AncestorBackup {

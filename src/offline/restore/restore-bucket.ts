@@ -1,14 +1,14 @@
 /** Selects what to restore from a continuous backup. */
 import { isDeepStrictEqual } from 'node:util';
-import { type BucketRun, type BucketStream, chooseHistory, type History, recordSuccessor } from '../../backup/index.js';
-import { CounterSet, FlotillaError, invalidArgument, logIndex } from '../../base/index.js';
-import type { CopiedStream } from '../../codecs/index.js';
-import { type Accounts, type ApiKey, accountNamed, type User } from '../../state-machines/cluster/index.js';
-import { Removal, recurringRecordsOf, without } from '../../state-machines/stream/index.js';
-import { coverageWarnings, coveredMsOf } from './restore-coverage.js';
-import { storeAt, summaryOfRun } from './restore-histories.js';
-import { timeOf } from './restore-point.js';
-import { NO_OP, rewritten } from './restore-rewrite.js';
+import { type BucketRun, type BucketStream, chooseHistory, type History, recordSuccessor } from '../../backup/index.ts';
+import { CounterSet, FlotillaError, invalidArgument, logIndex } from '../../base/index.ts';
+import type { CopiedStream } from '../../codecs/index.ts';
+import { type Accounts, type ApiKey, accountNamed, type User } from '../../state-machines/cluster/index.ts';
+import { Removal, recurringRecordsOf, without } from '../../state-machines/stream/index.ts';
+import { coverageWarnings, coveredMsOf } from './restore-coverage.ts';
+import { storeAt, summaryOfRun } from './restore-histories.ts';
+import { timeOf } from './restore-point.ts';
+import { NO_OP, rewritten } from './restore-rewrite.ts';
 import {
   isNamed,
   type RestoreSelection,
@@ -17,7 +17,7 @@ import {
   type SourceLog,
   selectRun,
   unknownStream,
-} from './restore-source.js';
+} from './restore-source.ts';
 
 type Erasures = BucketStream['erasures'];
 

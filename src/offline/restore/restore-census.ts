@@ -1,6 +1,6 @@
-import { CounterSet, finish, type LogIndex } from '../../base/index.js';
-import { type Checkpoint, type LogRecord, type LogTail, sha256Hex, tailAfter } from '../../codecs/index.js';
-import { originalDigestsIn } from '../../event/index.js';
+import { CounterSet, finish, type LogIndex } from '../../base/index.ts';
+import { type Checkpoint, type LogRecord, type LogTail, sha256Hex, tailAfter } from '../../codecs/index.ts';
+import { originalDigestsIn } from '../../event/index.ts';
 import {
   type CounterRange,
   isWebhook,
@@ -8,9 +8,9 @@ import {
   StreamMachine,
   type StreamSettings,
   waitsForJobs,
-} from '../../state-machines/stream/index.js';
-import { findingBlanks } from '../../stream/index.js';
-import { extentOf } from '../counter-extent.js';
+} from '../../state-machines/stream/index.ts';
+import { findingBlanks } from '../../stream/index.ts';
+import { extentOf } from '../counter-extent.ts';
 
 /** What a restored stream holds. The counts include system events, such as parked copies, but no erased events. */
 export interface RestoredEvents {

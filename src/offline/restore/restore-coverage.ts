@@ -1,8 +1,8 @@
 /** Describes what a history of a continuous backup may lack at the restore point. */
-import type { BucketStream, History } from '../../backup/index.js';
-import { LIMITS } from '../../base/index.js';
-import { DEFAULT_STREAM } from '../../event/index.js';
-import { timeOfGap } from '../ancestry-record.js';
+import type { BucketStream, History } from '../../backup/index.ts';
+import { LIMITS } from '../../base/index.ts';
+import { DEFAULT_STREAM } from '../../event/index.ts';
+import { timeOfGap } from '../ancestry-record.ts';
 
 /** The time up to which the bucket has all records of these streams. */
 export function coveredMsOf({ summary }: History, streams: readonly BucketStream[]): number {

@@ -10,15 +10,15 @@ import {
   readBackupList,
   runOfFolder,
   summaryOfList,
-} from '../../backup/directory/index.js';
-import { lastSearchedBy, lastShared, sharedRemoval } from '../../backup/index.js';
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import type { Removal } from '../../state-machines/stream/index.js';
-import { unlessDataLoss } from '../../storage/disk/index.js';
-import { summaryOf } from '../backup/backup.js';
-import { erasedIn } from '../backup/directory-purge.js';
-import { restoredMs, successorFolders } from '../backup/directory-relatives.js';
-import { type RestorePoint, timeOf } from './restore-point.js';
+} from '../../backup/directory/index.ts';
+import { lastSearchedBy, lastShared, sharedRemoval } from '../../backup/index.ts';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
+import type { Removal } from '../../state-machines/stream/index.ts';
+import { unlessDataLoss } from '../../storage/disk/index.ts';
+import { summaryOf } from '../backup/backup.ts';
+import { erasedIn } from '../backup/directory-purge.ts';
+import { restoredMs, successorFolders } from '../backup/directory-relatives.ts';
+import { type RestorePoint, timeOf } from './restore-point.ts';
 import {
   isNamed,
   type RestoreSelection,
@@ -27,7 +27,7 @@ import {
   type SourceLog,
   selectRun,
   unknownStream,
-} from './restore-source.js';
+} from './restore-source.ts';
 
 export async function openDirectory(
   selection: RestoreSelection,

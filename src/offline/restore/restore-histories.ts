@@ -7,13 +7,13 @@ import {
   chooseHistory,
   type History,
   listHistories,
-} from '../../backup/index.js';
-import { CounterSet, invalidArgument, LIMITS, processWarning } from '../../base/index.js';
-import { warnIfRejected } from '../../client/options/index.js';
-import { isObjectUrl, type ObjectStore, openObjectStore, readBackupKey } from '../../object-store/index.js';
-import { unlessDataLoss } from '../../storage/disk/index.js';
-import { type BackupSummary, extentOfRun } from '../backup/backup.js';
-import { runAt } from './restore-source.js';
+} from '../../backup/index.ts';
+import { CounterSet, invalidArgument, LIMITS, processWarning } from '../../base/index.ts';
+import { warnIfRejected } from '../../client/options/index.ts';
+import { isObjectUrl, type ObjectStore, openObjectStore, readBackupKey } from '../../object-store/index.ts';
+import { unlessDataLoss } from '../../storage/disk/index.ts';
+import { type BackupSummary, extentOfRun } from '../backup/backup.ts';
+import { runAt } from './restore-source.ts';
 
 export interface BackupLocation {
   /** The `--backup-url` of the nodes. */

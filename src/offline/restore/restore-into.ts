@@ -1,13 +1,13 @@
-import { present } from '../../base/index.js';
-import { encodeCheckpoint } from '../../codecs/index.js';
-import { countUnusedErasures } from '../../state-machines/stream/index.js';
-import type { LogClient } from '../log-client.js';
-import type { RestoredLog } from './restore.js';
-import { checkRestoreOptions } from './restore-options.js';
-import { concludeRestore, planRestore, type RestoreReport } from './restore-plan.js';
-import type { RestoreSelection } from './restore-source.js';
-import { erasureSteps, streamSteps } from './restore-steps.js';
-import { requireEvents, type StreamOutcome, StreamRestore } from './restore-stream.js';
+import { present } from '../../base/index.ts';
+import { encodeCheckpoint } from '../../codecs/index.ts';
+import { countUnusedErasures } from '../../state-machines/stream/index.ts';
+import type { LogClient } from '../log-client.ts';
+import type { RestoredLog } from './restore.ts';
+import { checkRestoreOptions } from './restore-options.ts';
+import { concludeRestore, planRestore, type RestoreReport } from './restore-plan.ts';
+import type { RestoreSelection } from './restore-source.ts';
+import { erasureSteps, streamSteps } from './restore-steps.ts';
+import { requireEvents, type StreamOutcome, StreamRestore } from './restore-stream.ts';
 
 export interface RestoreIntoOptions extends RestoreSelection {
   readonly client: LogClient;

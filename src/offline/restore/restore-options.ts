@@ -1,6 +1,6 @@
-import { invalidArgument } from '../../base/index.js';
-import { isObjectUrl } from '../../object-store/index.js';
-import type { RestoreSelection } from './restore-source.js';
+import { invalidArgument } from '../../base/index.ts';
+import { isObjectUrl } from '../../object-store/index.ts';
+import type { RestoreSelection } from './restore-source.ts';
 
 /** The options of all three calls, so that one object can serve the preview and the restore. */
 const KNOWN: ReadonlySet<string> = new Set(

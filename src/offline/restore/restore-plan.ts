@@ -1,21 +1,21 @@
-import type { ClusterBackupSummary } from '../../backup/directory/index.js';
-import { invalidArgument } from '../../base/index.js';
-import { DEFAULT_STREAM } from '../../event/index.js';
-import { isObjectUrl } from '../../object-store/index.js';
-import type { Accounts } from '../../state-machines/cluster/index.js';
-import { countUnusedErasures } from '../../state-machines/stream/index.js';
-import { openBucket } from './restore-bucket.js';
-import { openDirectory } from './restore-directory.js';
-import { checkRestoreOptions } from './restore-options.js';
-import { timeOf } from './restore-point.js';
-import { type RestoreSelection, type RestoreSource, RestoreWarnings, type SourceLog } from './restore-source.js';
+import type { ClusterBackupSummary } from '../../backup/directory/index.ts';
+import { invalidArgument } from '../../base/index.ts';
+import { DEFAULT_STREAM } from '../../event/index.ts';
+import { isObjectUrl } from '../../object-store/index.ts';
+import type { Accounts } from '../../state-machines/cluster/index.ts';
+import { countUnusedErasures } from '../../state-machines/stream/index.ts';
+import { openBucket } from './restore-bucket.ts';
+import { openDirectory } from './restore-directory.ts';
+import { checkRestoreOptions } from './restore-options.ts';
+import { timeOf } from './restore-point.ts';
+import { type RestoreSelection, type RestoreSource, RestoreWarnings, type SourceLog } from './restore-source.ts';
 import {
   type RestoredContents,
   type RestoreRun,
   requireEvents,
   type StreamOutcome,
   StreamRestore,
-} from './restore-stream.js';
+} from './restore-stream.ts';
 
 /** What every kind of restore reports besides its streams. */
 export interface RestoreReport {

@@ -1,9 +1,9 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { type LogRecord, type LogTail, partsOf, sealRecord, tailAfter } from '../../codecs/index.js';
-import { DIGESTS_FLAG, type EventId, formatEventId, type StoredBatch } from '../../event/index.js';
-import type { RecordKind } from '../../state-machines/index.js';
-import { decodeSettings } from '../../state-machines/stream/index.js';
-import type { BackupSummary } from '../backup/backup.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
+import { type LogRecord, type LogTail, partsOf, sealRecord, tailAfter } from '../../codecs/index.ts';
+import { DIGESTS_FLAG, type EventId, formatEventId, type StoredBatch } from '../../event/index.ts';
+import type { RecordKind } from '../../state-machines/index.ts';
+import { decodeSettings } from '../../state-machines/stream/index.ts';
+import type { BackupSummary } from '../backup/backup.ts';
 
 /** The last event or time to restore. */
 export type RestorePoint =

@@ -1,5 +1,5 @@
 /** Changes records of a backup while it is restored. Each record keeps its index, because others refer to it. */
-import { actorId } from '../../base/index.js';
+import { actorId } from '../../base/index.ts';
 import {
   type Checkpoint,
   type LogRecord,
@@ -7,7 +7,7 @@ import {
   sealRecord,
   tailAfter,
   withPurgedPayload,
-} from '../../codecs/index.js';
+} from '../../codecs/index.ts';
 import {
   decodeErasure,
   decodeSettings,
@@ -15,8 +15,8 @@ import {
   limitsRemoved,
   StreamMachine,
   settingsCommand,
-} from '../../state-machines/stream/index.js';
-import type { RecordChunks } from './restore-point.js';
+} from '../../state-machines/stream/index.ts';
+import type { RecordChunks } from './restore-point.ts';
 
 type Content = Pick<LogRecord, 'kind' | 'payload'>;
 

@@ -1,11 +1,11 @@
-import type { ClusterBackupSummary } from '../../backup/directory/index.js';
-import { type BackedUpRun, initialCheckpoint } from '../../backup/index.js';
-import { type CounterSet, FlotillaError, invalidArgument, present } from '../../base/index.js';
-import type { CatalogueCopy, Checkpoint, LogTail } from '../../codecs/index.js';
-import type { Erased, ExportedErasure, InitialSettings, Removal } from '../../state-machines/stream/index.js';
-import { isDataLoss } from '../../storage/disk/index.js';
-import type { BackupSummary } from '../backup/backup.js';
-import type { RecordChunks, RestorePoint } from './restore-point.js';
+import type { ClusterBackupSummary } from '../../backup/directory/index.ts';
+import { type BackedUpRun, initialCheckpoint } from '../../backup/index.ts';
+import { type CounterSet, FlotillaError, invalidArgument, present } from '../../base/index.ts';
+import type { CatalogueCopy, Checkpoint, LogTail } from '../../codecs/index.ts';
+import type { Erased, ExportedErasure, InitialSettings, Removal } from '../../state-machines/stream/index.ts';
+import { isDataLoss } from '../../storage/disk/index.ts';
+import type { BackupSummary } from '../backup/backup.ts';
+import type { RecordChunks, RestorePoint } from './restore-point.ts';
 
 /** Selects a backup, and what to restore from it. */
 export interface RestoreSelection {

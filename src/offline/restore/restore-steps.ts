@@ -1,8 +1,8 @@
 /** Lists what remains to be done after a restore, in the order and the words of docs/operations/restore.md. */
-import { LIMITS, shellCommand } from '../../base/index.js';
-import { type RestoreNotes, restoreNotePath } from '../../storage/directory/index.js';
-import type { RestorePlan } from './restore-plan.js';
-import type { RestoredContents } from './restore-stream.js';
+import { LIMITS, shellCommand } from '../../base/index.ts';
+import { type RestoreNotes, restoreNotePath } from '../../storage/directory/index.ts';
+import type { RestorePlan } from './restore-plan.ts';
+import type { RestoredContents } from './restore-stream.ts';
 
 export function notesOf({ cluster }: RestorePlan): RestoreNotes {
   const { users = 0, apiKeys = 0, takenAt = '' } = cluster?.summary.accounts ?? {};

@@ -1,14 +1,14 @@
-import { invalidArgument, LIMITS, present } from '../../base/index.js';
-import { warnIfRejected } from '../../client/options/index.js';
-import type { Checkpoint, LogRecord } from '../../codecs/index.js';
-import { decodeErasure, type Lineage, lastUnsearched, type StreamMachine } from '../../state-machines/stream/index.js';
-import { isDataLoss } from '../../storage/disk/index.js';
-import type { BackupSummary } from '../backup/backup.js';
-import { Inheritance } from './inheritance.js';
-import { RestoreCensus, type RestoredEvents } from './restore-census.js';
-import { LogCut, type RecordChunks, requireWithin, timeOf } from './restore-point.js';
-import { withoutLimits, withoutRetention } from './restore-rewrite.js';
-import type { RestoreSelection, RestoreWarnings, SourceLog } from './restore-source.js';
+import { invalidArgument, LIMITS, present } from '../../base/index.ts';
+import { warnIfRejected } from '../../client/options/index.ts';
+import type { Checkpoint, LogRecord } from '../../codecs/index.ts';
+import { decodeErasure, type Lineage, lastUnsearched, type StreamMachine } from '../../state-machines/stream/index.ts';
+import { isDataLoss } from '../../storage/disk/index.ts';
+import type { BackupSummary } from '../backup/backup.ts';
+import { Inheritance } from './inheritance.ts';
+import { RestoreCensus, type RestoredEvents } from './restore-census.ts';
+import { LogCut, type RecordChunks, requireWithin, timeOf } from './restore-point.ts';
+import { withoutLimits, withoutRetention } from './restore-rewrite.ts';
+import type { RestoreSelection, RestoreWarnings, SourceLog } from './restore-source.ts';
 
 /** The result of restoring one stream, or of a dry run. */
 export interface RestoredContents extends RestoredEvents {

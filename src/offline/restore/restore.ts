@@ -10,13 +10,13 @@ import {
   invalidArgument,
   LIMITS,
   term,
-} from '../../base/index.js';
-import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../cluster/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord, sealRecord } from '../../codecs/index.js';
-import { DEFAULT_STREAM } from '../../event/index.js';
-import { type CatalogueEntry, CLUSTER_KIND, encodeContent, type Founding } from '../../state-machines/cluster/index.js';
-import type { RecordKind } from '../../state-machines/index.js';
-import { STREAM_KIND } from '../../state-machines/stream/index.js';
+} from '../../base/index.ts';
+import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../cluster/index.ts';
+import { EMPTY_LOG_TAIL, type LogRecord, sealRecord } from '../../codecs/index.ts';
+import { DEFAULT_STREAM } from '../../event/index.ts';
+import { type CatalogueEntry, CLUSTER_KIND, encodeContent, type Founding } from '../../state-machines/cluster/index.ts';
+import type { RecordKind } from '../../state-machines/index.ts';
+import { STREAM_KIND } from '../../state-machines/stream/index.ts';
 import {
   groupEntriesAmong,
   groupsPathOf,
@@ -30,24 +30,24 @@ import {
   withExpectedFiles,
   writeIdentity,
   writeRestoreNotes,
-} from '../../storage/directory/index.js';
-import { type Disk, NEWEST_GUARD_FORMAT } from '../../storage/disk/index.js';
-import type { LevelStorage } from '../../storage/index.js';
-import { nodeDisk, pathExists, unsyncedDisk } from '../../storage/level/index.js';
-import { IndexWriter } from '../../stream/event-index/index.js';
-import { DEFAULT_GROUP, incarnationOf, PurgeProof } from '../../stream/index.js';
+} from '../../storage/directory/index.ts';
+import { type Disk, NEWEST_GUARD_FORMAT } from '../../storage/disk/index.ts';
+import type { LevelStorage } from '../../storage/index.ts';
+import { nodeDisk, pathExists, unsyncedDisk } from '../../storage/level/index.ts';
+import { IndexWriter } from '../../stream/event-index/index.ts';
+import { DEFAULT_GROUP, incarnationOf, PurgeProof } from '../../stream/index.ts';
 import {
   beginNewCluster,
   openFolder,
   type StoppedFolder,
   singleMemberConfiguration,
   tailAfterAll,
-} from '../new-cluster-membership.js';
-import { checkRestoreOptions } from './restore-options.js';
-import { concludeRestore, planRestore, prepareStream, type RestorePlan, type RestoreReport } from './restore-plan.js';
-import { emptyLog, type RestoreSelection, type SourceLog } from './restore-source.js';
-import { clusterSteps, notesOf, wasSecured } from './restore-steps.js';
-import { type RestoredContents, type StreamOutcome, StreamRestore } from './restore-stream.js';
+} from '../new-cluster-membership.ts';
+import { checkRestoreOptions } from './restore-options.ts';
+import { concludeRestore, planRestore, prepareStream, type RestorePlan, type RestoreReport } from './restore-plan.ts';
+import { emptyLog, type RestoreSelection, type SourceLog } from './restore-source.ts';
+import { clusterSteps, notesOf, wasSecured } from './restore-steps.ts';
+import { type RestoredContents, type StreamOutcome, StreamRestore } from './restore-stream.ts';
 
 export interface RestoreOptions extends RestoreSelection {
   readonly dataDir: string;

@@ -1,4 +1,4 @@
-import { type GroupId, LIMITS } from '../../base/index.js';
+import { type GroupId, LIMITS } from '../../base/index.ts';
 
 /**
  * Limits how many Raft groups of a node campaign at once, and queues the rest. After a node failure or a cluster

@@ -1,17 +1,17 @@
-import { type ActorId, type GroupId, LIMITS, type LogIndex, type NodeInstance } from '../../base/index.js';
-import type { ClockMessage, LogRecord } from '../../codecs/index.js';
-import type { DiskPressure, Message } from '../../raft/index.js';
-import type { Command, StateMachine } from '../../state-machines/index.js';
-import type { LogCopying, MachineOptions, OwnOptions, SharedOptions } from '../group-parts.js';
-import { CacheBudget } from '../log/record-cache.js';
-import type { Members } from '../members.js';
-import type { GroupsEvents, GroupsTransport, LinkState, Logger, LogPart, RoundRequest } from '../ports.js';
-import { RaftGroup } from '../raft-group.js';
-import { ClockMonitor } from '../time/clock-monitor.js';
-import { Deadlines } from '../time/deadlines.js';
-import { CLOCK_CHECKS, type ClockChecks, PeerClocks } from '../time/peer-clocks.js';
-import { Campaigns } from './campaigns.js';
-import { NodeHeartbeats } from './node-heartbeats.js';
+import { type ActorId, type GroupId, LIMITS, type LogIndex, type NodeInstance } from '../../base/index.ts';
+import type { ClockMessage, LogRecord } from '../../codecs/index.ts';
+import type { DiskPressure, Message } from '../../raft/index.ts';
+import type { Command, StateMachine } from '../../state-machines/index.ts';
+import type { LogCopying, MachineOptions, OwnOptions, SharedOptions } from '../group-parts.ts';
+import { CacheBudget } from '../log/record-cache.ts';
+import type { Members } from '../members.ts';
+import type { GroupsEvents, GroupsTransport, LinkState, Logger, LogPart, RoundRequest } from '../ports.ts';
+import { RaftGroup } from '../raft-group.ts';
+import { ClockMonitor } from '../time/clock-monitor.ts';
+import { Deadlines } from '../time/deadlines.ts';
+import { CLOCK_CHECKS, type ClockChecks, PeerClocks } from '../time/peer-clocks.ts';
+import { Campaigns } from './campaigns.ts';
+import { NodeHeartbeats } from './node-heartbeats.ts';
 
 export interface GroupHostOptions
   extends Omit<SharedOptions, 'cache' | 'campaigns' | 'clocks' | 'copying' | 'deadlines' | 'transport'> {

@@ -1,6 +1,6 @@
-import type { ActorId } from '../../base/index.js';
-import type { Clock } from '../ports.js';
-import { type Deadline, type Deadlines, nextAlignedMs } from '../time/deadlines.js';
+import type { ActorId } from '../../base/index.ts';
+import type { Clock } from '../ports.ts';
+import { type Deadline, type Deadlines, nextAlignedMs } from '../time/deadlines.ts';
 
 /** The number of consecutive heartbeats that a node may miss before it counts as silent. */
 const HEARTBEATS_PER_SILENCE = 3;

@@ -1,10 +1,10 @@
-import { advanced, FlotillaError, type GroupId, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { type Checkpoint, type LogRecord, plainSizeOf, sha256Hex } from '../../codecs/index.js';
-import type { MachineKind, StateMachine } from '../../state-machines/index.js';
-import type { Inbox } from '../inbox.js';
-import type { Clock, GroupLog, IndexedState, RecoveredGroup, Storage } from '../ports.js';
-import { IndexWaiters } from '../requests/waiters.js';
-import type { CachedLog } from './cached-log.js';
+import { advanced, FlotillaError, type GroupId, LIMITS, type LogIndex, logIndex } from '../../base/index.ts';
+import { type Checkpoint, type LogRecord, plainSizeOf, sha256Hex } from '../../codecs/index.ts';
+import type { MachineKind, StateMachine } from '../../state-machines/index.ts';
+import type { Inbox } from '../inbox.ts';
+import type { Clock, GroupLog, IndexedState, RecoveredGroup, Storage } from '../ports.ts';
+import { IndexWaiters } from '../requests/waiters.ts';
+import type { CachedLog } from './cached-log.ts';
 
 /** The time that a replica may spend on its backlog before it yields to the event loop. */
 const SLICE_MS = 5;

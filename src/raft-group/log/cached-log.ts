@@ -1,4 +1,4 @@
-import { type Counter, FlotillaError, type LogIndex, logIndex, type TimeBound } from '../../base/index.js';
+import { type Counter, FlotillaError, type LogIndex, logIndex, type TimeBound } from '../../base/index.ts';
 import {
   follows,
   type LogRecord,
@@ -7,9 +7,9 @@ import {
   tailAfter,
   type UnsealedRecord,
   withOwnMemory,
-} from '../../codecs/index.js';
-import type { GroupLog, GroupObserver } from '../ports.js';
-import { type CacheBudget, RecordCache } from './record-cache.js';
+} from '../../codecs/index.ts';
+import type { GroupLog, GroupObserver } from '../ports.ts';
+import { type CacheBudget, RecordCache } from './record-cache.ts';
 
 /** A Raft group's view of its log: a cached tail, which may be ahead of the disk, on top of the stored records. */
 export class CachedLog {

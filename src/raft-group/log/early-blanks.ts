@@ -1,6 +1,6 @@
-import { FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import type { GroupParts } from '../group-parts.js';
+import { FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import type { GroupParts } from '../group-parts.ts';
 
 /**
  * A replica that catches up receives purged records before their erasure, and before the retention that preceded it.

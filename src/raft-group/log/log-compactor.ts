@@ -1,6 +1,6 @@
-import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
-import type { GroupParts } from '../group-parts.js';
-import type { Timer } from '../ports.js';
+import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.ts';
+import type { GroupParts } from '../group-parts.ts';
+import type { Timer } from '../ports.ts';
 
 /** Deletes leading segments that are no longer needed and that a checkpoint covers. */
 export class LogCompactor {

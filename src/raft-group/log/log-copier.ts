@@ -1,9 +1,9 @@
-import { type ActorId, FlotillaError, LIMITS, type LogIndex, present } from '../../base/index.js';
-import { decodeCheckpoint, type LogRecord, sha256Hex } from '../../codecs/index.js';
-import { FEATURES } from '../../operations/index.js';
-import type { Append } from '../../raft/index.js';
-import type { GroupParts } from '../group-parts.js';
-import type { CheckpointPart, LogCopy, LogPart, RoundEnd, Timer } from '../ports.js';
+import { type ActorId, FlotillaError, LIMITS, type LogIndex, present } from '../../base/index.ts';
+import { decodeCheckpoint, type LogRecord, sha256Hex } from '../../codecs/index.ts';
+import { FEATURES } from '../../operations/index.ts';
+import type { Append } from '../../raft/index.ts';
+import type { GroupParts } from '../group-parts.ts';
+import type { CheckpointPart, LogCopy, LogPart, RoundEnd, Timer } from '../ports.ts';
 
 /** In election timeouts: how long a peer may send nothing. */
 const SILENT_TIMEOUTS = 3;

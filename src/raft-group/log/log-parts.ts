@@ -1,6 +1,6 @@
-import { LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { encodeCheckpoint, sha256Hex } from '../../codecs/index.js';
-import type { LogCopies, LogPart } from '../ports.js';
+import { LIMITS, type LogIndex, logIndex } from '../../base/index.ts';
+import { encodeCheckpoint, sha256Hex } from '../../codecs/index.ts';
+import type { LogCopies, LogPart } from '../ports.ts';
 
 /**
  * Yields one round of a copy: the records after `after`, and then the checkpoint at which they end. Yields nothing if

@@ -1,5 +1,5 @@
-import { assert, type Counter, type LogIndex, logIndex, present } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
+import { assert, type Counter, type LogIndex, logIndex, present } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
 
 /**
  * The memory limit shared by all record caches of a node. Eviction starts with the least recently used cache, so idle

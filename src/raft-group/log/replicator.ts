@@ -1,10 +1,10 @@
-import { type ActorId, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { encodeMembership, entryInfoOf, type LogRecord } from '../../codecs/index.js';
-import type { AppendPlan, OwnEntry, PersistStep } from '../../raft/index.js';
-import type { GroupParts } from '../group-parts.js';
-import { membershipOf } from '../members.js';
-import type { Deadline } from '../time/deadlines.js';
-import type { SnapshotTransfers } from './snapshot-transfers.js';
+import { type ActorId, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.ts';
+import { encodeMembership, entryInfoOf, type LogRecord } from '../../codecs/index.ts';
+import type { AppendPlan, OwnEntry, PersistStep } from '../../raft/index.ts';
+import type { GroupParts } from '../group-parts.ts';
+import { membershipOf } from '../members.ts';
+import type { Deadline } from '../time/deadlines.ts';
+import type { SnapshotTransfers } from './snapshot-transfers.ts';
 
 /**
  * Writes the log to the local disk, one write at a time, and sends each follower its missing records within its

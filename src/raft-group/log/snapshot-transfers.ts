@@ -1,7 +1,7 @@
-import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
-import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, sha256Hex } from '../../codecs/index.js';
-import type { RaftOutput, SnapshotChunk, SnapshotPlan } from '../../raft/index.js';
-import type { GroupParts } from '../group-parts.js';
+import { type ActorId, FlotillaError, LIMITS, type LogIndex } from '../../base/index.ts';
+import { type Checkpoint, decodeCheckpoint, encodeCheckpoint, sha256Hex } from '../../codecs/index.ts';
+import type { RaftOutput, SnapshotChunk, SnapshotPlan } from '../../raft/index.ts';
+import type { GroupParts } from '../group-parts.ts';
 
 /** Sends snapshots to followers that need compacted records, and installs the snapshots that a leader sends. */
 export class SnapshotTransfers {

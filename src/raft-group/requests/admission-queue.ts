@@ -1,4 +1,4 @@
-import { assert, BoundedQueue, FlotillaError, LIMITS, type LogIndex, messageOf, type Term } from '../../base/index.js';
+import { assert, BoundedQueue, FlotillaError, LIMITS, type LogIndex, messageOf, type Term } from '../../base/index.ts';
 import type {
   Admission,
   Command,
@@ -6,9 +6,9 @@ import type {
   Decision,
   Proposed,
   StateMachine,
-} from '../../state-machines/index.js';
-import type { GroupParts } from '../group-parts.js';
-import { nothingProposed, notLeader, type Proposal } from './proposals.js';
+} from '../../state-machines/index.ts';
+import type { GroupParts } from '../group-parts.ts';
+import { nothingProposed, notLeader, type Proposal } from './proposals.ts';
 
 /**
  * The FIFO queue of commands that are not yet in the leader's log. For each one, the state machine decides whether to

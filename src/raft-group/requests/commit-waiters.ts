@@ -1,9 +1,9 @@
-import { FlotillaError, type LogIndex } from '../../base/index.js';
-import type { Command, StateMachine } from '../../state-machines/index.js';
-import type { Clock } from '../ports.js';
-import type { RaftGroup } from '../raft-group.js';
-import type { Deadline, Deadlines } from '../time/deadlines.js';
-import { IndexWaiters } from './waiters.js';
+import { FlotillaError, type LogIndex } from '../../base/index.ts';
+import type { Command, StateMachine } from '../../state-machines/index.ts';
+import type { Clock } from '../ports.ts';
+import type { RaftGroup } from '../raft-group.ts';
+import type { Deadline, Deadlines } from '../time/deadlines.ts';
+import { IndexWaiters } from './waiters.ts';
 
 export interface CommitWaitersOptions {
   /** The Raft group, which must not have been started yet. */

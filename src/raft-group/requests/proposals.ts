@@ -1,5 +1,5 @@
-import { type Counter, counter, type ErrorCode, FlotillaError, type LogIndex, type Term } from '../../base/index.js';
-import type { Command, Proposed } from '../../state-machines/index.js';
+import { type Counter, counter, type ErrorCode, FlotillaError, type LogIndex, type Term } from '../../base/index.ts';
+import type { Command, Proposed } from '../../state-machines/index.ts';
 
 /** A pending command and the callbacks for its outcome. */
 export interface Proposal<C extends Command> {

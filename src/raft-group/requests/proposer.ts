@@ -1,18 +1,18 @@
-import { CoalescedTask } from '../../async/index.js';
-import { counter, FlotillaError, LIMITS, type LogIndex, type Term } from '../../base/index.js';
-import { isVoter } from '../../raft/index.js';
+import { CoalescedTask } from '../../async/index.ts';
+import { counter, FlotillaError, LIMITS, type LogIndex, type Term } from '../../base/index.ts';
+import { isVoter } from '../../raft/index.ts';
 import {
   type Command,
   type Proposed,
   rejectionOfKind,
   type StateMachine,
   traitsOf,
-} from '../../state-machines/index.js';
-import type { GroupParts } from '../group-parts.js';
-import type { Timer } from '../ports.js';
-import type { TimeStamp } from '../time/group-time.js';
-import type { AdmissionQueue } from './admission-queue.js';
-import { noLeader, nothingProposed, notLeader, PendingProposals, type Proposal } from './proposals.js';
+} from '../../state-machines/index.ts';
+import type { GroupParts } from '../group-parts.ts';
+import type { Timer } from '../ports.ts';
+import type { TimeStamp } from '../time/group-time.ts';
+import type { AdmissionQueue } from './admission-queue.ts';
+import { noLeader, nothingProposed, notLeader, PendingProposals, type Proposal } from './proposals.ts';
 
 const BUSY_COMMANDS = 8;
 

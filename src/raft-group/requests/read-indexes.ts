@@ -1,9 +1,9 @@
-import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
-import type { RaftCore } from '../../raft/index.js';
-import type { Inbox } from '../inbox.js';
-import type { Clock } from '../ports.js';
-import type { Deadline, Deadlines } from '../time/deadlines.js';
-import { stopping } from './waiters.js';
+import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.ts';
+import type { RaftCore } from '../../raft/index.ts';
+import type { Inbox } from '../inbox.ts';
+import type { Clock } from '../ports.ts';
+import type { Deadline, Deadlines } from '../time/deadlines.ts';
+import { stopping } from './waiters.ts';
 
 /** The time after which a request is resent, since it or its response may have been lost. */
 const RETRY_MS = 200;

@@ -1,4 +1,4 @@
-import { FlotillaError, type LogIndex } from '../../base/index.js';
+import { FlotillaError, type LogIndex } from '../../base/index.ts';
 
 interface Waiter {
   readonly index: LogIndex;

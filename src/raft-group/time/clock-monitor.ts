@@ -1,7 +1,7 @@
-import { DURATION_UNITS, LIMITS, roundedQuantity } from '../../base/index.js';
-import type { Logger } from '../ports.js';
-import type { GroupTime } from './group-time.js';
-import type { PeerClocks } from './peer-clocks.js';
+import { DURATION_UNITS, LIMITS, roundedQuantity } from '../../base/index.ts';
+import type { Logger } from '../ports.ts';
+import type { GroupTime } from './group-time.ts';
+import type { PeerClocks } from './peer-clocks.ts';
 
 /** The time-related part of a Raft group. */
 interface Timed {

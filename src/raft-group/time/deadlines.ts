@@ -1,5 +1,5 @@
-import { LIMITS } from '../../base/index.js';
-import type { Clock, Timer } from '../ports.js';
+import { LIMITS } from '../../base/index.ts';
+import type { Clock, Timer } from '../ports.ts';
 
 /** A resettable callback on the shared timer. */
 export interface Deadline {

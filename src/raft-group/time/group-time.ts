@@ -1,7 +1,7 @@
-import { type ActorId, LIMITS } from '../../base/index.js';
-import { type Configuration, majorityOf } from '../../raft/index.js';
-import type { Clock } from '../ports.js';
-import type { ClockReading, ClockReadings } from './peer-clocks.js';
+import { type ActorId, LIMITS } from '../../base/index.ts';
+import { type Configuration, majorityOf } from '../../raft/index.ts';
+import type { Clock } from '../ports.ts';
+import type { ClockReading, ClockReadings } from './peer-clocks.ts';
 
 /** The times that a leader writes to the log, in Unix milliseconds. */
 export interface TimeStamp {

@@ -1,7 +1,7 @@
-import { type ActorId, LIMITS } from '../../base/index.js';
-import type { ClockMessage } from '../../codecs/index.js';
-import type { Clock, LinkState } from '../ports.js';
-import { type Deadline, type Deadlines, nextAlignedMs } from './deadlines.js';
+import { type ActorId, LIMITS } from '../../base/index.ts';
+import type { ClockMessage } from '../../codecs/index.ts';
+import type { Clock, LinkState } from '../ports.ts';
+import { type Deadline, type Deadlines, nextAlignedMs } from './deadlines.ts';
 
 /** The lower and upper bounds of a wall clock's current time, in Unix milliseconds. */
 export interface ClockReading {

@@ -1,5 +1,5 @@
-import { systemLoop } from '../../async/index.js';
-import type { Clock } from '../ports.js';
+import { systemLoop } from '../../async/index.ts';
+import type { Clock } from '../ports.ts';
 
 /** The share of the time that a busy event loop runs, and the shortest period over which it is measured. */
 const BUSY_SHARE = 0.5;

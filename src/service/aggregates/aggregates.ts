@@ -1,14 +1,14 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { compileFilter } from '../../codecs/index.js';
-import { parseEventId } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { SaveOutcome } from '../../stream/index.js';
-import { accountRefOf } from '../auth/account-ref.js';
-import { authorizeCall } from '../context/authorize.js';
-import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
-import { requireIncarnation } from '../context/streams.js';
-import { endPosition } from '../read/read-position.js';
-import { type SnapshotName, snapshotAccess } from '../read/snapshot-access.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
+import { compileFilter } from '../../codecs/index.ts';
+import { parseEventId } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { SaveOutcome } from '../../stream/index.ts';
+import { accountRefOf } from '../auth/account-ref.ts';
+import { authorizeCall } from '../context/authorize.ts';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.ts';
+import { requireIncarnation } from '../context/streams.ts';
+import { endPosition } from '../read/read-position.ts';
+import { type SnapshotName, snapshotAccess } from '../read/snapshot-access.ts';
 
 /** See proto/flotilla/v1/aggregate_service.proto. */
 export interface NewSnapshot extends SnapshotName {

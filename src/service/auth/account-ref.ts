@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
-import type { Account, Caller } from '../../base/index.js';
-import { type Accounts, type ApiKey, accountNamed, type User } from '../../state-machines/cluster/index.js';
+import type { Account, Caller } from '../../base/index.ts';
+import { type Accounts, type ApiKey, accountNamed, type User } from '../../state-machines/cluster/index.ts';
 
 /**
  * Identifies an account in replicated state and between nodes, as short ASCII text without secrets:

@@ -1,6 +1,6 @@
-import { FlotillaError } from '../../base/index.js';
-import { isPermitted } from '../context/authorize.js';
-import type { Call } from '../context/dispatcher.js';
+import { FlotillaError } from '../../base/index.ts';
+import { isPermitted } from '../context/authorize.ts';
+import type { Call } from '../context/dispatcher.ts';
 
 /** Combines two forms of a call, so that either permission is enough. Both report a hidden target as NOT_FOUND. */
 export function appendOrManage<Request extends { readonly stream: string }, Response>(

@@ -7,10 +7,10 @@ import {
   type Permission,
   UNNAMED_PRINCIPALS,
   unrestricted,
-} from '../../base/index.js';
-import type { TokenKeys } from '../../security/index.js';
-import { type Accounts, type ApiKey, accountNamed, type User } from '../../state-machines/cluster/index.js';
-import { refOfKey, refOfUser } from './account-ref.js';
+} from '../../base/index.ts';
+import type { TokenKeys } from '../../security/index.ts';
+import { type Accounts, type ApiKey, accountNamed, type User } from '../../state-machines/cluster/index.ts';
+import { refOfKey, refOfUser } from './account-ref.ts';
 
 /** The credentials that a caller presents, over any transport. */
 export interface Credentials {

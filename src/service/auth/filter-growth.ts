@@ -3,12 +3,12 @@
  * without it may grow only a filter that was created to grow.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { type Caller, FlotillaError } from '../../base/index.js';
-import { compileGlob, patternsOf } from '../../event/index.js';
-import type { ConsumerGroup, FilterOrigin, Projection, StoredFilter } from '../../state-machines/stream/index.js';
-import { isPermitted, namespacesFor, type Scope, scopeOf, uncounted } from '../context/authorize.js';
-import { selectsWithin } from './query-scope.js';
-import { addedNamespaces, grownFilter, hasOnlyTemplates } from './stored-filter.js';
+import { type Caller, FlotillaError } from '../../base/index.ts';
+import { compileGlob, patternsOf } from '../../event/index.ts';
+import type { ConsumerGroup, FilterOrigin, Projection, StoredFilter } from '../../state-machines/stream/index.ts';
+import { isPermitted, namespacesFor, type Scope, scopeOf, uncounted } from '../context/authorize.ts';
+import { selectsWithin } from './query-scope.ts';
+import { addedNamespaces, grownFilter, hasOnlyTemplates } from './stored-filter.ts';
 
 interface StreamCaller {
   readonly caller: Caller;

@@ -3,9 +3,9 @@
  * restrictions chose that filter, a caller with wider access would miss events without noticing, so the restrictions
  * are stored with the filter as `limitedTo`.
  */
-import { FlotillaError } from '../../base/index.js';
-import type { FilterOrigin, StoredFilter } from '../../state-machines/stream/index.js';
-import { isCoveredBy, type Scope, scopeOf } from '../context/authorize.js';
+import { FlotillaError } from '../../base/index.ts';
+import type { FilterOrigin, StoredFilter } from '../../state-machines/stream/index.ts';
+import { isCoveredBy, type Scope, scopeOf } from '../context/authorize.ts';
 
 /** Returns the `limitedTo` restrictions to store with a filter chosen by a caller with this scope. */
 export function originOf(scope: Scope | undefined): FilterOrigin {

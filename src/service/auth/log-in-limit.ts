@@ -1,5 +1,5 @@
-import { Semaphore } from '../../async/index.js';
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { Semaphore } from '../../async/index.ts';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
 
 const WINDOW_MS = 60_000;
 

@@ -1,7 +1,7 @@
-import { LIMITS } from '../../base/index.js';
-import type { Passwords } from '../../security/index.js';
-import { type Accounts, accountNamed, type User, wrongPassword } from '../../state-machines/cluster/index.js';
-import { LogInLimit } from './log-in-limit.js';
+import { LIMITS } from '../../base/index.ts';
+import type { Passwords } from '../../security/index.ts';
+import { type Accounts, accountNamed, type User, wrongPassword } from '../../state-machines/cluster/index.ts';
+import { LogInLimit } from './log-in-limit.ts';
 
 /** Authenticates users by password. */
 export class LogIn {

@@ -1,6 +1,6 @@
 /** Decides which filters and conditions a caller may use if it is restricted to some namespaces. */
-import { FlotillaError } from '../../base/index.js';
-import type { FilterTerms } from '../../codecs/index.js';
+import { FlotillaError } from '../../base/index.ts';
+import type { FilterTerms } from '../../codecs/index.ts';
 import {
   type ConditionTerms,
   compileGlob,
@@ -10,8 +10,8 @@ import {
   type NamespaceSelectors,
   type QueryTerms,
   selectsNamespaces,
-} from '../../event/index.js';
-import { isCovered, isCoveredBy, type Scope } from '../context/authorize.js';
+} from '../../event/index.ts';
+import { isCovered, isCoveredBy, type Scope } from '../context/authorize.ts';
 
 /** Whether the filter can select only events within the scope. */
 export function selectsWithin(terms: QueryTerms, scope: Scope): boolean {

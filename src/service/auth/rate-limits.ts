@@ -7,8 +7,8 @@ import {
   type RateLimit,
   RateMeter,
   type ScopedRateLimit,
-} from '../../base/index.js';
-import type { Metrics } from '../../telemetry/index.js';
+} from '../../base/index.ts';
+import type { Metrics } from '../../telemetry/index.ts';
 
 export interface RateLimitsOptions {
   /** This node's per-caller and global limits. */

@@ -1,8 +1,8 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { compileStoredFilter, type FilterTerms, portableTerm } from '../../codecs/index.js';
-import { canonicalTags, patternsOf, patternsWithout, type QueryItem, selectsNamespaces } from '../../event/index.js';
-import type { StoredFilter } from '../../state-machines/stream/index.js';
-import { isUnguarded, type Stream } from '../../stream/index.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
+import { compileStoredFilter, type FilterTerms, portableTerm } from '../../codecs/index.ts';
+import { canonicalTags, patternsOf, patternsWithout, type QueryItem, selectsNamespaces } from '../../event/index.ts';
+import type { StoredFilter } from '../../state-machines/stream/index.ts';
+import { isUnguarded, type Stream } from '../../stream/index.ts';
 
 /**
  * Validates a filter and fills in its defaults, so that equivalent filters compare equal. Terms of the `existing`

@@ -1,4 +1,4 @@
-import type { Clock } from '../../raft-group/index.js';
+import type { Clock } from '../../raft-group/index.ts';
 
 /** Reading and verifying this many small records takes about 2 ms. */
 const PART_RECORDS = 256;

@@ -1,14 +1,14 @@
-import { withTimeout } from '../../async/index.js';
-import { type ActorId, type Caller, FlotillaError, invalidArgument } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { DEFAULT_STREAM } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { BackupChange } from '../../state-machines/cluster/index.js';
-import type { BackupAgent, ReplicaHead, StreamLag, UploaderState } from '../cluster/backup-agent.js';
-import type { ClusterView } from '../cluster/cluster.js';
-import { authorizeCall, uncounted } from '../context/authorize.js';
-import type { Call, ClusterContext, Dispatcher, NodeRequest } from '../context/dispatcher.js';
-import { requireCluster } from '../context/members.js';
+import { withTimeout } from '../../async/index.ts';
+import { type ActorId, type Caller, FlotillaError, invalidArgument } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { DEFAULT_STREAM } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { BackupChange } from '../../state-machines/cluster/index.ts';
+import type { BackupAgent, ReplicaHead, StreamLag, UploaderState } from '../cluster/backup-agent.ts';
+import type { ClusterView } from '../cluster/cluster.ts';
+import { authorizeCall, uncounted } from '../context/authorize.ts';
+import type { Call, ClusterContext, Dispatcher, NodeRequest } from '../context/dispatcher.ts';
+import { requireCluster } from '../context/members.ts';
 
 type Detail = 'none' | 'heads' | 'lags';
 

@@ -1,14 +1,14 @@
-import { advanced, FlotillaError, ignoreFailure, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { encodeCheckpoint, type LogTail, type proto, tailAfter } from '../../codecs/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import { type GroupLog, type Storage, systemClock } from '../../raft-group/index.js';
-import type { Stream } from '../../stream/index.js';
-import type { Dispatcher, StreamingCall } from '../context/dispatcher.js';
-import type { Sink } from '../context/sink.js';
-import { findStream, requireIncarnation, type Streams } from '../context/streams.js';
-import { type CommittedEnd, committedEnd } from '../read/read-position.js';
-import { Reader, type ReadResources } from '../read/read-resources.js';
-import { BackupPace } from './backup-pace.js';
+import { advanced, FlotillaError, ignoreFailure, LIMITS, type LogIndex, logIndex } from '../../base/index.ts';
+import { encodeCheckpoint, type LogTail, type proto, tailAfter } from '../../codecs/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import { type GroupLog, type Storage, systemClock } from '../../raft-group/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import type { Dispatcher, StreamingCall } from '../context/dispatcher.ts';
+import type { Sink } from '../context/sink.ts';
+import { findStream, requireIncarnation, type Streams } from '../context/streams.ts';
+import { type CommittedEnd, committedEnd } from '../read/read-position.ts';
+import { Reader, type ReadResources } from '../read/read-resources.ts';
+import { BackupPace } from './backup-pace.ts';
 
 export interface BackupSource {
   readonly streams: Streams;

@@ -1,11 +1,11 @@
-import { type Caller, FlotillaError } from '../../base/index.js';
-import type { CatalogueCopy } from '../../codecs/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import { type ClusterState, isHeldBy } from '../../state-machines/cluster/index.js';
-import type { ClusterView } from '../cluster/cluster.js';
-import { authorizeCall } from '../context/authorize.js';
-import { requireCluster } from '../context/members.js';
-import { committedEnd } from '../read/read-position.js';
+import { type Caller, FlotillaError } from '../../base/index.ts';
+import type { CatalogueCopy } from '../../codecs/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import { type ClusterState, isHeldBy } from '../../state-machines/cluster/index.ts';
+import type { ClusterView } from '../cluster/cluster.ts';
+import { authorizeCall } from '../context/authorize.ts';
+import { requireCluster } from '../context/members.ts';
+import { committedEnd } from '../read/read-position.ts';
 
 /** Copies the cluster's metadata for a backup. */
 export class CatalogueBackup {

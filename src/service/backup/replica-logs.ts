@@ -1,14 +1,14 @@
-import { type ActorId, type Caller, logIndex } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { Stream } from '../../stream/index.js';
-import type { ClusterView } from '../cluster/cluster.js';
-import { authorizeCall } from '../context/authorize.js';
-import { pulled, type Sink } from '../context/sink.js';
-import { type CommittedEnd, committedEnd } from '../read/read-position.js';
-import { Reader } from '../read/read-resources.js';
-import { type BackupSource, type LogPart, sendLog } from './backup.js';
-import { requireAgent } from './backup-progress.js';
+import { type ActorId, type Caller, logIndex } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import type { ClusterView } from '../cluster/cluster.ts';
+import { authorizeCall } from '../context/authorize.ts';
+import { pulled, type Sink } from '../context/sink.ts';
+import { type CommittedEnd, committedEnd } from '../read/read-position.ts';
+import { Reader } from '../read/read-resources.ts';
+import { type BackupSource, type LogPart, sendLog } from './backup.ts';
+import { requireAgent } from './backup-progress.ts';
 
 export interface ReplicaLogRequest {
   readonly actor: ActorId;

@@ -1,13 +1,13 @@
-import { type Caller, FlotillaError, ignoreFailure, invalidArgument, messageOf } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { GroupRestoring } from '../../raft-group/index.js';
-import type { CatalogueEntry } from '../../state-machines/cluster/index.js';
-import type { ClusterView } from '../cluster/cluster.js';
-import { authorizeCall } from '../context/authorize.js';
-import type { Streams } from '../context/streams.js';
-import type { Catalogue } from '../streams/catalogue.js';
-import { RestoredLog } from './restored-log.js';
+import { type Caller, FlotillaError, ignoreFailure, invalidArgument, messageOf } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { GroupRestoring } from '../../raft-group/index.ts';
+import type { CatalogueEntry } from '../../state-machines/cluster/index.ts';
+import type { ClusterView } from '../cluster/cluster.ts';
+import { authorizeCall } from '../context/authorize.ts';
+import type { Streams } from '../context/streams.ts';
+import type { Catalogue } from '../streams/catalogue.ts';
+import { RestoredLog } from './restored-log.ts';
 
 /** Part of a log exported by `BackupUseCases.readLog`. Sent in order: `start`, checkpoint chunks, records, `end`. */
 export type CopyPart =

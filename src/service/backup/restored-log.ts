@@ -1,4 +1,4 @@
-import { FlotillaError, invalidArgument, LIMITS, logIndex, messageOf, type NodeInstance } from '../../base/index.js';
+import { FlotillaError, invalidArgument, LIMITS, logIndex, messageOf, type NodeInstance } from '../../base/index.ts';
 import {
   decodeCheckpoint,
   follows,
@@ -9,11 +9,11 @@ import {
   sealRecord,
   sha256Hex,
   tailAfter,
-} from '../../codecs/index.js';
-import type { GroupRestoring, UnfinishedGroup } from '../../raft-group/index.js';
-import type { CatalogueEntry } from '../../state-machines/cluster/index.js';
-import { LEGACY_RULES_END, LEGACY_RULES_START, rulesAfter, STREAM_KIND } from '../../state-machines/stream/index.js';
-import { asRestored } from '../../stream/index.js';
+} from '../../codecs/index.ts';
+import type { GroupRestoring, UnfinishedGroup } from '../../raft-group/index.ts';
+import type { CatalogueEntry } from '../../state-machines/cluster/index.ts';
+import { LEGACY_RULES_END, LEGACY_RULES_START, rulesAfter, STREAM_KIND } from '../../state-machines/stream/index.ts';
+import { asRestored } from '../../stream/index.ts';
 
 export interface RestoredLogOptions {
   readonly storage: GroupRestoring;

@@ -1,10 +1,10 @@
-import { type ActorId, type Caller, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { Metrics } from '../../telemetry/index.js';
-import { authorizeCall, uncounted } from '../context/authorize.js';
-import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
-import { requireCluster } from '../context/members.js';
-import type { ClusterView } from './cluster.js';
+import { type ActorId, type Caller, FlotillaError, type GroupId, LIMITS } from '../../base/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Metrics } from '../../telemetry/index.ts';
+import { authorizeCall, uncounted } from '../context/authorize.ts';
+import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.ts';
+import { requireCluster } from '../context/members.ts';
+import type { ClusterView } from './cluster.ts';
 
 type TrafficMetrics = Pick<Metrics, 'eventsIn' | 'eventsOut' | 'appendSeconds'>;
 

@@ -1,5 +1,5 @@
-import type { GroupId } from '../../base/index.js';
-import type { Stream } from '../../stream/index.js';
+import type { GroupId } from '../../base/index.ts';
+import type { Stream } from '../../stream/index.ts';
 
 export interface ReplicaHead {
   readonly group: GroupId;

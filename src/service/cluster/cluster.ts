@@ -5,20 +5,20 @@ import {
   type Member,
   type NodeInstance,
   unrestricted,
-} from '../../base/index.js';
-import type { Cluster } from '../../cluster/index.js';
-import type { proto } from '../../codecs/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import { type Configuration, isVoter } from '../../raft/index.js';
-import type { HostedGroup, LinkState } from '../../raft-group/index.js';
-import type { StreamMove } from '../../state-machines/cluster/index.js';
-import type { Stream } from '../../stream/index.js';
-import { authorizeCall, uncounted } from '../context/authorize.js';
-import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
-import { asActor, type MembersView, removeMember, transferLeadership } from '../context/members.js';
-import type { QuarantinedOn } from '../context/removal-quarantine.js';
-import type { BackupAgent } from './backup-agent.js';
-import { Placement } from './placement.js';
+} from '../../base/index.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import { type Configuration, isVoter } from '../../raft/index.ts';
+import type { HostedGroup, LinkState } from '../../raft-group/index.ts';
+import type { StreamMove } from '../../state-machines/cluster/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { authorizeCall, uncounted } from '../context/authorize.ts';
+import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.ts';
+import { asActor, type MembersView, removeMember, transferLeadership } from '../context/members.ts';
+import type { QuarantinedOn } from '../context/removal-quarantine.ts';
+import type { BackupAgent } from './backup-agent.ts';
+import { Placement } from './placement.ts';
 
 /** The current state of a node and its cluster. */
 export interface ClusterView extends MembersView {

@@ -1,9 +1,9 @@
-import { type ActorId, FlotillaError, LIMITS, unrestricted } from '../../base/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { StoredMebibytes } from '../../state-machines/cluster/index.js';
-import { DEFAULT_GROUP } from '../../stream/index.js';
-import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
-import type { ClusterView } from './cluster.js';
+import { type ActorId, FlotillaError, LIMITS, unrestricted } from '../../base/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { StoredMebibytes } from '../../state-machines/cluster/index.ts';
+import { DEFAULT_GROUP } from '../../stream/index.ts';
+import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.ts';
+import type { ClusterView } from './cluster.ts';
 
 /** Collects the members' disk usage for stream placement. Queries them only when a stream is created. */
 export class DiskUsage {

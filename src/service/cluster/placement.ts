@@ -1,7 +1,7 @@
-import { type ActorId, type Caller, FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import type { Cluster } from '../../cluster/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { HostedGroup } from '../../raft-group/index.js';
+import { type ActorId, type Caller, FlotillaError, LIMITS, messageOf } from '../../base/index.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { HostedGroup } from '../../raft-group/index.ts';
 import {
   availabilityOf,
   balanced,
@@ -9,9 +9,9 @@ import {
   type StreamMove,
   streamOf,
   successorsOf,
-} from '../../state-machines/cluster/index.js';
-import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
-import { findMember, type MembersView, requireCluster } from '../context/members.js';
+} from '../../state-machines/cluster/index.ts';
+import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.ts';
+import { findMember, type MembersView, requireCluster } from '../context/members.ts';
 
 /** The node state that placement changes need. */
 interface PlacementView extends Pick<MembersView, 'self' | 'cluster' | 'isLinked'> {

@@ -1,6 +1,6 @@
-import type { ActorId } from '../../base/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { Call, Dispatcher } from '../context/dispatcher.js';
+import type { ActorId } from '../../base/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Call, Dispatcher } from '../context/dispatcher.ts';
 
 /** An event that a node publishes about itself or its clients. */
 export interface StatusEvent {

@@ -1,8 +1,8 @@
-import { invalidArgument } from '../../base/index.js';
-import { compileStoredFilter } from '../../codecs/index.js';
-import { formatEventId } from '../../event/index.js';
-import { type ConsumerGroup, missedSpansOf, type StoredFilter } from '../../state-machines/stream/index.js';
-import type { Stream } from '../../stream/index.js';
+import { invalidArgument } from '../../base/index.ts';
+import { compileStoredFilter } from '../../codecs/index.ts';
+import { formatEventId } from '../../event/index.ts';
+import { type ConsumerGroup, missedSpansOf, type StoredFilter } from '../../state-machines/stream/index.ts';
+import type { Stream } from '../../stream/index.ts';
 
 /**
  * Refuses a start or a filter with which a consumer group or webhook would skip events, because it sees only their

@@ -2,9 +2,9 @@
  * Releases have no numbers, so a consumer group remembers each order that a worker has defined for a template. An order
  * that it has never seen comes from a new release. One that it has replaced comes from an old instance.
  */
-import { grownRules, type OrderRule, orderIdentityOf, RuleIndex, rulesOrdering } from '../../event/index.js';
-import type { ConsumerGroup } from '../../state-machines/stream/index.js';
-import { isKnown, type WorkerDefinitions } from '../read/worker-definitions.js';
+import { grownRules, type OrderRule, orderIdentityOf, RuleIndex, rulesOrdering } from '../../event/index.ts';
+import type { ConsumerGroup } from '../../state-machines/stream/index.ts';
+import { isKnown, type WorkerDefinitions } from '../read/worker-definitions.ts';
 
 interface Worker {
   readonly derivedOrderBy?: readonly OrderRule[] | undefined;

@@ -1,16 +1,16 @@
 /** Creates a consumer group, or adapts an existing one to the release of the worker that is starting. */
 import { isDeepStrictEqual } from 'node:util';
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { checkedOrderRules, checkGroupName, type OrderRule } from '../../event/index.js';
-import type { ConsumerGroup, GroupSettings } from '../../state-machines/stream/index.js';
-import type { Stream } from '../../stream/index.js';
-import { grownGroupFilter } from '../auth/filter-growth.js';
-import { originOf, requireAdoptable } from '../auth/filter-origin.js';
-import { addedNamespaces, filterToStore, grownFilter, grownToStore, requireSameDots } from '../auth/stored-filter.js';
-import type { StreamContext } from '../context/dispatcher.js';
-import { checkDefinitions, findNewKinds, type WorkerDefinitions, withKnown } from '../read/worker-definitions.js';
-import { requireOriginalTags } from './added-tags.js';
-import { derivedRules, textsToRemember } from './derived-order.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import { checkedOrderRules, checkGroupName, type OrderRule } from '../../event/index.ts';
+import type { ConsumerGroup, GroupSettings } from '../../state-machines/stream/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { grownGroupFilter } from '../auth/filter-growth.ts';
+import { originOf, requireAdoptable } from '../auth/filter-origin.ts';
+import { addedNamespaces, filterToStore, grownFilter, grownToStore, requireSameDots } from '../auth/stored-filter.ts';
+import type { StreamContext } from '../context/dispatcher.ts';
+import { checkDefinitions, findNewKinds, type WorkerDefinitions, withKnown } from '../read/worker-definitions.ts';
+import { requireOriginalTags } from './added-tags.ts';
+import { derivedRules, textsToRemember } from './derived-order.ts';
 import {
   changedSettings,
   checkOrder,
@@ -23,9 +23,9 @@ import {
   type NewGroupSettings,
   settingsOf,
   startOf,
-} from './group-info.js';
-import { filterWithin, isVisible, requireAccess } from './group-scope.js';
-import { checkQueues } from './queue-settings.js';
+} from './group-info.ts';
+import { filterWithin, isVisible, requireAccess } from './group-scope.ts';
+import { checkQueues } from './queue-settings.ts';
 
 export interface NewGroup extends GroupName {
   readonly settings: NewGroupSettings;

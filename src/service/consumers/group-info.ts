@@ -8,8 +8,8 @@ import {
   LIMITS,
   logIndex,
   mapSettings,
-} from '../../base/index.js';
-import type { FilterTerms, QueueTerms } from '../../codecs/index.js';
+} from '../../base/index.ts';
+import type { FilterTerms, QueueTerms } from '../../codecs/index.ts';
 import {
   areSameRules,
   checkedOrderRules,
@@ -17,21 +17,21 @@ import {
   globsOfPatterns,
   orderProblemOf,
   patternsOf,
-} from '../../event/index.js';
+} from '../../event/index.ts';
 import {
   type ConsumerGroup,
   failingCountOf,
   type GroupSettings,
   missedSpansOf,
   pauseOf,
-} from '../../state-machines/stream/index.js';
-import { type BacklogStats, type ConsumerGroupStats, type Stream, unknownGroup } from '../../stream/index.js';
-import { storedFilter } from '../auth/stored-filter.js';
-import { requireIncarnation } from '../context/streams.js';
-import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.js';
-import { checkedTime } from '../read/read-request.js';
-import { queueBacklogOf, type Viewer } from './queue-backlog.js';
-import { checkQueues, queueSettingsOf } from './queue-settings.js';
+} from '../../state-machines/stream/index.ts';
+import { type BacklogStats, type ConsumerGroupStats, type Stream, unknownGroup } from '../../stream/index.ts';
+import { storedFilter } from '../auth/stored-filter.ts';
+import { requireIncarnation } from '../context/streams.ts';
+import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.ts';
+import { checkedTime } from '../read/read-request.ts';
+import { queueBacklogOf, type Viewer } from './queue-backlog.ts';
+import { checkQueues, queueSettingsOf } from './queue-settings.ts';
 
 /** Identifies a consumer group. An empty `stream` means the default stream. */
 export interface GroupName {

@@ -15,15 +15,15 @@ import {
   logIndex,
   present,
   term,
-} from '../../base/index.js';
-import { DEFAULT_STREAM } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { InboundRelay } from '../../peer/index.js';
-import type { GroupSettings } from '../../state-machines/stream/index.js';
-import { type ConsumerHandle, type ConsumerPort, ExpiredDeliveries, type Stream } from '../../stream/index.js';
-import { authorizeCall, type Scope } from '../context/authorize.js';
-import { type Dispatcher, remoteLeader } from '../context/dispatcher.js';
-import { asRetryable, type OutboundCall } from '../context/relayed-calls.js';
+} from '../../base/index.ts';
+import { DEFAULT_STREAM } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { InboundRelay } from '../../peer/index.ts';
+import type { GroupSettings } from '../../state-machines/stream/index.ts';
+import { type ConsumerHandle, type ConsumerPort, ExpiredDeliveries, type Stream } from '../../stream/index.ts';
+import { authorizeCall, type Scope } from '../context/authorize.ts';
+import { type Dispatcher, remoteLeader } from '../context/dispatcher.ts';
+import { asRetryable, type OutboundCall } from '../context/relayed-calls.ts';
 import {
   findStream,
   type NoLocalReplicaError,
@@ -31,18 +31,18 @@ import {
   type Streams,
   withLeader,
   withLeaderHint,
-} from '../context/streams.js';
+} from '../context/streams.ts';
 import {
   type AppendAdmission,
   arrivedBatch,
   countEvents,
   type Receipt,
   type RelayedBatch,
-} from '../produce/append-admission.js';
-import { infoOf, requireOpenGroup } from './group-info.js';
-import { isVisible, requireAccess } from './group-scope.js';
-import type { JoinRequest, MemberAnswer, MemberRequest, NumberedSettlement } from './member-messages.js';
-import { respond } from './responses.js';
+} from '../produce/append-admission.ts';
+import { infoOf, requireOpenGroup } from './group-info.ts';
+import { isVisible, requireAccess } from './group-scope.ts';
+import type { JoinRequest, MemberAnswer, MemberRequest, NumberedSettlement } from './member-messages.ts';
+import { respond } from './responses.ts';
 
 /** The bidirectional call between a consumer and this node. */
 export interface MemberStream {

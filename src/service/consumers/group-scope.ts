@@ -1,13 +1,13 @@
 /** A caller restricted to some namespaces sees only the consumer groups whose filters lie within them. */
 
-import { type Caller, FlotillaError } from '../../base/index.js';
-import type { FilterTerms } from '../../codecs/index.js';
-import type { ConsumerGroup } from '../../state-machines/stream/index.js';
-import { type Stream, unknownGroup } from '../../stream/index.js';
-import { narrowedToScope, selectsWithin } from '../auth/query-scope.js';
-import { actionOf, isPermitted, namespacesFor, type Scope, uncounted } from '../context/authorize.js';
-import type { StreamContext } from '../context/dispatcher.js';
-import { groupOf } from './group-info.js';
+import { type Caller, FlotillaError } from '../../base/index.ts';
+import type { FilterTerms } from '../../codecs/index.ts';
+import type { ConsumerGroup } from '../../state-machines/stream/index.ts';
+import { type Stream, unknownGroup } from '../../stream/index.ts';
+import { narrowedToScope, selectsWithin } from '../auth/query-scope.ts';
+import { actionOf, isPermitted, namespacesFor, type Scope, uncounted } from '../context/authorize.ts';
+import type { StreamContext } from '../context/dispatcher.ts';
+import { groupOf } from './group-info.ts';
 
 export function isVisible({ settings }: Pick<ConsumerGroup, 'settings'>, scope: Scope | undefined): boolean {
   return scope === undefined || selectsWithin(settings.filter, scope);

@@ -1,10 +1,10 @@
-import { type Caller, clientOf } from '../../base/index.js';
-import type { ParkedEvent } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import { type Delivery, ExpiredDeliveries, type PullLimits, type Settlement } from '../../stream/index.js';
-import { originOf } from '../auth/filter-origin.js';
-import { filterToStore, isSameFilter } from '../auth/stored-filter.js';
-import { ANY_GROUP, authorize } from '../context/authorize.js';
+import { type Caller, clientOf } from '../../base/index.ts';
+import type { ParkedEvent } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import { type Delivery, ExpiredDeliveries, type PullLimits, type Settlement } from '../../stream/index.ts';
+import { originOf } from '../auth/filter-origin.ts';
+import { filterToStore, isSameFilter } from '../auth/stored-filter.ts';
+import { ANY_GROUP, authorize } from '../context/authorize.ts';
 import {
   type Call,
   type Dispatcher,
@@ -12,12 +12,12 @@ import {
   iterated,
   type StreamContext,
   type StreamingContext,
-} from '../context/dispatcher.js';
-import { findStream, type Streams } from '../context/streams.js';
-import type { AppendAdmission, Receipt } from '../produce/append-admission.js';
-import { Reader, type ReadResources } from '../read/read-resources.js';
-import { requireOriginalTags, requireReplayable } from './added-tags.js';
-import { type CreatedGroup, create, type NewGroup } from './group-creation.js';
+} from '../context/dispatcher.ts';
+import { findStream, type Streams } from '../context/streams.ts';
+import type { AppendAdmission, Receipt } from '../produce/append-admission.ts';
+import { Reader, type ReadResources } from '../read/read-resources.ts';
+import { requireOriginalTags, requireReplayable } from './added-tags.ts';
+import { type CreatedGroup, create, type NewGroup } from './group-creation.ts';
 import {
   changedSettings,
   changePause,
@@ -30,14 +30,14 @@ import {
   type NewGroupSettings,
   requireOpenGroup,
   startOf,
-} from './group-info.js';
-import { MemberSession, type MemberStream, relayedMember } from './group-member.js';
-import { filterWithin, isListedFor, requireAccess } from './group-scope.js';
-import { JobWaits } from './job-waits.js';
-import { JobUseCases } from './jobs.js';
-import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.js';
-import { type JobResponse, respond } from './responses.js';
-import { type OnSubscribed, observeConsumer } from './subscriptions.js';
+} from './group-info.ts';
+import { MemberSession, type MemberStream, relayedMember } from './group-member.ts';
+import { filterWithin, isListedFor, requireAccess } from './group-scope.ts';
+import { JobWaits } from './job-waits.ts';
+import { JobUseCases } from './jobs.ts';
+import { listParked, type ParkedRequest, type UnparkRequest, unpark } from './parked-events.ts';
+import { type JobResponse, respond } from './responses.ts';
+import { type OnSubscribed, observeConsumer } from './subscriptions.ts';
 
 /** Names a consumer group whose hold on unfinished jobs may end. */
 export interface GroupRelease extends GroupName {

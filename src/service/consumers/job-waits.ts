@@ -1,15 +1,15 @@
-import { withTimeout } from '../../async/index.js';
-import { type Caller, FlotillaError, type JobState, LIMITS } from '../../base/index.js';
-import { type Event, parseEventId } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { InboundRelay } from '../../peer/index.js';
-import type { JobWatch } from '../../stream/index.js';
-import { ANY_GROUP, authorize, type Scope } from '../context/authorize.js';
-import { CallerShares } from '../context/caller-shares.js';
-import type { Call, StreamContext } from '../context/dispatcher.js';
-import type { AppendAdmission } from '../produce/append-admission.js';
-import { requireAccess } from './group-scope.js';
-import type { JobRequest } from './jobs.js';
+import { withTimeout } from '../../async/index.ts';
+import { type Caller, FlotillaError, type JobState, LIMITS } from '../../base/index.ts';
+import { type Event, parseEventId } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { InboundRelay } from '../../peer/index.ts';
+import type { JobWatch } from '../../stream/index.ts';
+import { ANY_GROUP, authorize, type Scope } from '../context/authorize.ts';
+import { CallerShares } from '../context/caller-shares.ts';
+import type { Call, StreamContext } from '../context/dispatcher.ts';
+import type { AppendAdmission } from '../produce/append-admission.ts';
+import { requireAccess } from './group-scope.ts';
+import type { JobRequest } from './jobs.ts';
 import {
   responseOf,
   type SessionOptions,
@@ -17,7 +17,7 @@ import {
   WaitSession,
   type WaitStream,
   type WaitsRequest,
-} from './wait-session.js';
+} from './wait-session.ts';
 
 export interface JobResult {
   /** Any other state than `finished` means that the time ran out. */

@@ -1,12 +1,12 @@
-import { FlotillaError, invalidArgument, type JobState, LIMITS } from '../../base/index.js';
-import { type EventId, parseEventId } from '../../event/index.js';
-import { cancelledState, OPERATIONS } from '../../operations/index.js';
-import type { Job, JobDetails, JobInfo } from '../../stream/index.js';
-import { namespacesFor, uncounted } from '../context/authorize.js';
-import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
-import { countOf } from '../read/read-request.js';
-import type { GroupName } from './group-info.js';
-import { isListedFor, requireAccess } from './group-scope.js';
+import { FlotillaError, invalidArgument, type JobState, LIMITS } from '../../base/index.ts';
+import { type EventId, parseEventId } from '../../event/index.ts';
+import { cancelledState, OPERATIONS } from '../../operations/index.ts';
+import type { Job, JobDetails, JobInfo } from '../../stream/index.ts';
+import { namespacesFor, uncounted } from '../context/authorize.ts';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.ts';
+import { countOf } from '../read/read-request.ts';
+import type { GroupName } from './group-info.ts';
+import { isListedFor, requireAccess } from './group-scope.ts';
 
 export interface JobsRequest extends GroupName {
   /** Absent or 0 selects the maximum. */

@@ -1,9 +1,9 @@
-import type { FlotillaError } from '../../base/index.js';
-import type { GroupSettings } from '../../state-machines/stream/index.js';
-import type { Delivery, Settlement, WorkerJoin, WorkerJoined } from '../../stream/index.js';
-import type { NewBatch, Receipt } from '../produce/append-admission.js';
-import type { GroupInfo } from './group-info.js';
-import type { JobResponse } from './responses.js';
+import type { FlotillaError } from '../../base/index.ts';
+import type { GroupSettings } from '../../state-machines/stream/index.ts';
+import type { Delivery, Settlement, WorkerJoin, WorkerJoined } from '../../stream/index.ts';
+import type { NewBatch, Receipt } from '../produce/append-admission.ts';
+import type { GroupInfo } from './group-info.ts';
+import type { JobResponse } from './responses.ts';
 
 export type NumberedSettlement = Omit<Settlement, 'batch'> & {
   readonly requestId: string;

@@ -1,5 +1,5 @@
-import { withTimeout } from '../../async/index.js';
-import { FlotillaError, LIMITS, logIndex } from '../../base/index.js';
+import { withTimeout } from '../../async/index.ts';
+import { FlotillaError, LIMITS, logIndex } from '../../base/index.ts';
 import {
   compileNamespaces,
   type EventId,
@@ -8,7 +8,7 @@ import {
   parkedEventOf,
   parkedPosition,
   parseEventId,
-} from '../../event/index.js';
+} from '../../event/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -16,13 +16,13 @@ import {
   mergeRanges,
   type Unparking,
   without,
-} from '../../state-machines/stream/index.js';
-import type { Stream } from '../../stream/index.js';
-import type { Scope } from '../context/authorize.js';
-import { countOf } from '../read/read-request.js';
-import type { Reader } from '../read/read-resources.js';
-import { groupOf } from './group-info.js';
-import { type GroupAccess, requireAccess } from './group-scope.js';
+} from '../../state-machines/stream/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import type { Scope } from '../context/authorize.ts';
+import { countOf } from '../read/read-request.ts';
+import type { Reader } from '../read/read-resources.ts';
+import { groupOf } from './group-info.ts';
+import { type GroupAccess, requireAccess } from './group-scope.ts';
 
 /** Selects parked events of a consumer group, starting from the oldest by default. */
 export interface ParkedSelection {

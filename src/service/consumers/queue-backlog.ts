@@ -1,10 +1,10 @@
 /** The backlog of a consumer group by priority and tenant, as callers see it. */
-import { type Caller, LIMITS } from '../../base/index.js';
-import { tagOfKey } from '../../event/index.js';
-import type { ConsumerGroup } from '../../state-machines/stream/index.js';
-import type { ConsumerGroupStats } from '../../stream/index.js';
-import { selectsWithin } from '../auth/query-scope.js';
-import { isPermitted, namespacesFor, uncounted } from '../context/authorize.js';
+import { type Caller, LIMITS } from '../../base/index.ts';
+import { tagOfKey } from '../../event/index.ts';
+import type { ConsumerGroup } from '../../state-machines/stream/index.ts';
+import type { ConsumerGroupStats } from '../../stream/index.ts';
+import { selectsWithin } from '../auth/query-scope.ts';
+import { isPermitted, namespacesFor, uncounted } from '../context/authorize.ts';
 
 export interface Viewer {
   readonly caller: Caller;

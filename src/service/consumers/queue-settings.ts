@@ -1,7 +1,7 @@
 /** Validates the `priorities` and `fairness` of a consumer group or webhook. */
 import { isDeepStrictEqual } from 'node:util';
-import { checkedGroupRate, invalidArgument, LIMITS, withinField } from '../../base/index.js';
-import type { FairnessTerms, FilterTerms, QueueTerms } from '../../codecs/index.js';
+import { checkedGroupRate, invalidArgument, LIMITS, withinField } from '../../base/index.ts';
+import type { FairnessTerms, FilterTerms, QueueTerms } from '../../codecs/index.ts';
 import {
   areSameRules,
   checkedOrderRules,
@@ -9,10 +9,10 @@ import {
   compileQuery,
   isEmptyItem,
   literalRuleProblemOf,
-} from '../../event/index.js';
-import type { Fairness, GroupSettings, StoredFilter } from '../../state-machines/stream/index.js';
-import { isSameFilter, storedFilter } from '../auth/stored-filter.js';
-import { type QueueSurvey, type SplitKey, surveyQueues } from './queue-survey.js';
+} from '../../event/index.ts';
+import type { Fairness, GroupSettings, StoredFilter } from '../../state-machines/stream/index.ts';
+import { isSameFilter, storedFilter } from '../auth/stored-filter.ts';
+import { type QueueSurvey, type SplitKey, surveyQueues } from './queue-survey.ts';
 
 type QueueSettings = Pick<GroupSettings, 'priorities' | 'fairness'>;
 

@@ -7,8 +7,8 @@ import {
   patternOfTemplate,
   patternsOfSelectors,
   type QueryItem,
-} from '../../event/index.js';
-import type { GroupSettings, StoredFilter } from '../../state-machines/stream/index.js';
+} from '../../event/index.ts';
+import type { GroupSettings, StoredFilter } from '../../state-machines/stream/index.ts';
 
 export interface QueueSurvey {
   /** False if there were too many classes of namespaces. The other fields then cover only some. */

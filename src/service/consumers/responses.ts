@@ -1,11 +1,11 @@
 /** Atomic responses for consumers that send JSON, whose events the leader completes and encodes. */
-import { type Caller, FlotillaError, finish, present } from '../../base/index.js';
-import { digesting, openBody } from '../../codecs/index.js';
-import type { ConditionTerms, NewEvent } from '../../event/index.js';
-import type { Proposed } from '../../state-machines/index.js';
-import type { ConsumerHandle, Stream, SubmittedBatch } from '../../stream/index.js';
-import type { AppendAdmission, Receipt } from '../produce/append-admission.js';
-import { labelChecksOf } from '../produce/label-check.js';
+import { type Caller, FlotillaError, finish, present } from '../../base/index.ts';
+import { digesting, openBody } from '../../codecs/index.ts';
+import type { ConditionTerms, NewEvent } from '../../event/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
+import type { ConsumerHandle, Stream, SubmittedBatch } from '../../stream/index.ts';
+import type { AppendAdmission, Receipt } from '../produce/append-admission.ts';
+import { labelChecksOf } from '../produce/label-check.ts';
 
 /** Acknowledges one delivery and appends events. Their parent defaults to the delivered event. */
 export interface JobResponse {

@@ -1,8 +1,8 @@
-import type { Caller } from '../../base/index.js';
-import type { StreamingCall } from '../context/dispatcher.js';
-import type { ReadPart, ReadRequest } from '../read/read-request.js';
-import type { MemberStream } from './group-member.js';
-import type { JoinRequest } from './member-messages.js';
+import type { Caller } from '../../base/index.ts';
+import type { StreamingCall } from '../context/dispatcher.ts';
+import type { ReadPart, ReadRequest } from '../read/read-request.ts';
+import type { MemberStream } from './group-member.ts';
+import type { JoinRequest } from './member-messages.ts';
 
 /** The target of a subscription. */
 export interface Subscribed {

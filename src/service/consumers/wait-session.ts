@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SerialQueue } from '../../async/index.js';
+import { SerialQueue } from '../../async/index.ts';
 import {
   type ActorId,
   type Caller,
@@ -11,16 +11,16 @@ import {
   invalidArgument,
   LIMITS,
   toFlotillaError,
-} from '../../base/index.js';
-import type { Event } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { JobWatch, Stream } from '../../stream/index.js';
-import { authorizeCall, isPermitted, namespacesFor, type Scope, uncounted } from '../context/authorize.js';
-import { type Dispatcher, remoteLeader } from '../context/dispatcher.js';
-import { asRetryable } from '../context/relayed-calls.js';
-import { findStream, requireIncarnation, type Streams, withLeader, withLeaderHint } from '../context/streams.js';
-import type { GroupName } from './group-info.js';
-import { requireAccess } from './group-scope.js';
+} from '../../base/index.ts';
+import type { Event } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { JobWatch, Stream } from '../../stream/index.ts';
+import { authorizeCall, isPermitted, namespacesFor, type Scope, uncounted } from '../context/authorize.ts';
+import { type Dispatcher, remoteLeader } from '../context/dispatcher.ts';
+import { asRetryable } from '../context/relayed-calls.ts';
+import { findStream, requireIncarnation, type Streams, withLeader, withLeaderHint } from '../context/streams.ts';
+import type { GroupName } from './group-info.ts';
+import { requireAccess } from './group-scope.ts';
 
 /** Mirrors WaitForJobsRequest in proto/flotilla/v1/group_service.proto. */
 export interface WaitsRequest extends GroupName {

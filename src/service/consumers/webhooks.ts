@@ -8,9 +8,9 @@ import {
   mapSettings,
   SHARED_SETTING_NAMES,
   type SharedSettingName,
-} from '../../base/index.js';
-import { checkGroupName } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+} from '../../base/index.ts';
+import { checkGroupName } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
 import {
   isWebhook,
   pauseOf,
@@ -20,16 +20,16 @@ import {
   type WebhookAttempt,
   type WebhookGroup,
   type WebhookSecret,
-} from '../../state-machines/stream/index.js';
-import type { Stream } from '../../stream/index.js';
-import { checkHeaders, checkSecret, newSecret } from '../../webhook/index.js';
-import { type AccountRef, accountOf, accountRefOf, currentRef, isSameAccount } from '../auth/account-ref.js';
-import { filterToStore } from '../auth/stored-filter.js';
-import { isPermitted } from '../context/authorize.js';
-import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
-import { requireCluster } from '../context/members.js';
-import { countOf } from '../read/read-request.js';
-import { requireOriginalTags } from './added-tags.js';
+} from '../../state-machines/stream/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { checkHeaders, checkSecret, newSecret } from '../../webhook/index.ts';
+import { type AccountRef, accountOf, accountRefOf, currentRef, isSameAccount } from '../auth/account-ref.ts';
+import { filterToStore } from '../auth/stored-filter.ts';
+import { isPermitted } from '../context/authorize.ts';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.ts';
+import { requireCluster } from '../context/members.ts';
+import { countOf } from '../read/read-request.ts';
+import { requireOriginalTags } from './added-tags.ts';
 import {
   changedSettings,
   changePause,
@@ -42,8 +42,8 @@ import {
   type NewGroupSettings,
   settingsOf,
   startOf,
-} from './group-info.js';
-import type { GroupRelease } from './groups.js';
+} from './group-info.ts';
+import type { GroupRelease } from './groups.ts';
 
 /** The configurable settings of a webhook's consumer group. */
 type Choices = Pick<NewGroupSettings, 'filter' | 'order' | 'orderBy' | 'priorities' | 'fairness' | SharedSettingName>;

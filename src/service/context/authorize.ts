@@ -7,7 +7,7 @@ import {
   namesGroups,
   type Permission,
   UNAUTHENTICATED_CALLER,
-} from '../../base/index.js';
+} from '../../base/index.ts';
 import {
   compileGlob,
   compileNamespaces,
@@ -15,8 +15,8 @@ import {
   isSystemNamespace,
   literalGlob,
   type NamespaceFilter,
-} from '../../event/index.js';
-import type { Operation } from '../../operations/index.js';
+} from '../../event/index.ts';
+import type { Operation } from '../../operations/index.ts';
 
 /** Without a stream, these actions are cluster-wide and require a permission with no stream or namespace limits. */
 const OF_THE_CLUSTER: ReadonlySet<Action> = new Set(['admin', 'monitor']);

@@ -1,7 +1,7 @@
-import { DEFAULT_STREAM } from '../../event/index.js';
-import { BASELINE } from '../../operations/index.js';
-import { requireCluster, type VersionView } from './members.js';
-import type { Streams } from './streams.js';
+import { DEFAULT_STREAM } from '../../event/index.ts';
+import { BASELINE } from '../../operations/index.ts';
+import { requireCluster, type VersionView } from './members.ts';
+import type { Streams } from './streams.ts';
 
 /**
  * Hides every stream until the baseline version is active. Requests then fall back to `seek`, which waits briefly and

@@ -1,4 +1,4 @@
-import type { Caller } from '../../base/index.js';
+import type { Caller } from '../../base/index.ts';
 
 /** The reserve comes on top of the limit, because an application with a single key may rely on all of that. */
 const RESERVE_SHARE = 1 / 8;

@@ -1,5 +1,5 @@
-import { type Caller, callerGone } from '../../base/index.js';
-import { CallerShares } from './caller-shares.js';
+import { type Caller, callerGone } from '../../base/index.ts';
+import { CallerShares } from './caller-shares.ts';
 
 interface Waiter {
   readonly caller: Caller;

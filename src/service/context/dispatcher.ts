@@ -1,14 +1,14 @@
-import { type ActorId, type Caller, FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.js';
-import type { Cluster } from '../../cluster/index.js';
-import { BASELINE, type Operation, requirementOf } from '../../operations/index.js';
-import type { Stream } from '../../stream/index.js';
-import { authorizeCall, type Scope } from './authorize.js';
-import { behindBaseline } from './baseline-gate.js';
-import { LeaderLocator } from './leader-locator.js';
-import { requireCluster, type VersionView } from './members.js';
-import { asRetryable, type Relay, RelayedCalls } from './relayed-calls.js';
-import { pulled, type Sink } from './sink.js';
-import { findStream, type LeaderScope, type Streams, withLeaderHint } from './streams.js';
+import { type ActorId, type Caller, FlotillaError, ignoreFailure, type LogIndex } from '../../base/index.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import { BASELINE, type Operation, requirementOf } from '../../operations/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { authorizeCall, type Scope } from './authorize.ts';
+import { behindBaseline } from './baseline-gate.ts';
+import { LeaderLocator } from './leader-locator.ts';
+import { requireCluster, type VersionView } from './members.ts';
+import { asRetryable, type Relay, RelayedCalls } from './relayed-calls.ts';
+import { pulled, type Sink } from './sink.ts';
+import { findStream, type LeaderScope, type Streams, withLeaderHint } from './streams.ts';
 
 /** `signal` is aborted when the caller stops waiting for the response. */
 export type Call<Request, Response> = (caller: Caller, request: Request, signal?: AbortSignal) => Promise<Response>;

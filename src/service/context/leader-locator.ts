@@ -1,10 +1,10 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Caller } from '../../base/index.js';
-import { type ActorId, FlotillaError, type GroupId, hasCode, LIMITS } from '../../base/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import { IndexNotReady } from '../../stream/index.js';
-import type { RelayedCalls } from './relayed-calls.js';
-import { findStream, NoLocalReplicaError, type Streams } from './streams.js';
+import type { Caller } from '../../base/index.ts';
+import { type ActorId, FlotillaError, type GroupId, hasCode, LIMITS } from '../../base/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import { IndexNotReady } from '../../stream/index.ts';
+import type { RelayedCalls } from './relayed-calls.ts';
+import { findStream, NoLocalReplicaError, type Streams } from './streams.ts';
 
 const LEADER = OPERATIONS.findLeader.relayName;
 

@@ -8,20 +8,20 @@ import {
   type NodeInstance,
   type Voucher,
   type VoucherClaim,
-} from '../../base/index.js';
-import type { Cluster } from '../../cluster/index.js';
-import type { Membership } from '../../codecs/index.js';
-import { type Configuration, changeConfiguration, isJoint, isQuorum } from '../../raft/index.js';
-import type { HostedGroup } from '../../raft-group/index.js';
+} from '../../base/index.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import type { Membership } from '../../codecs/index.ts';
+import { type Configuration, changeConfiguration, isJoint, isQuorum } from '../../raft/index.ts';
+import type { HostedGroup } from '../../raft-group/index.ts';
 import {
   type CatalogueEntry,
   type ClusterState,
   isDrained,
   mayListMember,
   streamOf,
-} from '../../state-machines/cluster/index.js';
-import type { Stream } from '../../stream/index.js';
-import { type QuarantinedOn, requireIntactMajorities } from './removal-quarantine.js';
+} from '../../state-machines/cluster/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { type QuarantinedOn, requireIntactMajorities } from './removal-quarantine.ts';
 
 /** The node state that membership changes need. */
 export interface MembersView {

@@ -6,10 +6,10 @@ import {
   knownPermission,
   LIMITS,
   sourceOf,
-} from '../../base/index.js';
-import { permissionToProto } from '../../codecs/index.js';
-import type { InboundRelay, OutboundRelay, RelayedCall, RelayOptions } from '../../peer/index.js';
-import { CallerShares } from './caller-shares.js';
+} from '../../base/index.ts';
+import { permissionToProto } from '../../codecs/index.ts';
+import type { InboundRelay, OutboundRelay, RelayedCall, RelayOptions } from '../../peer/index.ts';
+import { CallerShares } from './caller-shares.ts';
 
 /** The transport for forwarding calls to other nodes. */
 export interface Relay {

@@ -1,5 +1,5 @@
-import { type ActorId, FlotillaError } from '../../base/index.js';
-import { type ClusterState, isHeldBy, mayListMember } from '../../state-machines/cluster/index.js';
+import { type ActorId, FlotillaError } from '../../base/index.ts';
+import { type ClusterState, isHeldBy, mayListMember } from '../../state-machines/cluster/index.ts';
 
 /** The nodes on which each Raft group's replica is quarantined. */
 export type QuarantinedOn = ReadonlyMap<number, readonly ActorId[]>;

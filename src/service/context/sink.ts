@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { PassThrough } from 'node:stream';
-import { ignoreFailure } from '../../base/index.js';
-import type { EncodedEvents, EventFormat } from '../../codecs/index.js';
+import { ignoreFailure } from '../../base/index.ts';
+import type { EncodedEvents, EventFormat } from '../../codecs/index.ts';
 
 /** Receives the parts of a read and applies backpressure. */
 export interface Sink<Part> {

@@ -6,12 +6,12 @@ import {
   type GroupId,
   logIndex,
   type Member,
-} from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { checkStreamName, DEFAULT_STREAM } from '../../event/index.js';
-import { type CatalogueEntry, isHeldBy } from '../../state-machines/cluster/index.js';
-import type { LimitName } from '../../state-machines/stream/index.js';
-import type { Stream, StreamGroup } from '../../stream/index.js';
+} from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { checkStreamName, DEFAULT_STREAM } from '../../event/index.ts';
+import { type CatalogueEntry, isHeldBy } from '../../state-machines/cluster/index.ts';
+import type { LimitName } from '../../state-machines/stream/index.ts';
+import type { Stream, StreamGroup } from '../../stream/index.ts';
 
 /** Something that has a Raft leader: a stream or the cluster's metadata. */
 export interface LeaderScope {

@@ -1,11 +1,11 @@
-import type { Caller, Finding, Member } from '../../base/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { ClusterView } from '../cluster/cluster.js';
-import { authorizeCall, uncounted } from '../context/authorize.js';
-import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
-import { checkMembers } from './member-checks.js';
-import { checkQuorums } from './quorum-checks.js';
-import type { NodeReport, NodeResponse, Survey } from './survey.js';
+import type { Caller, Finding, Member } from '../../base/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { ClusterView } from '../cluster/cluster.ts';
+import { authorizeCall, uncounted } from '../context/authorize.ts';
+import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.ts';
+import { checkMembers } from './member-checks.ts';
+import { checkQuorums } from './quorum-checks.ts';
+import type { NodeReport, NodeResponse, Survey } from './survey.ts';
 
 const STALLED_AFTER_MS = 60_000;
 const FINDINGS_PER_CHECK = 100;

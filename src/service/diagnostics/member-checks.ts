@@ -1,5 +1,5 @@
-import { type Finding, type Member, shellCommand } from '../../base/index.js';
-import { isRunning, type NodeReport, type Survey } from './survey.js';
+import { type Finding, type Member, shellCommand } from '../../base/index.ts';
+import { isRunning, type NodeReport, type Survey } from './survey.ts';
 
 /**
  * The clock skew at which a finding is reported. It is well below the skew at which the cluster stops trusting a clock,

@@ -1,7 +1,7 @@
-import type { Finding } from '../../base/index.js';
-import { CLUSTER_GROUP } from '../../cluster/index.js';
-import type { proto } from '../../codecs/index.js';
-import { isRunning, type NodeReport, type Survey } from './survey.js';
+import type { Finding } from '../../base/index.ts';
+import { CLUSTER_GROUP } from '../../cluster/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { isRunning, type NodeReport, type Survey } from './survey.ts';
 
 interface Replica extends proto.ReplicaReport {
   readonly node: NodeReport;

@@ -1,6 +1,6 @@
-import type { Finding, Member } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import type { CatalogueEntry } from '../../state-machines/cluster/index.js';
+import type { Finding, Member } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import type { CatalogueEntry } from '../../state-machines/cluster/index.ts';
 
 /** See proto/flotilla/v1/diagnostics_service.proto. */
 export interface NodeReport extends Omit<proto.GetNodeReportResponse, 'findings'> {

@@ -1,4 +1,4 @@
-import { withTimeout } from '../../async/index.js';
+import { withTimeout } from '../../async/index.ts';
 import {
   type ActorId,
   type Caller,
@@ -9,8 +9,8 @@ import {
   LIMITS,
   type LogIndex,
   logIndex,
-} from '../../base/index.js';
-import { deletedGroups } from '../../cluster/index.js';
+} from '../../base/index.ts';
+import { deletedGroups } from '../../cluster/index.ts';
 import {
   compileErasureSelector,
   ERASURE_CHECKS,
@@ -18,16 +18,16 @@ import {
   filterToProto,
   type proto,
   requireAtMost,
-} from '../../codecs/index.js';
-import { checkSelection, optionOfType, type TermChecks } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import { type Erasure, FORWARDABLE, type Stream } from '../../stream/index.js';
-import type { ClusterView } from '../cluster/cluster.js';
-import { uncounted } from '../context/authorize.js';
-import type { Call, Dispatcher, NodeRequest, StreamContext } from '../context/dispatcher.js';
-import { requireCluster } from '../context/members.js';
-import { ancestryOf, findStream, NoLocalReplicaError, requireIncarnation, type Streams } from '../context/streams.js';
-import { requireCompleteTags } from './incomplete-tags.js';
+} from '../../codecs/index.ts';
+import { checkSelection, optionOfType, type TermChecks } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import { type Erasure, FORWARDABLE, type Stream } from '../../stream/index.ts';
+import type { ClusterView } from '../cluster/cluster.ts';
+import { uncounted } from '../context/authorize.ts';
+import type { Call, Dispatcher, NodeRequest, StreamContext } from '../context/dispatcher.ts';
+import { requireCluster } from '../context/members.ts';
+import { ancestryOf, findStream, NoLocalReplicaError, requireIncarnation, type Streams } from '../context/streams.ts';
+import { requireCompleteTags } from './incomplete-tags.ts';
 
 interface ExportErasuresResponse extends Omit<proto.ExportErasuresResponse, 'ancestry' | 'expiredThrough'> {
   expiredThrough: number;

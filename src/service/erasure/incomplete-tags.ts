@@ -1,7 +1,7 @@
-import { FlotillaError } from '../../base/index.js';
-import type { ErasureTerms } from '../../codecs/index.js';
-import { globsOfPatterns, mayMatchTemplate, patternsOf } from '../../event/index.js';
-import type { Stream } from '../../stream/index.js';
+import { FlotillaError } from '../../base/index.ts';
+import type { ErasureTerms } from '../../codecs/index.ts';
+import { globsOfPatterns, mayMatchTemplate, patternsOf } from '../../event/index.ts';
+import type { Stream } from '../../stream/index.ts';
 
 /** A node cannot derive tags, but the stream records which ones a migration has left incomplete. */
 export function requireCompleteTags(

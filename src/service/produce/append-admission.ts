@@ -6,8 +6,8 @@ import {
   invalidArgument,
   LIMITS,
   throwWithoutHold,
-} from '../../base/index.js';
-import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../codecs/index.js';
+} from '../../base/index.ts';
+import { checkPackedBody, namespacesIn, type PackedBody, packBody } from '../../codecs/index.ts';
 import {
   type AppendCondition,
   type ConditionTerms,
@@ -24,18 +24,18 @@ import {
   NO_PRODUCER,
   type ProducerStamp,
   plainLengthOf,
-} from '../../event/index.js';
-import type { Proposed } from '../../state-machines/index.js';
-import { isFirstOfUnnamed, type JobTerms } from '../../state-machines/stream/index.js';
-import type { Stream, SubmittedBatch } from '../../stream/index.js';
-import type { Metrics } from '../../telemetry/index.js';
-import { conditionsWithin } from '../auth/query-scope.js';
-import { mayReadAll, namespacesFor, requireWithin, type Scope } from '../context/authorize.js';
-import { requireIncarnation } from '../context/streams.js';
-import { AppendWindow } from './append-window.js';
-import { hashesOfKey } from './hashed-key.js';
-import { type LabelChecks, versionRefusalIn } from './label-check.js';
-import { placeWithin } from './receipt-scope.js';
+} from '../../event/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
+import { isFirstOfUnnamed, type JobTerms } from '../../state-machines/stream/index.ts';
+import type { Stream, SubmittedBatch } from '../../stream/index.ts';
+import type { Metrics } from '../../telemetry/index.ts';
+import { conditionsWithin } from '../auth/query-scope.ts';
+import { mayReadAll, namespacesFor, requireWithin, type Scope } from '../context/authorize.ts';
+import { requireIncarnation } from '../context/streams.ts';
+import { AppendWindow } from './append-window.ts';
+import { hashesOfKey } from './hashed-key.ts';
+import { type LabelChecks, versionRefusalIn } from './label-check.ts';
+import { placeWithin } from './receipt-scope.ts';
 
 /** The events of a batch, in the form in which they were received. */
 export type BatchContent =

@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
 
 /** The fixed cost of handling a batch, expressed in bytes. */
 const BATCH_OVERHEAD_BYTES = 2048;

@@ -1,4 +1,4 @@
-import { LIMITS } from '../../base/index.js';
+import { LIMITS } from '../../base/index.ts';
 
 /**
  * Fires when a producer has waited too long for a response. Without a busy notice, the producer could not distinguish a

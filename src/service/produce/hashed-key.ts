@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
-import { type Caller, UNNAMED_PRINCIPALS } from '../../base/index.js';
-import { checkIdempotencyKey, type HashedKey, KEY_HASH_BYTES } from '../../event/index.js';
+import { type Caller, UNNAMED_PRINCIPALS } from '../../base/index.ts';
+import { checkIdempotencyKey, type HashedKey, KEY_HASH_BYTES } from '../../event/index.ts';
 
 const UNNAMED: readonly string[] = Object.values(UNNAMED_PRINCIPALS);
 

@@ -1,8 +1,8 @@
 /** Refuses events that state no version although their recorded definition has several. */
-import { type FlotillaError, invalidArgument } from '../../base/index.js';
-import { hasKnownVersion, openBody, type PackedBody } from '../../codecs/index.js';
-import { type LabeledEvent, missingVersionText, type NewEvent, versionLackedBy } from '../../event/index.js';
-import type { Stream } from '../../stream/index.js';
+import { type FlotillaError, invalidArgument } from '../../base/index.ts';
+import { hasKnownVersion, openBody, type PackedBody } from '../../codecs/index.ts';
+import { type LabeledEvent, missingVersionText, type NewEvent, versionLackedBy } from '../../event/index.ts';
+import type { Stream } from '../../stream/index.ts';
 
 export interface LabelChecks {
   /** If set, events must state their version. These are the positions of those that are known to have version 1. */

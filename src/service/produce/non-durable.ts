@@ -1,9 +1,9 @@
-import { type ActorId, type Caller, DroppingQueue, FlotillaError, LIMITS, unrestricted } from '../../base/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { NonDurableBatch, Stream } from '../../stream/index.js';
-import type { Call, Dispatcher } from '../context/dispatcher.js';
-import { knownStream, NoLocalReplicaError, type Streams } from '../context/streams.js';
-import { type AppendAdmission, countEvents, type NonDurableRequest } from './append-admission.js';
+import { type ActorId, type Caller, DroppingQueue, FlotillaError, LIMITS, unrestricted } from '../../base/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { NonDurableBatch, Stream } from '../../stream/index.ts';
+import type { Call, Dispatcher } from '../context/dispatcher.ts';
+import { knownStream, NoLocalReplicaError, type Streams } from '../context/streams.ts';
+import { type AppendAdmission, countEvents, type NonDurableRequest } from './append-admission.ts';
 
 /** A batch for a stream's listeners on one node. */
 interface ListenerBatch extends NonDurableBatch {

@@ -1,5 +1,5 @@
-import type { ActorId, FlotillaError } from '../../base/index.js';
-import type { NewBatch, Receipt } from './append-admission.js';
+import type { ActorId, FlotillaError } from '../../base/index.ts';
+import type { NewBatch, Receipt } from './append-admission.ts';
 
 /** A batch with the id that the producer uses to match its response. */
 export interface NumberedBatch {

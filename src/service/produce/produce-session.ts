@@ -1,4 +1,4 @@
-import { Wakeup } from '../../async/index.js';
+import { Wakeup } from '../../async/index.ts';
 import {
   type ActorId,
   type Caller,
@@ -7,18 +7,18 @@ import {
   hasCode,
   invalidArgument,
   LIMITS,
-} from '../../base/index.js';
-import { plainLengthOf } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { Stream } from '../../stream/index.js';
-import type { Metrics } from '../../telemetry/index.js';
-import { authorizeCall } from '../context/authorize.js';
-import type { Dispatcher } from '../context/dispatcher.js';
-import { knownStream, NoLocalReplicaError, type Streams, withLeader } from '../context/streams.js';
-import { type AppendAdmission, countEvents, type NewBatch, type PendingAppend } from './append-admission.js';
-import { BusyNoticeTimer } from './busy-notice-timer.js';
-import type { NumberedBatch, ProduceAnswer, ProducerStream } from './produce-messages.js';
-import { RelayedProducer } from './relayed-sessions.js';
+} from '../../base/index.ts';
+import { plainLengthOf } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import type { Metrics } from '../../telemetry/index.ts';
+import { authorizeCall } from '../context/authorize.ts';
+import type { Dispatcher } from '../context/dispatcher.ts';
+import { knownStream, NoLocalReplicaError, type Streams, withLeader } from '../context/streams.ts';
+import { type AppendAdmission, countEvents, type NewBatch, type PendingAppend } from './append-admission.ts';
+import { BusyNoticeTimer } from './busy-notice-timer.ts';
+import type { NumberedBatch, ProduceAnswer, ProducerStream } from './produce-messages.ts';
+import { RelayedProducer } from './relayed-sessions.ts';
 
 export interface ProduceSessionOptions {
   readonly streams: Streams;

@@ -1,11 +1,11 @@
 /** Idempotency keys belong to an account's name, which callers with different namespaces can share. */
-import { type Caller, FlotillaError } from '../../base/index.js';
-import { type Accounts, accountNamed } from '../../state-machines/cluster/index.js';
-import type { Proposed } from '../../state-machines/index.js';
-import type { Stream } from '../../stream/index.js';
-import { accountOf, accountRefOf } from '../auth/account-ref.js';
-import { isWithin } from '../auth/filter-origin.js';
-import { namespacesFor, type Scope } from '../context/authorize.js';
+import { type Caller, FlotillaError } from '../../base/index.ts';
+import { type Accounts, accountNamed } from '../../state-machines/cluster/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { accountOf, accountRefOf } from '../auth/account-ref.ts';
+import { isWithin } from '../auth/filter-origin.ts';
+import { namespacesFor, type Scope } from '../context/authorize.ts';
 
 export interface ReceiptAccess {
   readonly caller: Caller;

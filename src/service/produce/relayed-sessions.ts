@@ -5,14 +5,14 @@ import {
   errorToRecord,
   FlotillaError,
   ignoreFailure,
-} from '../../base/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { InboundRelay } from '../../peer/index.js';
-import type { Dispatcher } from '../context/dispatcher.js';
-import { asRetryable, type OutboundCall } from '../context/relayed-calls.js';
-import type { NoLocalReplicaError } from '../context/streams.js';
-import { type AppendAdmission, arrivedBatch, type NewBatch, type RelayedBatch } from './append-admission.js';
-import type { ProduceAnswer, ProducerStream } from './produce-messages.js';
+} from '../../base/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { InboundRelay } from '../../peer/index.ts';
+import type { Dispatcher } from '../context/dispatcher.ts';
+import { asRetryable, type OutboundCall } from '../context/relayed-calls.ts';
+import type { NoLocalReplicaError } from '../context/streams.ts';
+import { type AppendAdmission, arrivedBatch, type NewBatch, type RelayedBatch } from './append-admission.ts';
+import type { ProduceAnswer, ProducerStream } from './produce-messages.ts';
 
 interface RelayedRequest {
   readonly requestId: string;

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
-import { UNNAMED_EPOCH } from '../../state-machines/stream/index.js';
-import type { OpenedProducer } from '../../stream/index.js';
+import { UNNAMED_EPOCH } from '../../state-machines/stream/index.ts';
+import type { OpenedProducer } from '../../stream/index.ts';
 
 /**
  * Handles `OpenProducer` without a name. Nothing is written to the log, because an unnamed producer is registered by

@@ -1,11 +1,11 @@
-import { FlotillaError } from '../../base/index.js';
-import type { FilterTerms } from '../../codecs/index.js';
-import { checkProjectionName } from '../../event/index.js';
-import type { Projection, StoredFilter } from '../../state-machines/stream/index.js';
-import type { Stream } from '../../stream/index.js';
-import { narrowedToScope, selectsWithin } from '../auth/query-scope.js';
-import { storedFilter } from '../auth/stored-filter.js';
-import type { Scope } from '../context/authorize.js';
+import { FlotillaError } from '../../base/index.ts';
+import type { FilterTerms } from '../../codecs/index.ts';
+import { checkProjectionName } from '../../event/index.ts';
+import type { Projection, StoredFilter } from '../../state-machines/stream/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { narrowedToScope, selectsWithin } from '../auth/query-scope.ts';
+import { storedFilter } from '../auth/stored-filter.ts';
+import type { Scope } from '../context/authorize.ts';
 
 /** A restricted caller sees only the projections whose filters lie within its namespaces. */
 export function isVisible({ filter }: Pick<Projection, 'filter'>, scope: Scope | undefined): boolean {

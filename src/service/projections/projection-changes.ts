@@ -1,25 +1,25 @@
 /** The calls that change which events a projection handles next. */
 
-import { FlotillaError, invalidArgument, LIMITS, partialHistoryError } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
+import { FlotillaError, invalidArgument, LIMITS, partialHistoryError } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { checkProjectionName, formatEventId, parseEventId } from '../../event/index.ts';
 import {
   type Coverage,
   checkpointCounter,
   type FilterOrigin,
   type Projection,
   type StoredFilter,
-} from '../../state-machines/stream/index.js';
-import type { Stream } from '../../stream/index.js';
-import { originOf } from '../auth/filter-origin.js';
-import { addedNamespaces, filterToStore, grownFilter, isSameFilter } from '../auth/stored-filter.js';
-import type { StreamContext } from '../context/dispatcher.js';
-import { eventAt, noSuchEvent, startPosition } from '../read/read-position.js';
-import { findProjection, permittedFilter } from './projection-access.js';
-import { ConcurrentChange, retryingConflicts } from './projection-conflicts.js';
-import { missedEventOf, revised } from './projection-growth.js';
-import type { ResetProjectionRequest } from './projection-requests.js';
-import type { LeaseContext } from './projection-status.js';
+} from '../../state-machines/stream/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { originOf } from '../auth/filter-origin.ts';
+import { addedNamespaces, filterToStore, grownFilter, isSameFilter } from '../auth/stored-filter.ts';
+import type { StreamContext } from '../context/dispatcher.ts';
+import { eventAt, noSuchEvent, startPosition } from '../read/read-position.ts';
+import { findProjection, permittedFilter } from './projection-access.ts';
+import { ConcurrentChange, retryingConflicts } from './projection-conflicts.ts';
+import { missedEventOf, revised } from './projection-growth.ts';
+import type { ResetProjectionRequest } from './projection-requests.ts';
+import type { LeaseContext } from './projection-status.ts';
 
 type Origin = Pick<Projection, 'limitedTo'>;
 

@@ -1,8 +1,8 @@
 /** Finds the event ids for checkpoints of which only the counter is known. */
-import { actorId } from '../../base/index.js';
-import { formatEventId, parseEventId } from '../../event/index.js';
-import type { Projection } from '../../state-machines/stream/index.js';
-import { retryIfOvertaken, type Stream } from '../../stream/index.js';
+import { actorId } from '../../base/index.ts';
+import { formatEventId, parseEventId } from '../../event/index.ts';
+import type { Projection } from '../../state-machines/stream/index.ts';
+import { retryIfOvertaken, type Stream } from '../../stream/index.ts';
 
 /**
  * The id of the last event up to a counter, which may be in a gap. If retention has removed that event, the id has

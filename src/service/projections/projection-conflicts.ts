@@ -1,5 +1,5 @@
-import { FlotillaError } from '../../base/index.js';
-import type { StreamContext } from '../context/dispatcher.js';
+import { FlotillaError } from '../../base/index.ts';
+import type { StreamContext } from '../context/dispatcher.ts';
 
 const MAX_ATTEMPTS = 10;
 

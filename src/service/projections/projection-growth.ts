@@ -1,5 +1,5 @@
 /** Tracks the events that a read model lacks because its filter was widened too late. */
-import { patternsOf, patternsWithout } from '../../event/index.js';
+import { patternsOf, patternsWithout } from '../../event/index.ts';
 import {
   type Coverage,
   checkpointCounter,
@@ -10,9 +10,9 @@ import {
   type Projection,
   retainedFrom,
   withEntries,
-} from '../../state-machines/stream/index.js';
-import { outcomesIn, type Stream } from '../../stream/index.js';
-import { addedNamespaces } from '../auth/stored-filter.js';
+} from '../../state-machines/stream/index.ts';
+import { outcomesIn, type Stream } from '../../stream/index.ts';
+import { addedNamespaces } from '../auth/stored-filter.ts';
 
 /**
  * Returns the id of a missed event. `reached` is the last checkpoint that an instance reached with the previous

@@ -1,8 +1,8 @@
-import { type Caller, FlotillaError, isInProcess, LIMITS } from '../../base/index.js';
-import type { Projection } from '../../state-machines/stream/index.js';
-import type { Stream } from '../../stream/index.js';
-import { type AccountRef, accountRefOf, CLUSTER_ACCOUNT, isValidAccount } from '../auth/account-ref.js';
-import { requireCluster, type VersionView } from '../context/members.js';
+import { type Caller, FlotillaError, isInProcess, LIMITS } from '../../base/index.ts';
+import type { Projection } from '../../state-machines/stream/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { type AccountRef, accountRefOf, CLUSTER_ACCOUNT, isValidAccount } from '../auth/account-ref.ts';
+import { requireCluster, type VersionView } from '../context/members.ts';
 
 export interface LeaseOptions {
   readonly view: VersionView;

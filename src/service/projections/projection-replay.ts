@@ -2,9 +2,9 @@
  * A replay is a seek to the first missed event, after which instances leave out the events that the ledger lists as
  * settled. The ordinary checkpoint therefore makes it resumable and exactly once.
  */
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { compileStoredFilter, filterToProto, type proto } from '../../codecs/index.js';
-import { compileNamespaces, type Event, Ordering, patternsOf } from '../../event/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import { compileStoredFilter, filterToProto, type proto } from '../../codecs/index.ts';
+import { compileNamespaces, type Event, Ordering, patternsOf } from '../../event/index.ts';
 import {
   type Coverage,
   checkpointCounter,
@@ -12,13 +12,13 @@ import {
   type Projection,
   withEntries,
   withMissedDropped,
-} from '../../state-machines/stream/index.js';
-import { outcomesIn, type Stream } from '../../stream/index.js';
-import type { StreamContext } from '../context/dispatcher.js';
-import { findProjection } from './projection-access.js';
-import { checkpointThrough } from './projection-checkpoints.js';
-import { ConcurrentChange } from './projection-conflicts.js';
-import { compactedAt, coverageAt, missedEventOf, passedBy, revised } from './projection-growth.js';
+} from '../../state-machines/stream/index.ts';
+import { outcomesIn, type Stream } from '../../stream/index.ts';
+import type { StreamContext } from '../context/dispatcher.ts';
+import { findProjection } from './projection-access.ts';
+import { checkpointThrough } from './projection-checkpoints.ts';
+import { ConcurrentChange } from './projection-conflicts.ts';
+import { compactedAt, coverageAt, missedEventOf, passedBy, revised } from './projection-growth.ts';
 
 /** Requests a replay of the missed events, or drops them. Does nothing if there are none. */
 export async function resolveMissed({ stream, scope }: StreamContext, name: string, isReplay: boolean): Promise<void> {

@@ -1,6 +1,6 @@
 /** Requests about projections. A field is optional if HTTP callers or relaying nodes may omit it. */
 
-import type { FilterTerms, proto } from '../../codecs/index.js';
+import type { FilterTerms, proto } from '../../codecs/index.ts';
 
 export interface AcquireProjectionRequest
   extends Omit<

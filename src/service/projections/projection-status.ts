@@ -1,11 +1,11 @@
-import type { proto } from '../../codecs/index.js';
-import { acceptsGap, type Projection, resumableCounter } from '../../state-machines/stream/index.js';
-import type { ProjectionHealth } from '../../stream/index.js';
-import type { StreamContext } from '../context/dispatcher.js';
-import { ancestryOf } from '../context/streams.js';
-import { reportedCheckpoint } from './projection-checkpoints.js';
-import type { ProjectionLeases } from './projection-leases.js';
-import { replayStatusOf } from './projection-replay.js';
+import type { proto } from '../../codecs/index.ts';
+import { acceptsGap, type Projection, resumableCounter } from '../../state-machines/stream/index.ts';
+import type { ProjectionHealth } from '../../stream/index.ts';
+import type { StreamContext } from '../context/dispatcher.ts';
+import { ancestryOf } from '../context/streams.ts';
+import { reportedCheckpoint } from './projection-checkpoints.ts';
+import type { ProjectionLeases } from './projection-leases.ts';
+import { replayStatusOf } from './projection-replay.ts';
 
 interface ProjectionFailure extends Omit<proto.ProjectionFailure, 'endsRun'> {
   endsRun: boolean;

@@ -1,38 +1,38 @@
 import { isDeepStrictEqual } from 'node:util';
-import { FlotillaError, invalidArgument, LIMITS, partialHistoryError } from '../../base/index.js';
-import { orderRulesFromProto, type proto } from '../../codecs/index.js';
-import { checkedOrderRules, checkProjectionName, formatEventId, parseEventId } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+import { FlotillaError, invalidArgument, LIMITS, partialHistoryError } from '../../base/index.ts';
+import { orderRulesFromProto, type proto } from '../../codecs/index.ts';
+import { checkedOrderRules, checkProjectionName, formatEventId, parseEventId } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
 import {
   type Coverage,
   canShareCheckpoint,
   isReplaying,
   type Projection,
   type StoredFilter,
-} from '../../state-machines/stream/index.js';
-import type { Stream } from '../../stream/index.js';
-import { grownProjectionFilter } from '../auth/filter-growth.js';
-import { narrower, originOf, requireAdoptable } from '../auth/filter-origin.js';
-import { filterToStore, grownToStore, isSameFilter, requireSameDots } from '../auth/stored-filter.js';
-import { namespacesFor, uncounted } from '../context/authorize.js';
-import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
-import { refuseLost } from '../read/read-position.js';
-import { checkDefinitions, findNewKinds, type WorkerDefinitions, withKnown } from '../read/worker-definitions.js';
-import { findProjection, isVisible, permittedFilter, requireWhole } from './projection-access.js';
-import { begin, changeFilter, remove, reset, setFilter, skip } from './projection-changes.js';
-import { reportedCheckpoint } from './projection-checkpoints.js';
-import { ConcurrentChange, retryingConflicts } from './projection-conflicts.js';
-import { missedEventOf } from './projection-growth.js';
-import { type LeaseOptions, ProjectionLeases } from './projection-leases.js';
-import { changesCoverage, commitWithCoverage, resolveMissed } from './projection-replay.js';
+} from '../../state-machines/stream/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { grownProjectionFilter } from '../auth/filter-growth.ts';
+import { narrower, originOf, requireAdoptable } from '../auth/filter-origin.ts';
+import { filterToStore, grownToStore, isSameFilter, requireSameDots } from '../auth/stored-filter.ts';
+import { namespacesFor, uncounted } from '../context/authorize.ts';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.ts';
+import { refuseLost } from '../read/read-position.ts';
+import { checkDefinitions, findNewKinds, type WorkerDefinitions, withKnown } from '../read/worker-definitions.ts';
+import { findProjection, isVisible, permittedFilter, requireWhole } from './projection-access.ts';
+import { begin, changeFilter, remove, reset, setFilter, skip } from './projection-changes.ts';
+import { reportedCheckpoint } from './projection-checkpoints.ts';
+import { ConcurrentChange, retryingConflicts } from './projection-conflicts.ts';
+import { missedEventOf } from './projection-growth.ts';
+import { type LeaseOptions, ProjectionLeases } from './projection-leases.ts';
+import { changesCoverage, commitWithCoverage, resolveMissed } from './projection-replay.ts';
 import type {
   AcquireProjectionRequest,
   CheckpointCommit,
   FailureReport,
   ResetProjectionRequest,
   UpdateProjectionRequest,
-} from './projection-requests.js';
-import { type LeaseContext, type ProjectionStatus, statusFor, statusWithHealth } from './projection-status.js';
+} from './projection-requests.ts';
+import { type LeaseContext, type ProjectionStatus, statusFor, statusWithHealth } from './projection-status.ts';
 
 const CREATE_PARTIAL = "create it with a filter and rebuild({ history: 'partial' })";
 

@@ -1,6 +1,6 @@
-import { LIMITS } from '../../base/index.js';
-import { IndexNotReady } from '../../stream/index.js';
-import type { ReadParts } from './stepwise-read.js';
+import { LIMITS } from '../../base/index.ts';
+import { IndexNotReady } from '../../stream/index.ts';
+import type { ReadParts } from './stepwise-read.ts';
 
 /** Who sent a read. The protocol has no field for that, so it follows from the options. */
 type ReadCaller =

@@ -1,20 +1,20 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { FilterTerms } from '../../codecs/index.js';
-import { checkChannelName } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import type { FilterTerms } from '../../codecs/index.ts';
+import { checkChannelName } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
 import {
   type Channel,
   type ChannelChange,
   channelCommand,
   channelNamed,
   type StoredFilter,
-} from '../../state-machines/stream/index.js';
-import { type Stream, unknownChannel } from '../../stream/index.js';
-import { filterToStore, requireSameDots, storedFilter } from '../auth/stored-filter.js';
-import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
-import { findStream, type Streams, withLeaderHint } from '../context/streams.js';
-import { committedEnd } from './read-position.js';
-import type { ReadPlan } from './read-request.js';
+} from '../../state-machines/stream/index.ts';
+import { type Stream, unknownChannel } from '../../stream/index.ts';
+import { filterToStore, requireSameDots, storedFilter } from '../auth/stored-filter.ts';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.ts';
+import { findStream, type Streams, withLeaderHint } from '../context/streams.ts';
+import { committedEnd } from './read-position.ts';
+import type { ReadPlan } from './read-request.ts';
 
 /** Identifies a channel. An empty `stream` means the default stream. */
 export interface ChannelName {

@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
-import { ignoreFailure, type LogIndex } from '../../base/index.js';
-import type { ReadPart, ReadSink } from './read-request.js';
-import type { ReadParts } from './stepwise-read.js';
+import { ignoreFailure, type LogIndex } from '../../base/index.ts';
+import type { ReadPart, ReadSink } from './read-request.ts';
+import type { ReadParts } from './stepwise-read.ts';
 
 /** The confirmation came from another leader, which may have acknowledged more. */
 const DEPOSED = Symbol('deposed');

@@ -1,5 +1,5 @@
-import { runSliced } from '../../async/index.js';
-import { LIMITS, logIndex, type Work } from '../../base/index.js';
+import { runSliced } from '../../async/index.ts';
+import { LIMITS, logIndex, type Work } from '../../base/index.ts';
 import {
   type EncodedEvents,
   type EventRows,
@@ -9,13 +9,13 @@ import {
   positionsOf,
   rowsOfEvents,
   selectingEvents,
-} from '../../codecs/index.js';
-import { type Event, sizeOf } from '../../event/index.js';
-import type { LogMatches, Stream } from '../../stream/index.js';
-import { batchesIn, eventsIn, isPage, isScan, stepBack } from './read-range.js';
-import type { ReadPlan, ReadRange } from './read-request.js';
-import type { Reader } from './read-resources.js';
-import { ThreadedScan } from './threaded-scan.js';
+} from '../../codecs/index.ts';
+import { type Event, sizeOf } from '../../event/index.ts';
+import type { LogMatches, Stream } from '../../stream/index.ts';
+import { batchesIn, eventsIn, isPage, isScan, stepBack } from './read-range.ts';
+import type { ReadPlan, ReadRange } from './read-request.ts';
+import type { Reader } from './read-resources.ts';
+import { ThreadedScan } from './threaded-scan.ts';
 
 /** Narrows a range to its last `plan.last` events. Also returns them if they are a page that fits into one response. */
 export async function lastOf(

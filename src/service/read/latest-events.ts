@@ -1,11 +1,11 @@
-import { runSliced } from '../../async/index.js';
-import { counter, LIMITS } from '../../base/index.js';
-import { type Event, sizeOf } from '../../event/index.js';
-import { type LastBatch, retryIfOvertaken, type Stream } from '../../stream/index.js';
-import { type CounterBounds, type Stretch, walkLatest } from './latest-walk.js';
-import { removed } from './read-position.js';
-import type { ReadRange } from './read-request.js';
-import type { Reader } from './read-resources.js';
+import { runSliced } from '../../async/index.ts';
+import { counter, LIMITS } from '../../base/index.ts';
+import { type Event, sizeOf } from '../../event/index.ts';
+import { type LastBatch, retryIfOvertaken, type Stream } from '../../stream/index.ts';
+import { type CounterBounds, type Stretch, walkLatest } from './latest-walk.ts';
+import { removed } from './read-position.ts';
+import type { ReadRange } from './read-request.ts';
+import type { Reader } from './read-resources.ts';
 
 /** Testing one event costs about as much as listing this many names. */
 const NAMES_PER_EVENT = 4;

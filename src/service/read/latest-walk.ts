@@ -1,11 +1,11 @@
 /** Finds the newest events of namespaces in id order, by testing each matching event against its name's last id. */
-import { runSliced } from '../../async/index.js';
-import { counter, type LogIndex, logIndex, type Work } from '../../base/index.js';
-import { openingStoredBatch, positionsOf, selectingEvents } from '../../codecs/index.js';
-import { type LogMatches, onlyNames, type Stream } from '../../stream/index.js';
-import { batchesIn } from './read-range.js';
-import type { ReadRange } from './read-request.js';
-import type { Reader } from './read-resources.js';
+import { runSliced } from '../../async/index.ts';
+import { counter, type LogIndex, logIndex, type Work } from '../../base/index.ts';
+import { openingStoredBatch, positionsOf, selectingEvents } from '../../codecs/index.ts';
+import { type LogMatches, onlyNames, type Stream } from '../../stream/index.ts';
+import { batchesIn } from './read-range.ts';
+import type { ReadRange } from './read-request.ts';
+import type { Reader } from './read-resources.ts';
 
 /** The counters between `afterCounter` and `beforeCounter`, exclusive. */
 export type CounterBounds = Pick<ReadRange, 'afterCounter' | 'beforeCounter'>;

@@ -1,5 +1,5 @@
-import { runSliced, type TimeSlices } from '../../async/index.js';
-import { ignoreFailure, LIMITS } from '../../base/index.js';
+import { runSliced, type TimeSlices } from '../../async/index.ts';
+import { ignoreFailure, LIMITS } from '../../base/index.ts';
 import {
   type EncodedEvents,
   type EventRow,
@@ -13,9 +13,9 @@ import {
   rowsOfEvents,
   type ScanTask,
   type Selection,
-} from '../../codecs/index.js';
-import { type Event, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
-import type { ReadPlan, ReadSink } from './read-request.js';
+} from '../../codecs/index.ts';
+import { type Event, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.ts';
+import type { ReadPlan, ReadSink } from './read-request.ts';
 
 /** The number of events to decode between time slice checks. */
 const EVENTS_AT_ONCE = 16;

@@ -1,4 +1,4 @@
-import type { TimeSlices } from '../../async/index.js';
+import type { TimeSlices } from '../../async/index.ts';
 import {
   type Counter,
   counter,
@@ -7,9 +7,9 @@ import {
   LIMITS,
   type LogIndex,
   logIndex,
-} from '../../base/index.js';
-import { type Event, type EventId, formatEventId } from '../../event/index.js';
-import { type LocatedEvent, lostEventError, retryIfOvertaken, type Stream, UNSLICED } from '../../stream/index.js';
+} from '../../base/index.ts';
+import { type Event, type EventId, formatEventId } from '../../event/index.ts';
+import { type LocatedEvent, lostEventError, retryIfOvertaken, type Stream, UNSLICED } from '../../stream/index.ts';
 
 /** The start position of a read. */
 export interface ReadPosition {

@@ -1,9 +1,9 @@
-import { FlotillaError, type LogIndex, logIndex, type TimeBound, type Work } from '../../base/index.js';
-import { batchesOf, type LogRecord, type Selection, selectingEvents } from '../../codecs/index.js';
-import type { Event, StoredBatch } from '../../event/index.js';
-import { type LogMatches, needsIndex, type Search, type Stream, selected } from '../../stream/index.js';
-import { endPosition, firstPosition, lastCounterAt, type ReadPosition, startPosition } from './read-position.js';
-import type { ReadPlan, ReadRange } from './read-request.js';
+import { FlotillaError, type LogIndex, logIndex, type TimeBound, type Work } from '../../base/index.ts';
+import { batchesOf, type LogRecord, type Selection, selectingEvents } from '../../codecs/index.ts';
+import type { Event, StoredBatch } from '../../event/index.ts';
+import { type LogMatches, needsIndex, type Search, type Stream, selected } from '../../stream/index.ts';
+import { endPosition, firstPosition, lastCounterAt, type ReadPosition, startPosition } from './read-position.ts';
+import type { ReadPlan, ReadRange } from './read-request.ts';
 
 const ALWAYS: TimeBound = () => true;
 const NEVER: TimeBound = () => false;

@@ -1,5 +1,5 @@
 import { LRUCache } from 'lru-cache';
-import { invalidArgument, type LogIndex, type TimeBound } from '../../base/index.js';
+import { invalidArgument, type LogIndex, type TimeBound } from '../../base/index.ts';
 import {
   compileFilter,
   type Filter,
@@ -9,7 +9,7 @@ import {
   type OccurrenceLimits,
   occurredAtFrom,
   withOccurrenceLimits,
-} from '../../codecs/index.js';
+} from '../../codecs/index.ts';
 import {
   checkChannelName,
   type Event,
@@ -18,14 +18,14 @@ import {
   isQuery,
   narrowed,
   parseEventId,
-} from '../../event/index.js';
-import type { AggregateSnapshot } from '../../state-machines/stream/index.js';
-import type { ListenerDelivery, Stream } from '../../stream/index.js';
-import type { Scope } from '../context/authorize.js';
-import type { Sink } from '../context/sink.js';
-import { requireIncarnation } from '../context/streams.js';
-import type { EventBound } from './read-position.js';
-import type { ReadTargets } from './read-targets.js';
+} from '../../event/index.ts';
+import type { AggregateSnapshot } from '../../state-machines/stream/index.ts';
+import type { ListenerDelivery, Stream } from '../../stream/index.ts';
+import type { Scope } from '../context/authorize.ts';
+import type { Sink } from '../context/sink.ts';
+import { requireIncarnation } from '../context/streams.ts';
+import type { EventBound } from './read-position.ts';
+import type { ReadTargets } from './read-targets.ts';
 
 /**
  * - `confirmed`: read up to the end of the stream as confirmed by a majority.

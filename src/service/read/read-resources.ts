@@ -1,8 +1,8 @@
-import { TimeSlicer, type TimeSlices, WeightedSemaphore } from '../../async/index.js';
-import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
-import { plainSizeOf, type ScanResult, type ScanTask } from '../../codecs/index.js';
-import type { CopiedMatches, LogMatches } from '../../stream/index.js';
-import { CallerShares } from '../context/caller-shares.js';
+import { TimeSlicer, type TimeSlices, WeightedSemaphore } from '../../async/index.ts';
+import { type Caller, FlotillaError, LIMITS } from '../../base/index.ts';
+import { plainSizeOf, type ScanResult, type ScanTask } from '../../codecs/index.ts';
+import type { CopiedMatches, LogMatches } from '../../stream/index.ts';
+import { CallerShares } from '../context/caller-shares.ts';
 
 /** Worker threads that filter and encode events. */
 export interface ScanThreads {

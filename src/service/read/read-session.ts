@@ -1,11 +1,11 @@
-import { FlotillaError, ignoreFailure, LIMITS, type LogIndex } from '../../base/index.js';
-import type { EventRows } from '../../codecs/index.js';
-import type { EventId } from '../../event/index.js';
-import { needsIndex } from '../../stream/index.js';
-import { BuildWait } from './build-wait.js';
-import { readEarly } from './early-read.js';
-import { lastOf } from './last-events.js';
-import { LatestEvents, lastOfLatest } from './latest-events.js';
+import { FlotillaError, ignoreFailure, LIMITS, type LogIndex } from '../../base/index.ts';
+import type { EventRows } from '../../codecs/index.ts';
+import type { EventId } from '../../event/index.ts';
+import { needsIndex } from '../../stream/index.ts';
+import { BuildWait } from './build-wait.ts';
+import { readEarly } from './early-read.ts';
+import { lastOf } from './last-events.ts';
+import { LatestEvents, lastOfLatest } from './latest-events.ts';
 import {
   type EventBound,
   endPosition,
@@ -13,13 +13,13 @@ import {
   lastCounterAt,
   removed,
   untilCommitted,
-} from './read-position.js';
-import { isPage, rangeFrom, resolveRange } from './read-range.js';
-import type { ReadPlan, ReadRange, ReadStarted, SnapshotStart } from './read-request.js';
-import type { ReadTargets } from './read-targets.js';
-import { firstRows, mayBeShort, partOfRows } from './short-read.js';
-import type { SnapshotAccess } from './snapshot-access.js';
-import { type ReadParts, StepwiseRead } from './stepwise-read.js';
+} from './read-position.ts';
+import { isPage, rangeFrom, resolveRange } from './read-range.ts';
+import type { ReadPlan, ReadRange, ReadStarted, SnapshotStart } from './read-request.ts';
+import type { ReadTargets } from './read-targets.ts';
+import { firstRows, mayBeShort, partOfRows } from './short-read.ts';
+import type { SnapshotAccess } from './snapshot-access.ts';
+import { type ReadParts, StepwiseRead } from './stepwise-read.ts';
 
 /** The events that a read returns. */
 interface Selection {

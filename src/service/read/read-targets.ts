@@ -1,6 +1,6 @@
-import { type Caller, FlotillaError, LIMITS } from '../../base/index.js';
-import type { Stream } from '../../stream/index.js';
-import { knownStream, NoLocalReplicaError, type Streams } from '../context/streams.js';
+import { type Caller, FlotillaError, LIMITS } from '../../base/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { knownStream, NoLocalReplicaError, type Streams } from '../context/streams.ts';
 
 /** The other nodes to which a client may send its reads of a stream. */
 export interface ReadTargets {

@@ -1,5 +1,5 @@
-import { type EventRows, eventsInRows, fitOnePack, joinRows, packGathered, rowsOf } from '../../codecs/index.js';
-import type { ReadPart, ReadPlan } from './read-request.js';
+import { type EventRows, eventsInRows, fitOnePack, joinRows, packGathered, rowsOf } from '../../codecs/index.ts';
+import type { ReadPart, ReadPlan } from './read-request.ts';
 
 /**
  * A read with a lower limit does not use the short path. It usually wants a small part of many matches, so loading them

@@ -1,14 +1,14 @@
 import { createHash } from 'node:crypto';
-import { type Caller, invalidArgument, LIMITS } from '../../base/index.js';
-import type { FilterTerms } from '../../codecs/index.js';
-import { isEmptyItem, isQuery } from '../../event/index.js';
-import type { AggregateSnapshot } from '../../state-machines/stream/index.js';
-import type { Stream } from '../../stream/index.js';
-import { isValidAccount } from '../auth/account-ref.js';
-import { asksWithin } from '../auth/query-scope.js';
-import { queryIdentityOf } from '../auth/stored-filter.js';
-import { isPermitted, namespacesFor, type Scope, uncounted } from '../context/authorize.js';
-import { requireCluster, type VersionView } from '../context/members.js';
+import { type Caller, invalidArgument, LIMITS } from '../../base/index.ts';
+import type { FilterTerms } from '../../codecs/index.ts';
+import { isEmptyItem, isQuery } from '../../event/index.ts';
+import type { AggregateSnapshot } from '../../state-machines/stream/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { isValidAccount } from '../auth/account-ref.ts';
+import { asksWithin } from '../auth/query-scope.ts';
+import { queryIdentityOf } from '../auth/stored-filter.ts';
+import { isPermitted, namespacesFor, type Scope, uncounted } from '../context/authorize.ts';
+import { requireCluster, type VersionView } from '../context/members.ts';
 
 /** Identifies a snapshot in a client's request. */
 export interface SnapshotName {

@@ -1,16 +1,16 @@
-import { runSliced } from '../../async/index.js';
-import { advanced, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
-import { type LogRecord, selectByNamespaces } from '../../codecs/index.js';
-import { BATCH_HEADER_BYTES, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.js';
-import type { CopiedMatches, LogMatches, Search, Stream } from '../../stream/index.js';
-import type { LatestEvents } from './latest-events.js';
-import { ReadChunks, ReaderStalled } from './read-chunks.js';
-import { keptFrom } from './read-position.js';
-import { batchesIn, eventsIn, isScan, selecting, stepBack } from './read-range.js';
-import type { ReadPlan, ReadRange, ReadSink } from './read-request.js';
-import { memoryOf, type Reader } from './read-resources.js';
-import { Tail } from './tail.js';
-import { ThreadedScan } from './threaded-scan.js';
+import { runSliced } from '../../async/index.ts';
+import { advanced, FlotillaError, type LogIndex, logIndex } from '../../base/index.ts';
+import { type LogRecord, selectByNamespaces } from '../../codecs/index.ts';
+import { BATCH_HEADER_BYTES, plainLengthOf, type StoredBatch, sizeOf } from '../../event/index.ts';
+import type { CopiedMatches, LogMatches, Search, Stream } from '../../stream/index.ts';
+import type { LatestEvents } from './latest-events.ts';
+import { ReadChunks, ReaderStalled } from './read-chunks.ts';
+import { keptFrom } from './read-position.ts';
+import { batchesIn, eventsIn, isScan, selecting, stepBack } from './read-range.ts';
+import type { ReadPlan, ReadRange, ReadSink } from './read-request.ts';
+import { memoryOf, type Reader } from './read-resources.ts';
+import { Tail } from './tail.ts';
+import { ThreadedScan } from './threaded-scan.ts';
 
 export interface ReadParts {
   readonly stream: Stream;

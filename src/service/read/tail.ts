@@ -1,10 +1,10 @@
-import { advanced, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { hasRetention } from '../../state-machines/stream/index.js';
-import type { Listener, MatchStep, Stream, Subscription } from '../../stream/index.js';
-import type { ReadChunks } from './read-chunks.js';
-import { lastCounterAt } from './read-position.js';
-import type { ReadPlan, ReadRange, ReadSink } from './read-request.js';
-import type { Reader } from './read-resources.js';
+import { advanced, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.ts';
+import { hasRetention } from '../../state-machines/stream/index.ts';
+import type { Listener, MatchStep, Stream, Subscription } from '../../stream/index.ts';
+import type { ReadChunks } from './read-chunks.ts';
+import { lastCounterAt } from './read-position.ts';
+import type { ReadPlan, ReadRange, ReadSink } from './read-request.ts';
+import type { Reader } from './read-resources.ts';
 
 export interface TailParts {
   readonly stream: Stream;

@@ -1,4 +1,4 @@
-import { LIMITS } from '../../base/index.js';
+import { LIMITS } from '../../base/index.ts';
 import {
   type EncodedEvents,
   fitOnePack,
@@ -8,11 +8,11 @@ import {
   plainSizeOf,
   type ScanTask,
   transferable,
-} from '../../codecs/index.js';
-import { type Event, type NamespaceFilter, readBatch, skipEmptyBatches } from '../../event/index.js';
-import type { LogMatches } from '../../stream/index.js';
-import type { ReadPlan, ReadRange } from './read-request.js';
-import { memoryOf, type Reader } from './read-resources.js';
+} from '../../codecs/index.ts';
+import { type Event, type NamespaceFilter, readBatch, skipEmptyBatches } from '../../event/index.ts';
+import type { LogMatches } from '../../stream/index.ts';
+import type { ReadPlan, ReadRange } from './read-request.ts';
+import { memoryOf, type Reader } from './read-resources.ts';
 
 type ScanOptions = Pick<ScanTask, 'backwards' | 'format' | 'incarnation'> & {
   readonly onChunk: (chunk: EncodedEvents) => Promise<void> | undefined;

@@ -1,8 +1,8 @@
 import { crc32 } from 'node:zlib';
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import { compileNamespaces, patternsWithout } from '../../event/index.js';
-import type { KnownDefinitions, StoredFilter } from '../../state-machines/stream/index.js';
-import type { NewKinds, Stream } from '../../stream/index.js';
+import { invalidArgument, LIMITS } from '../../base/index.ts';
+import { compileNamespaces, patternsWithout } from '../../event/index.ts';
+import type { KnownDefinitions, StoredFilter } from '../../state-machines/stream/index.ts';
+import type { NewKinds, Stream } from '../../stream/index.ts';
 
 /** See `WorkerDefinitions` in the protocol. */
 export interface WorkerDefinitions {

@@ -6,8 +6,8 @@ import {
   knownPermission,
   type Permission,
   unrestricted,
-} from '../../base/index.js';
-import type { RecurringSchedule } from '../../state-machines/stream/index.js';
+} from '../../base/index.ts';
+import type { RecurringSchedule } from '../../state-machines/stream/index.ts';
 import {
   type AccountRef,
   accountOf,
@@ -15,10 +15,10 @@ import {
   CLUSTER_ACCOUNT,
   findAccount,
   isSameAccount,
-} from '../auth/account-ref.js';
-import { isPermitted, namespacesFor } from '../context/authorize.js';
-import type { StreamContext } from '../context/dispatcher.js';
-import { requireCluster } from '../context/members.js';
+} from '../auth/account-ref.ts';
+import { isPermitted, namespacesFor } from '../context/authorize.ts';
+import type { StreamContext } from '../context/dispatcher.ts';
+import { requireCluster } from '../context/members.ts';
 
 /** `key:NAME` or `user:NAME`. Undefined for the cluster key. */
 export function ownerName(owner: AccountRef): string | undefined {

@@ -4,16 +4,16 @@ import {
   invalidArgument,
   type RateLimit,
   type RecurringPause,
-} from '../../base/index.js';
+} from '../../base/index.ts';
 import {
   checkNewEvent,
   checkRecurringName,
   type EventLimits,
   formatEventId,
   type NewEvent,
-} from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { RecurringSchedule, Timing } from '../../state-machines/stream/index.js';
+} from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { RecurringSchedule, Timing } from '../../state-machines/stream/index.ts';
 import {
   exceedsRateLimit,
   isMoreFrequent,
@@ -21,14 +21,14 @@ import {
   type RecurringDefinition,
   type RecurringTarget,
   type Stream,
-} from '../../stream/index.js';
-import { isSameAccount } from '../auth/account-ref.js';
-import { appendOrManage } from '../auth/append-or-manage.js';
-import { requireWithin } from '../context/authorize.js';
-import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
-import { type Receipt, receiptOf } from '../produce/append-admission.js';
-import { versionRefusalOf } from '../produce/label-check.js';
-import { ownerName, RecurringAccess } from './recurring-access.js';
+} from '../../stream/index.ts';
+import { isSameAccount } from '../auth/account-ref.ts';
+import { appendOrManage } from '../auth/append-or-manage.ts';
+import { requireWithin } from '../context/authorize.ts';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.ts';
+import { type Receipt, receiptOf } from '../produce/append-admission.ts';
+import { versionRefusalOf } from '../produce/label-check.ts';
+import { ownerName, RecurringAccess } from './recurring-access.ts';
 
 interface Named {
   readonly stream: string;

@@ -1,6 +1,6 @@
-import { invalidArgument } from '../../base/index.js';
-import { excerpt, type ScheduleKey } from '../../event/index.js';
-import type { CursorCipher } from '../../security/index.js';
+import { invalidArgument } from '../../base/index.ts';
+import { excerpt, type ScheduleKey } from '../../event/index.ts';
+import type { CursorCipher } from '../../security/index.ts';
 
 export interface ScheduleCursor {
   readonly from?: ScheduleKey;

@@ -1,5 +1,5 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { compileFilter } from '../../codecs/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import { compileFilter } from '../../codecs/index.ts';
 import {
   type Event,
   type EventId,
@@ -7,17 +7,17 @@ import {
   matchesQuery,
   parseEventId,
   type ScheduleKey,
-} from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import { CursorCipher } from '../../security/index.js';
-import { retryIfOvertaken, type ScheduledState, type Stream } from '../../stream/index.js';
-import { appendOrManage } from '../auth/append-or-manage.js';
-import type { Scope } from '../context/authorize.js';
-import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
-import { requireIncarnation } from '../context/streams.js';
-import { countOf } from '../read/read-request.js';
-import { Reader, type ReadResources } from '../read/read-resources.js';
-import { parseCursor, type ScheduleCursor, sealCursor } from './schedule-cursors.js';
+} from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import { CursorCipher } from '../../security/index.ts';
+import { retryIfOvertaken, type ScheduledState, type Stream } from '../../stream/index.ts';
+import { appendOrManage } from '../auth/append-or-manage.ts';
+import type { Scope } from '../context/authorize.ts';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.ts';
+import { requireIncarnation } from '../context/streams.ts';
+import { countOf } from '../read/read-request.ts';
+import { Reader, type ReadResources } from '../read/read-resources.ts';
+import { parseCursor, type ScheduleCursor, sealCursor } from './schedule-cursors.ts';
 
 export interface ScheduleRequest {
   readonly stream: string;

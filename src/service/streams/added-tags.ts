@@ -1,9 +1,9 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { checkTags, parseEventId } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
-import { requireIncarnation } from '../context/streams.js';
+import { invalidArgument, LIMITS } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { checkTags, parseEventId } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.ts';
+import { requireIncarnation } from '../context/streams.ts';
 
 /** See proto/flotilla/v1/tag_service.proto. */
 export class TagUseCases {

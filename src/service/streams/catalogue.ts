@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Caller } from '../../base/index.js';
+import type { Caller } from '../../base/index.ts';
 import {
   type ActorId,
   FlotillaError,
@@ -12,10 +12,10 @@ import {
   type Member,
   messageOf,
   sameInstance,
-} from '../../base/index.js';
-import type { Cluster } from '../../cluster/index.js';
-import { checkStreamName } from '../../event/index.js';
-import { FEATURES, OPERATIONS } from '../../operations/index.js';
+} from '../../base/index.ts';
+import type { Cluster } from '../../cluster/index.ts';
+import { checkStreamName } from '../../event/index.ts';
+import { FEATURES, OPERATIONS } from '../../operations/index.ts';
 import {
   type CatalogueEntry,
   type ClusterState,
@@ -23,19 +23,19 @@ import {
   type Placement,
   type RestoredStream,
   streamOf,
-} from '../../state-machines/cluster/index.js';
+} from '../../state-machines/cluster/index.ts';
 import {
   checkSettingsChanges,
   checkValidationChanges,
   type InitialSettings,
   NO_BOUND,
   withJobRules,
-} from '../../state-machines/stream/index.js';
-import type { ClusterView } from '../cluster/cluster.js';
-import { DiskUsage } from '../cluster/disk-usage.js';
-import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.js';
-import { requireCluster } from '../context/members.js';
-import { findStream, SETTING_FIELDS, type Streams } from '../context/streams.js';
+} from '../../state-machines/stream/index.ts';
+import type { ClusterView } from '../cluster/cluster.ts';
+import { DiskUsage } from '../cluster/disk-usage.ts';
+import type { Call, Dispatcher, NodeRequest } from '../context/dispatcher.ts';
+import { requireCluster } from '../context/members.ts';
+import { findStream, SETTING_FIELDS, type Streams } from '../context/streams.ts';
 
 /** A stream as listed in the cluster's catalogue. */
 export interface StreamSummary {

@@ -1,15 +1,15 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { globOfTemplate, mayMatchTemplate, parseEventId } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
-import { type Definition, definitionsCommand, mergedDefinitions } from '../../state-machines/stream/index.js';
-import type { Stream } from '../../stream/index.js';
-import type { Scope } from '../context/authorize.js';
-import type { Call, CallContext, Dispatcher, StreamContext } from '../context/dispatcher.js';
-import { findStream, requireIncarnation, type Streams } from '../context/streams.js';
-import { catchUpWithLeader } from '../read/read-position.js';
-import { Reader, type ReadResources } from '../read/read-resources.js';
-import { type TagSamples, tagSamples } from './tag-samples.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { globOfTemplate, mayMatchTemplate, parseEventId } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
+import { type Definition, definitionsCommand, mergedDefinitions } from '../../state-machines/stream/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import type { Scope } from '../context/authorize.ts';
+import type { Call, CallContext, Dispatcher, StreamContext } from '../context/dispatcher.ts';
+import { findStream, requireIncarnation, type Streams } from '../context/streams.ts';
+import { catchUpWithLeader } from '../read/read-position.ts';
+import { Reader, type ReadResources } from '../read/read-resources.ts';
+import { type TagSamples, tagSamples } from './tag-samples.ts';
 
 interface RecordRequest {
   readonly stream: string;

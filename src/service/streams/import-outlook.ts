@@ -1,8 +1,8 @@
-import { filterToProto, type proto } from '../../codecs/index.js';
-import type { ConsumerGroup } from '../../state-machines/stream/index.js';
-import { isListedFor } from '../consumers/group-scope.js';
-import { isPermitted, namespacesFor, uncounted } from '../context/authorize.js';
-import type { StreamContext } from '../context/dispatcher.js';
+import { filterToProto, type proto } from '../../codecs/index.ts';
+import type { ConsumerGroup } from '../../state-machines/stream/index.ts';
+import { isListedFor } from '../consumers/group-scope.ts';
+import { isPermitted, namespacesFor, uncounted } from '../context/authorize.ts';
+import type { StreamContext } from '../context/dispatcher.ts';
 
 /**
  * Returns what an import needs for its checks, so that it makes no call that would be refused or counted. It comes

@@ -1,7 +1,7 @@
-import { clientOf, counter, FlotillaError, invalidArgument, LIMITS, logIndex } from '../../base/index.js';
-import { type LogRecord, type PackedBody, type proto, sha256Hex } from '../../codecs/index.js';
-import { checkProjectionName, formatEventId } from '../../event/index.js';
-import { OPERATIONS } from '../../operations/index.js';
+import { clientOf, counter, FlotillaError, invalidArgument, LIMITS, logIndex } from '../../base/index.ts';
+import { type LogRecord, type PackedBody, type proto, sha256Hex } from '../../codecs/index.ts';
+import { checkProjectionName, formatEventId } from '../../event/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
 import {
   findImport,
   importConflict,
@@ -10,20 +10,20 @@ import {
   type NamedImport,
   NO_EVENTS,
   proposedImportStep,
-} from '../../state-machines/stream/index.js';
-import { retryIfOvertaken, type Stream } from '../../stream/index.js';
-import { authorizeCall, type Scope, uncounted } from '../context/authorize.js';
-import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.js';
-import { requireIncarnation } from '../context/streams.js';
+} from '../../state-machines/stream/index.ts';
+import { retryIfOvertaken, type Stream } from '../../stream/index.ts';
+import { authorizeCall, type Scope, uncounted } from '../context/authorize.ts';
+import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.ts';
+import { requireIncarnation } from '../context/streams.ts';
 import {
   type AppendAdmission,
   type BatchContent,
   countEvents,
   type NewBatch,
   type Receipt,
-} from '../produce/append-admission.js';
-import { Reader, type ReadResources } from '../read/read-resources.js';
-import { outlookOf } from './import-outlook.js';
+} from '../produce/append-admission.ts';
+import { Reader, type ReadResources } from '../read/read-resources.ts';
+import { outlookOf } from './import-outlook.ts';
 
 /** Nodes omit an empty `previousCursor` when they relay a message. */
 type Relayed<Message> = Omit<Message, 'previousCursor'> & { readonly previousCursor?: string };

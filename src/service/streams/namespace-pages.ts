@@ -1,9 +1,9 @@
-import { LIMITS } from '../../base/index.js';
-import type { EventId, NamespaceFilter } from '../../event/index.js';
-import type { NamespaceCount, Stream } from '../../stream/index.js';
-import type { Sink } from '../context/sink.js';
-import { ReaderStalled, whileNotStalled } from '../read/read-chunks.js';
-import type { Reader } from '../read/read-resources.js';
+import { LIMITS } from '../../base/index.ts';
+import type { EventId, NamespaceFilter } from '../../event/index.ts';
+import type { NamespaceCount, Stream } from '../../stream/index.ts';
+import type { Sink } from '../context/sink.ts';
+import { ReaderStalled, whileNotStalled } from '../read/read-chunks.ts';
+import type { Reader } from '../read/read-resources.ts';
 
 /** A non-empty namespace, with its event count and its first and last ids. */
 export interface NamespaceSummary {

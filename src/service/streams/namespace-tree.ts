@@ -1,5 +1,5 @@
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import { DEFAULT_GLOB, isSystemNamespace, literalGlob } from '../../event/index.js';
+import { invalidArgument, LIMITS } from '../../base/index.ts';
+import { DEFAULT_GLOB, isSystemNamespace, literalGlob } from '../../event/index.ts';
 
 /** A namespace, or a branch: all namespaces that start with a path that ends in a slash. */
 export interface NamespaceChild {

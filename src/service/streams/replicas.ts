@@ -1,6 +1,6 @@
-import type { NodeInstance } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import type { Stream } from '../../stream/index.js';
+import type { NodeInstance } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import type { Stream } from '../../stream/index.ts';
 
 /** Describes the replicas in a stream's Raft configuration. `nodes` are the cluster's current members. */
 export function replicasOf({ group }: Stream, nodes: readonly NodeInstance[]): proto.Replica[] {

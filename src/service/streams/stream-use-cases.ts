@@ -1,7 +1,7 @@
-import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, type RetentionHold } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId, formatEventId, narrowed } from '../../event/index.js';
-import { FEATURES, OPERATIONS } from '../../operations/index.js';
+import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, type RetentionHold } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId, formatEventId, narrowed } from '../../event/index.ts';
+import { FEATURES, OPERATIONS } from '../../operations/index.ts';
 import {
   checkSettingsChanges,
   hasEarlierJobRules,
@@ -10,21 +10,21 @@ import {
   type StreamSettings,
   type Validation,
   type ValidationChanges,
-} from '../../state-machines/stream/index.js';
-import { retryIfOvertaken, type Stream } from '../../stream/index.js';
-import { ANY_GROUP, authorizeCall, isPermitted, uncounted } from '../context/authorize.js';
+} from '../../state-machines/stream/index.ts';
+import { retryIfOvertaken, type Stream } from '../../stream/index.ts';
+import { ANY_GROUP, authorizeCall, isPermitted, uncounted } from '../context/authorize.ts';
 import {
   type Call,
   type Dispatcher,
   type IteratedCall,
   iterated,
   type StreamingContext,
-} from '../context/dispatcher.js';
-import { ancestryOf, findStream, SETTING_FIELDS, type Streams } from '../context/streams.js';
-import { Reader, type ReadResources } from '../read/read-resources.js';
-import type { Catalogue, CreateStreamRequest, StreamSummary } from './catalogue.js';
-import { type NamespaceSummary, sendNamespaces } from './namespace-pages.js';
-import { replicasOf } from './replicas.js';
+} from '../context/dispatcher.ts';
+import { ancestryOf, findStream, SETTING_FIELDS, type Streams } from '../context/streams.ts';
+import { Reader, type ReadResources } from '../read/read-resources.ts';
+import type { Catalogue, CreateStreamRequest, StreamSummary } from './catalogue.ts';
+import { type NamespaceSummary, sendNamespaces } from './namespace-pages.ts';
+import { replicasOf } from './replicas.ts';
 
 /** This node's view of a stream. See proto/flotilla/v1/stream_service.proto. */
 export interface StreamInfo

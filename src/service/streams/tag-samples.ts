@@ -1,12 +1,12 @@
 /** Finds the few stored events from which a client can tell whether a derived tag is missing. */
-import { invalidArgument, LIMITS } from '../../base/index.js';
-import type { proto } from '../../codecs/index.js';
-import { type Event, formatEventId, globOfTemplate, parseEventId, sizeOf } from '../../event/index.js';
-import type { Definition } from '../../state-machines/stream/index.js';
-import { retryIfOvertaken, type Stream, sampleTag } from '../../stream/index.js';
-import type { Scope } from '../context/authorize.js';
-import { filterFor } from '../read/read-request.js';
-import type { Reader } from '../read/read-resources.js';
+import { invalidArgument, LIMITS } from '../../base/index.ts';
+import type { proto } from '../../codecs/index.ts';
+import { type Event, formatEventId, globOfTemplate, parseEventId, sizeOf } from '../../event/index.ts';
+import type { Definition } from '../../state-machines/stream/index.ts';
+import { retryIfOvertaken, type Stream, sampleTag } from '../../stream/index.ts';
+import type { Scope } from '../context/authorize.ts';
+import { filterFor } from '../read/read-request.ts';
+import type { Reader } from '../read/read-resources.ts';
 
 /** See proto/flotilla/v1/definition_service.proto. */
 export interface TagSamples extends Omit<proto.SampleTagsResponse, 'samples'> {

@@ -1,12 +1,12 @@
-import { type ErrorCode, FlotillaError, type LogIndex } from '../../base/index.js';
-import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../codecs/index.js';
-import { type AppendCondition, isSystemNamespace, NO_PRODUCER, type ProducerStamp } from '../../event/index.js';
-import type { Proposed } from '../../state-machines/index.js';
-import type { OpenedProducer } from '../../stream/index.js';
-import type { SimulationStats } from '../stats.js';
-import { CONDITION_REJECTIONS, ConditionHistory } from './condition-history.js';
-import { ProducerHistory, SEQUENCE_REJECTIONS } from './producer-history.js';
-import { Violation } from './violation.js';
+import { type ErrorCode, FlotillaError, type LogIndex } from '../../base/index.ts';
+import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../codecs/index.ts';
+import { type AppendCondition, isSystemNamespace, NO_PRODUCER, type ProducerStamp } from '../../event/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
+import type { OpenedProducer } from '../../stream/index.ts';
+import type { SimulationStats } from '../stats.ts';
+import { CONDITION_REJECTIONS, ConditionHistory } from './condition-history.ts';
+import { ProducerHistory, SEQUENCE_REJECTIONS } from './producer-history.ts';
+import { Violation } from './violation.ts';
 
 /** Error codes that guarantee that the batch was not appended. */
 const REJECTIONS: ReadonlySet<ErrorCode> = new Set([

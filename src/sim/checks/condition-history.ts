@@ -1,9 +1,9 @@
-import type { ErrorCode, FlotillaError } from '../../base/index.js';
-import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../codecs/index.js';
-import type { AppendCondition } from '../../event/index.js';
-import { decodeLogBegin } from '../../state-machines/stream/index.js';
-import { isSelectedBy } from './query-model.js';
-import { Violation } from './violation.js';
+import type { ErrorCode, FlotillaError } from '../../base/index.ts';
+import { batchesOf, eventsOf, type LogRecord, type PackedBody } from '../../codecs/index.ts';
+import type { AppendCondition } from '../../event/index.ts';
+import { decodeLogBegin } from '../../state-machines/stream/index.ts';
+import { isSelectedBy } from './query-model.ts';
+import { Violation } from './violation.ts';
 
 /** The error codes for failed append conditions. */
 export const CONDITION_REJECTIONS: ReadonlySet<ErrorCode> = new Set(['CONDITION_FAILED', 'POSITION_REMOVED']);

@@ -1,9 +1,9 @@
-import { consecutive, FlotillaError } from '../../base/index.js';
-import { batchesOf, eventsOf, type LogRecord, openRecord } from '../../codecs/index.js';
-import { ERASED_NAMESPACE, type Event, isSystemNamespace } from '../../event/index.js';
-import { decodeErasure } from '../../state-machines/stream/index.js';
-import type { StreamObserver } from '../../stream/index.js';
-import { Violation } from './violation.js';
+import { consecutive, FlotillaError } from '../../base/index.ts';
+import { batchesOf, eventsOf, type LogRecord, openRecord } from '../../codecs/index.ts';
+import { ERASED_NAMESPACE, type Event, isSystemNamespace } from '../../event/index.ts';
+import { decodeErasure } from '../../state-machines/stream/index.ts';
+import type { StreamObserver } from '../../stream/index.ts';
+import { Violation } from './violation.ts';
 
 /**
  * Matches the data of the events that are meant to be erased. Each marker is unique, so a search of a disk can find it.

@@ -1,6 +1,6 @@
-import { counter } from '../../base/index.js';
-import { batchesOf, eventsOf, type LogRecord, sha256Hex } from '../../codecs/index.js';
-import { formatEventId, isSystemNamespace, progressIn } from '../../event/index.js';
+import { counter } from '../../base/index.ts';
+import { batchesOf, eventsOf, type LogRecord, sha256Hex } from '../../codecs/index.ts';
+import { formatEventId, isSystemNamespace, progressIn } from '../../event/index.ts';
 import {
   type ConsumerGroup,
   ConsumerGroups,
@@ -18,9 +18,9 @@ import {
   type SettingsCommand,
   type StreamSettings,
   type Unparking,
-} from '../../state-machines/stream/index.js';
-import type { Delivery } from '../../stream/index.js';
-import { Violation } from './violation.js';
+} from '../../state-machines/stream/index.ts';
+import type { Delivery } from '../../stream/index.ts';
+import { Violation } from './violation.ts';
 
 /** The simulated consumer group. It receives all events except system events and its consumers' responses. */
 export const GROUP = 'members';

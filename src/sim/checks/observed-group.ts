@@ -1,10 +1,10 @@
-import type { ActorId, GroupId, Term } from '../../base/index.js';
-import { isJoint, leaderOf, membersOf } from '../../raft/index.js';
-import type { Stream } from '../../stream/index.js';
-import type { CommittedHistory, Invariant } from '../invariants/index.js';
-import type { Packet } from '../runtime/process.js';
-import type { SimulationStats } from '../stats.js';
-import { type KnownRecords, ObservedReplica, type RunningGroup } from './observed-replica.js';
+import type { ActorId, GroupId, Term } from '../../base/index.ts';
+import { isJoint, leaderOf, membersOf } from '../../raft/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import type { CommittedHistory, Invariant } from '../invariants/index.ts';
+import type { Packet } from '../runtime/process.ts';
+import type { SimulationStats } from '../stats.ts';
+import { type KnownRecords, ObservedReplica, type RunningGroup } from './observed-replica.ts';
 
 export interface ObservedGroupOptions {
   readonly id: GroupId;

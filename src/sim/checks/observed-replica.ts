@@ -1,12 +1,12 @@
-import { type ActorId, type GroupId, type LogIndex, logIndex, term } from '../../base/index.js';
-import type { ReplicationOptions } from '../../cluster/index.js';
-import type { LogRecord, LogTail } from '../../codecs/index.js';
-import type { Configuration, HardState } from '../../raft/index.js';
-import type { GroupObserver, HostedGroup, PersistRequest, RecoveredGroup } from '../../raft-group/index.js';
-import type { StateMachine } from '../../state-machines/index.js';
-import type { LevelStorage } from '../../storage/index.js';
-import type { Stream } from '../../stream/index.js';
-import { Violation } from './violation.js';
+import { type ActorId, type GroupId, type LogIndex, logIndex, term } from '../../base/index.ts';
+import type { ReplicationOptions } from '../../cluster/index.ts';
+import type { LogRecord, LogTail } from '../../codecs/index.ts';
+import type { Configuration, HardState } from '../../raft/index.ts';
+import type { GroupObserver, HostedGroup, PersistRequest, RecoveredGroup } from '../../raft-group/index.ts';
+import type { StateMachine } from '../../state-machines/index.ts';
+import type { LevelStorage } from '../../storage/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { Violation } from './violation.ts';
 
 /** The part of a running replica that is common to all Raft groups. */
 export interface RunningGroup extends HostedGroup {

@@ -1,14 +1,14 @@
-import { type ErrorCode, type FlotillaError, LIMITS } from '../../base/index.js';
-import type { LogRecord, PackedBody } from '../../codecs/index.js';
-import type { BatchHeader, ProducerStamp } from '../../event/index.js';
+import { type ErrorCode, type FlotillaError, LIMITS } from '../../base/index.ts';
+import type { LogRecord, PackedBody } from '../../codecs/index.ts';
+import type { BatchHeader, ProducerStamp } from '../../event/index.ts';
 import {
   decodeOpenProducer,
   FIRST_NAMED_EPOCH,
   isFirstOfUnnamed,
   UNNAMED_EPOCH,
-} from '../../state-machines/stream/index.js';
-import type { OpenedProducer } from '../../stream/index.js';
-import { Violation } from './violation.js';
+} from '../../state-machines/stream/index.ts';
+import type { OpenedProducer } from '../../stream/index.ts';
+import { Violation } from './violation.ts';
 
 /** The error codes for a producer's epoch or sequence. */
 export const SEQUENCE_REJECTIONS: ReadonlySet<ErrorCode> = new Set([

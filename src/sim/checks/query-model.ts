@@ -4,7 +4,7 @@ import {
   type QueriedFields,
   type QueryItem,
   type QueryTerms,
-} from '../../event/index.js';
+} from '../../event/index.ts';
 
 /** Interprets the terms directly, so that a check does not share mistakes with the compiled query. */
 export function isSelectedBy(terms: QueryTerms, event: QueriedFields): boolean {

@@ -1,8 +1,8 @@
-import type { ActorId } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import type { ObservedGroup } from '../checks/observed-group.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
-import type { SimulatedHost } from '../runtime/simulated-host.js';
+import type { ActorId } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import type { ObservedGroup } from '../checks/observed-group.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
+import type { SimulatedHost } from '../runtime/simulated-host.ts';
 
 /** The hosts whose disk the cluster can currently afford to lose. There are none while a node is down. */
 export function spareableHosts(cluster: SimulatedCluster, staying: ActorId[]): SimulatedHost[] {

@@ -1,10 +1,10 @@
-import { type ActorId, actorId, type Random, seededRandom } from '../../base/index.js';
-import { type Configuration, majorityOf } from '../../raft/index.js';
-import type { ClockChecks } from '../../raft-group/index.js';
-import { pick } from '../draws.js';
-import { AppendTimes, type TrueTime } from '../invariants/index.js';
-import type { EventQueue } from '../runtime/time.js';
-import type { SimulationStats } from '../stats.js';
+import { type ActorId, actorId, type Random, seededRandom } from '../../base/index.ts';
+import { type Configuration, majorityOf } from '../../raft/index.ts';
+import type { ClockChecks } from '../../raft-group/index.ts';
+import { pick } from '../draws.ts';
+import { AppendTimes, type TrueTime } from '../invariants/index.ts';
+import type { EventQueue } from '../runtime/time.ts';
+import type { SimulationStats } from '../stats.ts';
 
 const DAY_MS = 24 * 60 * 60 * 1000;
 /** The maximum error of a clock that counts as correct. */

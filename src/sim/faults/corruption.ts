@@ -1,7 +1,7 @@
-import type { Random } from '../../base/index.js';
-import type { SimulatedDisk } from '../runtime/disk.js';
-import type { SimulatedDatabase } from '../runtime/disk-database.js';
-import { type Inode, SimulatedDirectory, SimulatedFile } from '../runtime/disk-tree.js';
+import type { Random } from '../../base/index.ts';
+import type { SimulatedDisk } from '../runtime/disk.ts';
+import type { SimulatedDatabase } from '../runtime/disk-database.ts';
+import { type Inode, SimulatedDirectory, SimulatedFile } from '../runtime/disk-tree.ts';
 
 const SECTOR_BYTES = 4096;
 

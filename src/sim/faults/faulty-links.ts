@@ -1,7 +1,7 @@
-import type { ActorId, Random } from '../../base/index.js';
-import { between } from '../draws.js';
-import { Links, type LinksOptions, type Network } from '../runtime/links.js';
-import type { Host, NodeMessage } from '../runtime/process.js';
+import type { ActorId, Random } from '../../base/index.ts';
+import { between } from '../draws.ts';
+import { Links, type LinksOptions, type Network } from '../runtime/links.ts';
+import type { Host, NodeMessage } from '../runtime/process.ts';
 
 /** The number of old messages that are kept for redelivery much later. */
 const REMEMBERED_MESSAGES = 64;

@@ -1,9 +1,9 @@
-import { FlotillaError, type Random } from '../../base/index.js';
-import { DEFAULT_GROUP, type IndexResponse } from '../../stream/index.js';
-import { between } from '../draws.js';
-import type { IndexFetch, SimulatedCluster } from '../runtime/cluster.js';
-import type { SimulatedHost } from '../runtime/simulated-host.js';
-import type { Erasures } from '../workloads/erasures.js';
+import { FlotillaError, type Random } from '../../base/index.ts';
+import { DEFAULT_GROUP, type IndexResponse } from '../../stream/index.ts';
+import { between } from '../draws.ts';
+import type { IndexFetch, SimulatedCluster } from '../runtime/cluster.ts';
+import type { SimulatedHost } from '../runtime/simulated-host.ts';
+import type { Erasures } from '../workloads/erasures.ts';
 
 const FAULTS = ['crash', 'corruption', 'disconnect', 'merge', 'erasure', 'erasure', 'erasure'] as const;
 /** The share of the requests for files that meet each entry of `FAULTS`. */

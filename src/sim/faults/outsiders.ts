@@ -1,14 +1,14 @@
-import { logIndex, type Random, term, unrestricted } from '../../base/index.js';
-import { NodeKey, SUPPORTED_VERSIONS } from '../../codecs/index.js';
-import type { CallContext } from '../../grpc-transport/index.js';
-import { CallerHandshake, InboundStreams } from '../../peer/index.js';
-import type { Message } from '../../raft/index.js';
-import { DEFAULT_GROUP } from '../../stream/index.js';
-import { between, pick } from '../draws.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
-import type { PlantedBug } from '../runtime/cluster-options.js';
-import type { Process } from '../runtime/process.js';
-import { CLUSTER_ID, memberOf, type SimulatedHost } from '../runtime/simulated-host.js';
+import { logIndex, type Random, term, unrestricted } from '../../base/index.ts';
+import { NodeKey, SUPPORTED_VERSIONS } from '../../codecs/index.ts';
+import type { CallContext } from '../../grpc-transport/index.ts';
+import { CallerHandshake, InboundStreams } from '../../peer/index.ts';
+import type { Message } from '../../raft/index.ts';
+import { DEFAULT_GROUP } from '../../stream/index.ts';
+import { between, pick } from '../draws.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
+import type { PlantedBug } from '../runtime/cluster-options.ts';
+import type { Process } from '../runtime/process.ts';
+import { CLUSTER_ID, memberOf, type SimulatedHost } from '../runtime/simulated-host.ts';
 
 /**
  * Simulates an attacker that can reach the nodes and knows their public information. It impersonates a member in the

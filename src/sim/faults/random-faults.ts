@@ -1,10 +1,10 @@
-import type { ActorId } from '../../base/index.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
-import type { SimulatedHost } from '../runtime/simulated-host.js';
-import type { Clients } from '../workloads/clients.js';
-import type { Operators } from '../workloads/operators.js';
-import { spareableHosts } from './can-spare.js';
-import { corrupt } from './corruption.js';
+import type { ActorId } from '../../base/index.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
+import type { SimulatedHost } from '../runtime/simulated-host.ts';
+import type { Clients } from '../workloads/clients.ts';
+import type { Operators } from '../workloads/operators.ts';
+import { spareableHosts } from './can-spare.ts';
+import { corrupt } from './corruption.ts';
 
 /** A fault and its relative frequency. */
 interface Fault {

@@ -1,12 +1,12 @@
 import { posix } from 'node:path';
-import { FlotillaError, type GroupId, type Random } from '../../base/index.js';
-import { CLUSTER_GROUP } from '../../cluster/index.js';
-import { DEFAULT_GROUP } from '../../stream/index.js';
-import { between, pick } from '../draws.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
-import type { SimulatedHost } from '../runtime/simulated-host.js';
-import type { Operators } from '../workloads/operators.js';
-import { canSpare } from './can-spare.js';
+import { FlotillaError, type GroupId, type Random } from '../../base/index.ts';
+import { CLUSTER_GROUP } from '../../cluster/index.ts';
+import { DEFAULT_GROUP } from '../../stream/index.ts';
+import { between, pick } from '../draws.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
+import type { SimulatedHost } from '../runtime/simulated-host.ts';
+import type { Operators } from '../workloads/operators.ts';
+import { canSpare } from './can-spare.ts';
 
 /** A replica cannot vote if any of these files is missing. The empty name stands for its whole directory. */
 const VITAL_FILES = ['hard-state', 'marker', 'segments', ''];

@@ -1,7 +1,7 @@
-import type { Random } from '../../base/index.js';
-import { between, pick } from '../draws.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
-import type { SimulatedHost } from '../runtime/simulated-host.js';
+import type { Random } from '../../base/index.ts';
+import { between, pick } from '../draws.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
+import type { SimulatedHost } from '../runtime/simulated-host.ts';
 
 const DELAY_MS_MIN = 50;
 const DELAY_MS_MAX = 1000;

@@ -1,13 +1,13 @@
 import { posix } from 'node:path';
-import type { ActorId, Random } from '../../base/index.js';
-import { between, pick } from '../draws.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
-import type { Inode, SimulatedDirectory } from '../runtime/disk-tree.js';
-import type { SimulatedHost } from '../runtime/simulated-host.js';
-import type { Clients } from '../workloads/clients.js';
-import type { Operators } from '../workloads/operators.js';
-import { spareableHosts } from './can-spare.js';
-import { writeBackMarkers } from './corruption.js';
+import type { ActorId, Random } from '../../base/index.ts';
+import { between, pick } from '../draws.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
+import type { Inode, SimulatedDirectory } from '../runtime/disk-tree.ts';
+import type { SimulatedHost } from '../runtime/simulated-host.ts';
+import type { Clients } from '../workloads/clients.ts';
+import type { Operators } from '../workloads/operators.ts';
+import { spareableHosts } from './can-spare.ts';
+import { writeBackMarkers } from './corruption.ts';
 
 /** The number of recent boots for which each host keeps one disk copy. */
 const COPIES_PER_HOST = 3;

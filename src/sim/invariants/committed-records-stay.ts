@@ -1,9 +1,9 @@
-import type { ActorId, Term } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import { isQuorum } from '../../raft/index.js';
-import type { ObservedReplica } from '../checks/observed-replica.js';
-import { Violation } from '../checks/violation.js';
-import type { Invariant } from './invariant.js';
+import type { ActorId, Term } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import { isQuorum } from '../../raft/index.ts';
+import type { ObservedReplica } from '../checks/observed-replica.ts';
+import { Violation } from '../checks/violation.ts';
+import type { Invariant } from './invariant.ts';
 
 /** The global sequence of committed records. The record with index i is at array position i - 1. */
 export class CommittedHistory {

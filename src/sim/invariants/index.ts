@@ -1,24 +1,24 @@
 /** The invariants that the simulator checks after every step. */
 
-import type { StoredMachine } from '../../raft-group/index.js';
-import { type CommittedHistory, committedRecordsStay } from './committed-records-stay.js';
-import type { Invariant } from './invariant.js';
-import { leaderCompleteness } from './leader-completeness.js';
-import { leaderStickiness } from './leader-stickiness.js';
-import { logMatching } from './log-matching.js';
-import { matchIndexRises } from './match-index-rises.js';
-import { membershipMatchesLog } from './membership-matches-log.js';
-import { noEarlyExpiry, type TrueTime } from './no-early-expiry.js';
-import { oneChangeAtATime } from './one-change-at-a-time.js';
-import { oneLeaderPerTerm } from './one-leader-per-term.js';
-import { oneVotePerTerm } from './one-vote-per-term.js';
-import { promisesAreDurable } from './promises-are-durable.js';
-import { retainedEventsStay } from './retained-events-stay.js';
-import { statesAreEqual } from './states-are-equal.js';
+import type { StoredMachine } from '../../raft-group/index.ts';
+import { type CommittedHistory, committedRecordsStay } from './committed-records-stay.ts';
+import type { Invariant } from './invariant.ts';
+import { leaderCompleteness } from './leader-completeness.ts';
+import { leaderStickiness } from './leader-stickiness.ts';
+import { logMatching } from './log-matching.ts';
+import { matchIndexRises } from './match-index-rises.ts';
+import { membershipMatchesLog } from './membership-matches-log.ts';
+import { noEarlyExpiry, type TrueTime } from './no-early-expiry.ts';
+import { oneChangeAtATime } from './one-change-at-a-time.ts';
+import { oneLeaderPerTerm } from './one-leader-per-term.ts';
+import { oneVotePerTerm } from './one-vote-per-term.ts';
+import { promisesAreDurable } from './promises-are-durable.ts';
+import { retainedEventsStay } from './retained-events-stay.ts';
+import { statesAreEqual } from './states-are-equal.ts';
 
-export { CommittedHistory } from './committed-records-stay.js';
-export type { Invariant } from './invariant.js';
-export { AppendTimes, type TrueTime } from './no-early-expiry.js';
+export { CommittedHistory } from './committed-records-stay.ts';
+export type { Invariant } from './invariant.ts';
+export { AppendTimes, type TrueTime } from './no-early-expiry.ts';
 
 /** Creates the invariants of any Raft group. They are stateful, so each Raft group in a run needs its own. */
 export function invariantsOfGroup(

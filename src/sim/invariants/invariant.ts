@@ -1,6 +1,6 @@
-import type { ActorId } from '../../base/index.js';
-import type { ObservedReplica } from '../checks/observed-replica.js';
-import type { Packet } from '../runtime/process.js';
+import type { ActorId } from '../../base/index.ts';
+import type { ObservedReplica } from '../checks/observed-replica.ts';
+import type { Packet } from '../runtime/process.ts';
 
 /** A property that must hold at every step. Its hooks throw a Violation if it does not. */
 export interface Invariant {

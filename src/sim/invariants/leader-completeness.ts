@@ -1,7 +1,7 @@
-import type { Term } from '../../base/index.js';
-import { Violation } from '../checks/violation.js';
-import type { CommittedHistory } from './committed-records-stay.js';
-import type { Invariant } from './invariant.js';
+import type { Term } from '../../base/index.ts';
+import { Violation } from '../checks/violation.ts';
+import type { CommittedHistory } from './committed-records-stay.ts';
+import type { Invariant } from './invariant.ts';
 
 /** Every leader has all records committed in earlier terms (Raft dissertation, figure 3.2). */
 export function leaderCompleteness(history: CommittedHistory): Invariant {

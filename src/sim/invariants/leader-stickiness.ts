@@ -1,6 +1,6 @@
-import type { ActorId } from '../../base/index.js';
-import { Violation } from '../checks/violation.js';
-import type { Invariant } from './invariant.js';
+import type { ActorId } from '../../base/index.ts';
+import { Violation } from '../checks/violation.ts';
+import type { Invariant } from './invariant.ts';
 
 /**
  * A node with an active leader grants no pre-vote. Otherwise a partitioned or removed node could depose a healthy

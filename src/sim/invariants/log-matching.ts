@@ -1,6 +1,6 @@
-import type { ObservedReplica } from '../checks/observed-replica.js';
-import { Violation } from '../checks/violation.js';
-import type { Invariant } from './invariant.js';
+import type { ObservedReplica } from '../checks/observed-replica.ts';
+import { Violation } from '../checks/violation.ts';
+import type { Invariant } from './invariant.ts';
 
 /**
  * Two logs that hold a record with the same index and term are identical up to it (Raft dissertation, figure 3.2).

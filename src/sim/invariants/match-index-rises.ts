@@ -1,6 +1,6 @@
-import type { ActorId, LogIndex, Term } from '../../base/index.js';
-import { Violation } from '../checks/violation.js';
-import type { Invariant } from './invariant.js';
+import type { ActorId, LogIndex, Term } from '../../base/index.ts';
+import { Violation } from '../checks/violation.ts';
+import type { Invariant } from './invariant.ts';
 
 /** Within a term, a leader's match index for a peer never decreases while that peer remains a member. */
 export function matchIndexRises(): Invariant {

@@ -1,8 +1,8 @@
-import type { ActorId } from '../../base/index.js';
-import { decodeMembership } from '../../codecs/index.js';
-import type { ObservedReplica } from '../checks/observed-replica.js';
-import { Violation } from '../checks/violation.js';
-import type { Invariant } from './invariant.js';
+import type { ActorId } from '../../base/index.ts';
+import { decodeMembership } from '../../codecs/index.ts';
+import type { ObservedReplica } from '../checks/observed-replica.ts';
+import { Violation } from '../checks/violation.ts';
+import type { Invariant } from './invariant.ts';
 
 /** A node's membership equals the last configuration in its log, whether it replayed the log or used a snapshot. */
 export function membershipMatchesLog(): Invariant {

@@ -1,9 +1,9 @@
-import type { LogRecord } from '../../codecs/index.js';
-import type { Configuration } from '../../raft/index.js';
-import { decodeLogBegin, type StreamSettings, settingsAreEqual } from '../../state-machines/stream/index.js';
-import type { ObservedReplica } from '../checks/observed-replica.js';
-import { Violation } from '../checks/violation.js';
-import type { Invariant } from './invariant.js';
+import type { LogRecord } from '../../codecs/index.ts';
+import type { Configuration } from '../../raft/index.ts';
+import { decodeLogBegin, type StreamSettings, settingsAreEqual } from '../../state-machines/stream/index.ts';
+import type { ObservedReplica } from '../checks/observed-replica.ts';
+import { Violation } from '../checks/violation.ts';
+import type { Invariant } from './invariant.ts';
 
 /** A leader may act on settings that it read this long ago, because evaluating retention needs disk reads. */
 const STALE_SETTINGS_MS = 15_000;

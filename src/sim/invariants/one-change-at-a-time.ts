@@ -1,5 +1,5 @@
-import { Violation } from '../checks/violation.js';
-import type { Invariant } from './invariant.js';
+import { Violation } from '../checks/violation.ts';
+import type { Invariant } from './invariant.ts';
 
 /**
  * A leader changes membership only after the previous change and a record of its own term are committed (Raft

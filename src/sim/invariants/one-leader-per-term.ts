@@ -1,6 +1,6 @@
-import type { ActorId, Term } from '../../base/index.js';
-import { Violation } from '../checks/violation.js';
-import type { Invariant } from './invariant.js';
+import type { ActorId, Term } from '../../base/index.ts';
+import { Violation } from '../checks/violation.ts';
+import type { Invariant } from './invariant.ts';
 
 /** Election safety (Raft dissertation, figure 3.2). */
 export function oneLeaderPerTerm(): Invariant {

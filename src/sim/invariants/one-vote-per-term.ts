@@ -1,6 +1,6 @@
-import type { ActorId, Term } from '../../base/index.js';
-import { Violation } from '../checks/violation.js';
-import type { Invariant } from './invariant.js';
+import type { ActorId, Term } from '../../base/index.ts';
+import { Violation } from '../checks/violation.ts';
+import type { Invariant } from './invariant.ts';
 
 /**
  * A node votes at most once per term, even across crashes (Raft dissertation, section 3.4). A candidate's request

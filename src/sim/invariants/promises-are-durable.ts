@@ -1,5 +1,5 @@
-import { Violation } from '../checks/violation.js';
-import type { Invariant } from './invariant.js';
+import { Violation } from '../checks/violation.ts';
+import type { Invariant } from './invariant.ts';
 
 /** No message reports a term, vote or record that a crash could undo (Raft dissertation, section 3.8). */
 export function promisesAreDurable(): Invariant {

@@ -1,9 +1,9 @@
-import type { ActorId } from '../../base/index.js';
-import { decodeLogBegin, type LogBegin, StreamMachine } from '../../state-machines/stream/index.js';
-import type { ObservedReplica } from '../checks/observed-replica.js';
-import { Violation } from '../checks/violation.js';
-import type { CommittedHistory } from './committed-records-stay.js';
-import type { Invariant } from './invariant.js';
+import type { ActorId } from '../../base/index.ts';
+import { decodeLogBegin, type LogBegin, StreamMachine } from '../../state-machines/stream/index.ts';
+import type { ObservedReplica } from '../checks/observed-replica.ts';
+import { Violation } from '../checks/violation.ts';
+import type { CommittedHistory } from './committed-records-stay.ts';
+import type { Invariant } from './invariant.ts';
 
 /**
  * No node drops a retained event: the start of its log, on disk and for readers, never passes the committed retention

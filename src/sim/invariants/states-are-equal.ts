@@ -1,10 +1,10 @@
-import type { ActorId } from '../../base/index.js';
-import { sha256Hex } from '../../codecs/index.js';
-import type { StoredMachine } from '../../raft-group/index.js';
-import type { ObservedReplica } from '../checks/observed-replica.js';
-import { Violation } from '../checks/violation.js';
-import type { CommittedHistory } from './committed-records-stay.js';
-import type { Invariant } from './invariant.js';
+import type { ActorId } from '../../base/index.ts';
+import { sha256Hex } from '../../codecs/index.ts';
+import type { StoredMachine } from '../../raft-group/index.ts';
+import type { ObservedReplica } from '../checks/observed-replica.ts';
+import { Violation } from '../checks/violation.ts';
+import type { CommittedHistory } from './committed-records-stay.ts';
+import type { Invariant } from './invariant.ts';
 
 /**
  * A node's state equals a replay of the committed records, whether it came from the log, a checkpoint or a snapshot.

@@ -1,9 +1,9 @@
-import type { Random } from '../../base/index.js';
-import type { PersistRequest } from '../../raft-group/index.js';
-import type { LevelStorage, StorageOptions } from '../../storage/index.js';
-import type { Stream } from '../../stream/index.js';
-import type { SimulationStats } from '../stats.js';
-import type { Packet } from './process.js';
+import type { Random } from '../../base/index.ts';
+import type { PersistRequest } from '../../raft-group/index.ts';
+import type { LevelStorage, StorageOptions } from '../../storage/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import type { SimulationStats } from '../stats.ts';
+import type { Packet } from './process.ts';
 
 /**
  * A bug that is injected into the nodes to verify that the checks detect it. Each hook is an injection point. Hooks

@@ -8,36 +8,36 @@ import {
   present,
   type Random,
   seededRandom,
-} from '../../base/index.js';
-import { CLUSTER_GROUP, ClusterReplicaLost, missingGroups, NO_MEMBERS } from '../../cluster/index.js';
-import type { LogRecord, Membership } from '../../codecs/index.js';
-import type { Settings } from '../../raft/index.js';
-import type { LogPart } from '../../raft-group/index.js';
-import { ClusterMachine, type ClusterState } from '../../state-machines/cluster/index.js';
-import { decodeLogBegin } from '../../state-machines/stream/index.js';
-import type { QuarantinePolicy } from '../../storage/index.js';
+} from '../../base/index.ts';
+import { CLUSTER_GROUP, ClusterReplicaLost, missingGroups, NO_MEMBERS } from '../../cluster/index.ts';
+import type { LogRecord, Membership } from '../../codecs/index.ts';
+import type { Settings } from '../../raft/index.ts';
+import type { LogPart } from '../../raft-group/index.ts';
+import { ClusterMachine, type ClusterState } from '../../state-machines/cluster/index.ts';
+import { decodeLogBegin } from '../../state-machines/stream/index.ts';
+import type { QuarantinePolicy } from '../../storage/index.ts';
 import {
   DEFAULT_GROUP,
   type IndexRequest,
   type IndexResponse,
   type Stream,
   type StreamObserver,
-} from '../../stream/index.js';
-import { AcknowledgementChecker } from '../checks/acknowledgement-checker.js';
-import { ErasureHistory, observingLosses } from '../checks/erasure-history.js';
-import { GroupHistory } from '../checks/group-history.js';
-import { ObservedGroup } from '../checks/observed-group.js';
-import { type ObservedReplica, observedStorage } from '../checks/observed-replica.js';
-import { Violation } from '../checks/violation.js';
-import { between, pick } from '../draws.js';
-import { ClockFaults, SIMULATED_CLOCK_CHECKS } from '../faults/clock-faults.js';
-import { FaultyLinks } from '../faults/faulty-links.js';
-import { CommittedHistory, type Invariant, invariantsOfGroup, invariantsOfStream } from '../invariants/index.js';
-import { emptyStats, type SimulationStats } from '../stats.js';
-import type { SimulatedClusterOptions } from './cluster-options.js';
-import { type Host, type NodeMessage, Process, type ProcessLinks, ProcessScheduler } from './process.js';
-import { CLUSTER_ID, GROUPS, memberOf, SimulatedHost } from './simulated-host.js';
-import { EventQueue, HostClock } from './time.js';
+} from '../../stream/index.ts';
+import { AcknowledgementChecker } from '../checks/acknowledgement-checker.ts';
+import { ErasureHistory, observingLosses } from '../checks/erasure-history.ts';
+import { GroupHistory } from '../checks/group-history.ts';
+import { ObservedGroup } from '../checks/observed-group.ts';
+import { type ObservedReplica, observedStorage } from '../checks/observed-replica.ts';
+import { Violation } from '../checks/violation.ts';
+import { between, pick } from '../draws.ts';
+import { ClockFaults, SIMULATED_CLOCK_CHECKS } from '../faults/clock-faults.ts';
+import { FaultyLinks } from '../faults/faulty-links.ts';
+import { CommittedHistory, type Invariant, invariantsOfGroup, invariantsOfStream } from '../invariants/index.ts';
+import { emptyStats, type SimulationStats } from '../stats.ts';
+import type { SimulatedClusterOptions } from './cluster-options.ts';
+import { type Host, type NodeMessage, Process, type ProcessLinks, ProcessScheduler } from './process.ts';
+import { CLUSTER_ID, GROUPS, memberOf, SimulatedHost } from './simulated-host.ts';
+import { EventQueue, HostClock } from './time.ts';
 
 const CONDITION_LABELS = { whole: 'data intact', damaged: 'data corrupt', lost: 'data lost' };
 

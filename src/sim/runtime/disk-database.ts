@@ -1,5 +1,5 @@
-import { present, type Random } from '../../base/index.js';
-import type { DatabaseEntry } from '../../storage/index.js';
+import { present, type Random } from '../../base/index.ts';
+import type { DatabaseEntry } from '../../storage/index.ts';
 
 /** One atomic batch in the write-ahead log. */
 export interface LoggedBatch {

@@ -1,5 +1,5 @@
-import { assert, type Random } from '../../base/index.js';
-import type { SimulatedDatabase } from './disk-database.js';
+import { assert, type Random } from '../../base/index.ts';
+import type { SimulatedDatabase } from './disk-database.ts';
 
 /** The unit of atomic disk writes. */
 const SECTOR_BYTES = 512;

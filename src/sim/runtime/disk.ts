@@ -1,9 +1,9 @@
 import { basename, dirname } from 'node:path';
-import { assert, FlotillaError, type Random } from '../../base/index.js';
-import type { DatabaseEntry, Disk, DiskDatabase, DiskFile } from '../../storage/index.js';
-import { applyBatch, SimulatedDatabase } from './disk-database.js';
-import { type Inode, SimulatedDirectory, SimulatedFile } from './disk-tree.js';
-import type { EventQueue, Schedule } from './time.js';
+import { assert, FlotillaError, type Random } from '../../base/index.ts';
+import type { DatabaseEntry, Disk, DiskDatabase, DiskFile } from '../../storage/index.ts';
+import { applyBatch, SimulatedDatabase } from './disk-database.ts';
+import { type Inode, SimulatedDirectory, SimulatedFile } from './disk-tree.ts';
+import type { EventQueue, Schedule } from './time.ts';
 
 /** The faults that are currently injected into a disk. */
 export interface DiskFaults {

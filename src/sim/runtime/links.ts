@@ -1,10 +1,10 @@
-import { type ActorId, FlotillaError } from '../../base/index.js';
-import type { ClockMessage } from '../../codecs/index.js';
-import type { GroupsTransport, LinkState, LogPart, RecordSource } from '../../raft-group/index.js';
-import type { Proposed } from '../../state-machines/index.js';
-import type { IndexRequest, IndexResponse } from '../../stream/index.js';
-import type { ForwardedBatch, Host, NodeMessage, Process, ProcessScheduler } from './process.js';
-import type { EventQueue } from './time.js';
+import { type ActorId, FlotillaError } from '../../base/index.ts';
+import type { ClockMessage } from '../../codecs/index.ts';
+import type { GroupsTransport, LinkState, LogPart, RecordSource } from '../../raft-group/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
+import type { IndexRequest, IndexResponse } from '../../stream/index.ts';
+import type { ForwardedBatch, Host, NodeMessage, Process, ProcessScheduler } from './process.ts';
+import type { EventQueue } from './time.ts';
 
 type CopyLog = NonNullable<GroupsTransport['copyLog']>;
 

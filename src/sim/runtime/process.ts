@@ -5,23 +5,23 @@ import {
   type Member,
   type NodeInstance,
   type Random,
-} from '../../base/index.js';
-import { type Cluster, type MemberReport, Replication, type ReplicationOptions } from '../../cluster/index.js';
-import type { ClockMessage, LogRecord } from '../../codecs/index.js';
-import { ActiveVersion } from '../../operations/index.js';
-import { mayReceive, maySend } from '../../peer/index.js';
-import type { Message } from '../../raft/index.js';
-import type { Clock, ClockChecks, LinkState, Logger } from '../../raft-group/index.js';
-import type { Proposed } from '../../state-machines/index.js';
-import { forwardedBatchOf } from '../../state-machines/stream/index.js';
+} from '../../base/index.ts';
+import { type Cluster, type MemberReport, Replication, type ReplicationOptions } from '../../cluster/index.ts';
+import type { ClockMessage, LogRecord } from '../../codecs/index.ts';
+import { ActiveVersion } from '../../operations/index.ts';
+import { mayReceive, maySend } from '../../peer/index.ts';
+import type { Message } from '../../raft/index.ts';
+import type { Clock, ClockChecks, LinkState, Logger } from '../../raft-group/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
+import { forwardedBatchOf } from '../../state-machines/stream/index.ts';
 import {
   DEFAULT_GROUP,
   type IndexTransport,
   type NodeTransport,
   type Stream,
   type SubmittedBatch,
-} from '../../stream/index.js';
-import type { EventQueue, Schedule } from './time.js';
+} from '../../stream/index.ts';
+import type { EventQueue, Schedule } from './time.ts';
 
 /** A machine that runs one node's successive processes. */
 export class Host {

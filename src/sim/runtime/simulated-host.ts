@@ -1,10 +1,10 @@
-import { actorId, type GroupId, type Member, type Random } from '../../base/index.js';
-import { CLUSTER_GROUP, MACHINES, NO_MEMBERS } from '../../cluster/index.js';
-import { type LogRecord, type Membership, SUPPORTED_VERSIONS } from '../../codecs/index.js';
-import type { Clock, StoredMachine } from '../../raft-group/index.js';
-import { CLUSTER_KIND } from '../../state-machines/cluster/index.js';
-import { STREAM_KIND } from '../../state-machines/stream/index.js';
-import { guardFormatOf } from '../../storage/disk/index.js';
+import { actorId, type GroupId, type Member, type Random } from '../../base/index.ts';
+import { CLUSTER_GROUP, MACHINES, NO_MEMBERS } from '../../cluster/index.ts';
+import { type LogRecord, type Membership, SUPPORTED_VERSIONS } from '../../codecs/index.ts';
+import type { Clock, StoredMachine } from '../../raft-group/index.ts';
+import { CLUSTER_KIND } from '../../state-machines/cluster/index.ts';
+import { STREAM_KIND } from '../../state-machines/stream/index.ts';
+import { guardFormatOf } from '../../storage/disk/index.ts';
 import {
   type LevelStorage,
   type NodeIdentity,
@@ -12,16 +12,16 @@ import {
   type QuarantinePolicy,
   withNextBoot,
   withStamps,
-} from '../../storage/index.js';
-import { DEFAULT_GROUP } from '../../stream/index.js';
-import { isCopyOf } from '../checks/erasure-history.js';
-import { Violation } from '../checks/violation.js';
-import type { PlantedBug } from './cluster-options.js';
-import { SimulatedDisk } from './disk.js';
-import { SimulatedDatabase } from './disk-database.js';
-import { type Inode, SimulatedDirectory, SimulatedFile } from './disk-tree.js';
-import { Host } from './process.js';
-import type { EventQueue } from './time.js';
+} from '../../storage/index.ts';
+import { DEFAULT_GROUP } from '../../stream/index.ts';
+import { isCopyOf } from '../checks/erasure-history.ts';
+import { Violation } from '../checks/violation.ts';
+import type { PlantedBug } from './cluster-options.ts';
+import { SimulatedDisk } from './disk.ts';
+import { SimulatedDatabase } from './disk-database.ts';
+import { type Inode, SimulatedDirectory, SimulatedFile } from './disk-tree.ts';
+import { Host } from './process.ts';
+import type { EventQueue } from './time.ts';
 
 export const CLUSTER_ID = 'c'.repeat(32);
 /** The Raft groups on every node, and their state machines. */

@@ -1,5 +1,5 @@
 import TinyQueue from 'tinyqueue';
-import type { Clock, Timer } from '../../raft-group/index.js';
+import type { Clock, Timer } from '../../raft-group/index.ts';
 
 const EPOCH_MS = 1_700_000_000_000;
 

@@ -1,8 +1,8 @@
-import type { Random } from '../../base/index.js';
-import { channelCommand } from '../../state-machines/stream/index.js';
-import type { StreamGroup } from '../../stream/index.js';
-import { below } from '../draws.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
+import type { Random } from '../../base/index.ts';
+import { channelCommand } from '../../state-machines/stream/index.ts';
+import type { StreamGroup } from '../../stream/index.ts';
+import { below } from '../draws.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
 
 /** The share of runs that have channels. */
 const SHARE = 0.4;

@@ -1,13 +1,13 @@
-import { FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
-import { type LogRecord, type PackedBody, packBody } from '../../codecs/index.js';
-import type { Stream } from '../../stream/index.js';
-import { requireFresh } from '../checks/acknowledgement-checker.js';
-import { eventsIn } from '../checks/erasure-history.js';
-import { Violation } from '../checks/violation.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
-import type { Process } from '../runtime/process.js';
-import type { SimulatedHost } from '../runtime/simulated-host.js';
-import { SequencedClient } from './sequenced-client.js';
+import { FlotillaError, type LogIndex, logIndex } from '../../base/index.ts';
+import { type LogRecord, type PackedBody, packBody } from '../../codecs/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { requireFresh } from '../checks/acknowledgement-checker.ts';
+import { eventsIn } from '../checks/erasure-history.ts';
+import { Violation } from '../checks/violation.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
+import type { Process } from '../runtime/process.ts';
+import type { SimulatedHost } from '../runtime/simulated-host.ts';
+import { SequencedClient } from './sequenced-client.ts';
 
 const READ_BYTES = 2048;
 /** The producer names. The last producer is unnamed. */

@@ -1,9 +1,9 @@
-import type { Random } from '../../base/index.js';
-import { type PackedBody, packBody } from '../../codecs/index.js';
-import { type AppendCondition, compileConditions, type EventId } from '../../event/index.js';
-import type { Stream } from '../../stream/index.js';
-import { below } from '../draws.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
+import type { Random } from '../../base/index.ts';
+import { type PackedBody, packBody } from '../../codecs/index.ts';
+import { type AppendCondition, compileConditions, type EventId } from '../../event/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { below } from '../draws.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
 
 /** The share of runs that have conditional appends, which change the log for all other workloads. */
 const SHARE = 0.5;

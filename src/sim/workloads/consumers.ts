@@ -1,20 +1,20 @@
-import { FlotillaError, type Random } from '../../base/index.js';
-import { type PackedBody, packBody } from '../../codecs/index.js';
-import { DEFAULT_GLOB } from '../../event/index.js';
+import { FlotillaError, type Random } from '../../base/index.ts';
+import { type PackedBody, packBody } from '../../codecs/index.ts';
+import { DEFAULT_GLOB } from '../../event/index.ts';
 import {
   type CounterRange,
   type GroupSettings,
   hasRetention,
   waitsForJobs,
   without,
-} from '../../state-machines/stream/index.js';
-import { type ConsumerHandle, type Delivery, type Stream, UNSLICED } from '../../stream/index.js';
-import { GROUP, ORDER_TEMPLATES, orderingKeyOf, RESPONSE_NAMESPACE } from '../checks/group-history.js';
-import { Violation } from '../checks/violation.js';
-import { below } from '../draws.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
-import type { Process } from '../runtime/process.js';
-import type { SimulatedHost } from '../runtime/simulated-host.js';
+} from '../../state-machines/stream/index.ts';
+import { type ConsumerHandle, type Delivery, type Stream, UNSLICED } from '../../stream/index.ts';
+import { GROUP, ORDER_TEMPLATES, orderingKeyOf, RESPONSE_NAMESPACE } from '../checks/group-history.ts';
+import { Violation } from '../checks/violation.ts';
+import { below } from '../draws.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
+import type { Process } from '../runtime/process.ts';
+import type { SimulatedHost } from '../runtime/simulated-host.ts';
 
 /** The share of runs that have a consumer group, which changes the log for all other workloads. */
 const SHARE = 0.4;

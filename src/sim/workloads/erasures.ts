@@ -1,11 +1,11 @@
-import type { ActorId, Random } from '../../base/index.js';
-import { compileErasureSelector, type PackedBody, packBody } from '../../codecs/index.js';
-import type { Stream } from '../../stream/index.js';
-import { markerOf } from '../checks/erasure-history.js';
-import { below } from '../draws.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
-import type { Inode } from '../runtime/disk-tree.js';
-import { SequencedClient } from './sequenced-client.js';
+import type { ActorId, Random } from '../../base/index.ts';
+import { compileErasureSelector, type PackedBody, packBody } from '../../codecs/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { markerOf } from '../checks/erasure-history.ts';
+import { below } from '../draws.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
+import type { Inode } from '../runtime/disk-tree.ts';
+import { SequencedClient } from './sequenced-client.ts';
 
 const PEOPLE = 6;
 const SEARCH_INTERVAL_MS = 100;

@@ -1,12 +1,12 @@
-import { advanced, FlotillaError, type LogIndex, logIndex, type Random } from '../../base/index.js';
-import { batchesOf, eventsOf, type LogRecord, selectEvents } from '../../codecs/index.js';
-import { compileGlob, type Event, type Glob } from '../../event/index.js';
-import type { LogMatches, Stream } from '../../stream/index.js';
-import { Violation } from '../checks/violation.js';
-import { below } from '../draws.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
-import type { Process } from '../runtime/process.js';
-import type { SimulatedHost } from '../runtime/simulated-host.js';
+import { advanced, FlotillaError, type LogIndex, logIndex, type Random } from '../../base/index.ts';
+import { batchesOf, eventsOf, type LogRecord, selectEvents } from '../../codecs/index.ts';
+import { compileGlob, type Event, type Glob } from '../../event/index.ts';
+import type { LogMatches, Stream } from '../../stream/index.ts';
+import { Violation } from '../checks/violation.ts';
+import { below } from '../draws.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
+import type { Process } from '../runtime/process.ts';
+import type { SimulatedHost } from '../runtime/simulated-host.ts';
 
 const TAILS = 2;
 const GLOBS = ['/w/plain/b*', '/w/*/[a-c]', '/w/plain/g', '/w/**'];

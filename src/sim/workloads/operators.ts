@@ -1,8 +1,8 @@
-import { type ActorId, type Random, sameInstance } from '../../base/index.js';
-import type { Cluster as ClusterChanges } from '../../cluster/index.js';
-import { NO_BOUND, type SettingsChanges } from '../../state-machines/stream/index.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
-import { memberOf, type SimulatedHost } from '../runtime/simulated-host.js';
+import { type ActorId, type Random, sameInstance } from '../../base/index.ts';
+import type { Cluster as ClusterChanges } from '../../cluster/index.ts';
+import { NO_BOUND, type SettingsChanges } from '../../state-machines/stream/index.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
+import { memberOf, type SimulatedHost } from '../runtime/simulated-host.ts';
 
 export interface OperatorsOptions {
   /** Whether the operators also change the membership at random. */

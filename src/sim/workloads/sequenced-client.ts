@@ -1,10 +1,10 @@
-import { FlotillaError, logIndex } from '../../base/index.js';
-import type { PackedBody } from '../../codecs/index.js';
-import type { ProducerStamp } from '../../event/index.js';
-import { UNNAMED_EPOCH } from '../../state-machines/stream/index.js';
-import type { OpenedProducer, Stream } from '../../stream/index.js';
-import { Violation } from '../checks/violation.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
+import { FlotillaError, logIndex } from '../../base/index.ts';
+import type { PackedBody } from '../../codecs/index.ts';
+import type { ProducerStamp } from '../../event/index.ts';
+import { UNNAMED_EPOCH } from '../../state-machines/stream/index.ts';
+import type { OpenedProducer, Stream } from '../../stream/index.ts';
+import { Violation } from '../checks/violation.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
 
 /** The maximum number of unacknowledged batches. */
 const OPEN_MAX = 3;

@@ -1,8 +1,8 @@
-import { actorId, counter, type Random } from '../../base/index.js';
-import { discardSnapshotsCommand, SkippedSnapshot, snapshotCommand } from '../../state-machines/stream/index.js';
-import type { Stream } from '../../stream/index.js';
-import { below } from '../draws.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
+import { actorId, counter, type Random } from '../../base/index.ts';
+import { discardSnapshotsCommand, SkippedSnapshot, snapshotCommand } from '../../state-machines/stream/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { below } from '../draws.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
 
 /** The share of runs that have aggregate snapshots. */
 const SHARE = 0.4;

@@ -1,5 +1,5 @@
-import { FlotillaError, type LogIndex, type Random } from '../../base/index.js';
-import { batchesOf, eventsInRows, eventsOf, type PackedBody, packBody } from '../../codecs/index.js';
+import { FlotillaError, type LogIndex, type Random } from '../../base/index.ts';
+import { batchesOf, eventsInRows, eventsOf, type PackedBody, packBody } from '../../codecs/index.ts';
 import {
   compileConditions,
   compileQuery,
@@ -7,13 +7,13 @@ import {
   type EventId,
   formatEventId,
   type QueryItem,
-} from '../../event/index.js';
-import type { Stream } from '../../stream/index.js';
-import { isSelectedBy } from '../checks/query-model.js';
-import { Violation } from '../checks/violation.js';
-import { below } from '../draws.js';
-import type { SimulatedCluster } from '../runtime/cluster.js';
-import type { SimulatedHost } from '../runtime/simulated-host.js';
+} from '../../event/index.ts';
+import type { Stream } from '../../stream/index.ts';
+import { isSelectedBy } from '../checks/query-model.ts';
+import { Violation } from '../checks/violation.ts';
+import { below } from '../draws.ts';
+import type { SimulatedCluster } from '../runtime/cluster.ts';
+import type { SimulatedHost } from '../runtime/simulated-host.ts';
 
 /** The share of runs that have these commands, which change the log for all other workloads. */
 const SHARE = 0.4;

@@ -1,4 +1,4 @@
-import { FlotillaError, LIMITS, type Permission, type RateLimit } from '../../base/index.js';
+import { FlotillaError, LIMITS, type Permission, type RateLimit } from '../../base/index.ts';
 
 interface AccountState {
   /** Identifies the account in logs. */

@@ -1,4 +1,4 @@
-import type { GroupId } from '../../base/index.js';
+import type { GroupId } from '../../base/index.ts';
 
 /** The end of a stream's backup. */
 export interface BackupPosition {

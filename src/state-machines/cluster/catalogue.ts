@@ -1,5 +1,5 @@
-import { type ActorId, firstWhere, type GroupId, type NodeInstance } from '../../base/index.js';
-import type { InitialSettings } from '../stream/index.js';
+import { type ActorId, firstWhere, type GroupId, type NodeInstance } from '../../base/index.ts';
+import type { InitialSettings } from '../stream/index.ts';
 
 /** A stream and the Raft group that it runs on. */
 export interface CatalogueEntry {

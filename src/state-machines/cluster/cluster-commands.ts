@@ -1,9 +1,9 @@
-import type { ActorId, GroupId, Member, NodeInstance, Voucher } from '../../base/index.js';
-import { encodeContent } from '../content.js';
-import type { Command } from '../state-machine.js';
-import type { AccountName, Accounts, ApiKey, NewPassword, NewSecret, User } from './accounts.js';
-import type { BackupChange } from './backups.js';
-import type { CatalogueEntry, NewStream } from './catalogue.js';
+import type { ActorId, GroupId, Member, NodeInstance, Voucher } from '../../base/index.ts';
+import { encodeContent } from '../content.ts';
+import type { Command } from '../state-machine.ts';
+import type { AccountName, Accounts, ApiKey, NewPassword, NewSecret, User } from './accounts.ts';
+import type { BackupChange } from './backups.ts';
+import type { CatalogueEntry, NewStream } from './catalogue.ts';
 
 /** A member's entry in the cluster state. */
 export interface ClusterMember extends Member {

@@ -1,10 +1,10 @@
-import { FlotillaError, invalidArgument, LIMITS, type LogIndex, type Member, sameInstance } from '../../base/index.js';
-import type { Admission, CommandPosition, Decision, MachineKind } from '../state-machine.js';
-import { type AccountName, accountNamed, rejectionOfAccount, wrongPassword } from './accounts.js';
-import { type NewStream, streamNamed, streamOf } from './catalogue.js';
-import type { ClusterCommand, ClusterState, MemberCommand, RestoredStream } from './cluster-commands.js';
-import { ClusterMachine } from './cluster-machine.js';
-import { availabilityOf } from './placement.js';
+import { FlotillaError, invalidArgument, LIMITS, type LogIndex, type Member, sameInstance } from '../../base/index.ts';
+import type { Admission, CommandPosition, Decision, MachineKind } from '../state-machine.ts';
+import { type AccountName, accountNamed, rejectionOfAccount, wrongPassword } from './accounts.ts';
+import { type NewStream, streamNamed, streamOf } from './catalogue.ts';
+import type { ClusterCommand, ClusterState, MemberCommand, RestoredStream } from './cluster-commands.ts';
+import { ClusterMachine } from './cluster-machine.ts';
+import { availabilityOf } from './placement.ts';
 
 const APPEND: Decision = { kind: 'append' };
 

@@ -12,13 +12,13 @@ import {
   sameInstance,
   VERSION_4,
   VERSION_7,
-} from '../../base/index.js';
-import { decodeContent, encodeContent } from '../content.js';
-import type { StreamRecordKind } from '../record-kinds.js';
-import type { CommittedRecord, StateMachine } from '../state-machine.js';
-import { type ApiKey, accountNamed, type NewSecret } from './accounts.js';
-import { type Backups, changedBackups, NO_BACKUPS } from './backups.js';
-import { type CatalogueEntry, type NewStream, streamOf } from './catalogue.js';
+} from '../../base/index.ts';
+import { decodeContent, encodeContent } from '../content.ts';
+import type { StreamRecordKind } from '../record-kinds.ts';
+import type { CommittedRecord, StateMachine } from '../state-machine.ts';
+import { type ApiKey, accountNamed, type NewSecret } from './accounts.ts';
+import { type Backups, changedBackups, NO_BACKUPS } from './backups.ts';
+import { type CatalogueEntry, type NewStream, streamOf } from './catalogue.ts';
 import {
   type AddedMember,
   type AwayMember,
@@ -32,8 +32,8 @@ import {
   type KeyPins,
   type RestoredStream,
   UNPINNED,
-} from './cluster-commands.js';
-import { balanced, placeFor, withLeaders, withoutFormer } from './placement.js';
+} from './cluster-commands.ts';
+import { balanced, placeFor, withLeaders, withoutFormer } from './placement.ts';
 
 /** The state machine of group 0: members, accounts, the active version and the stream catalogue. */
 export class ClusterMachine implements StateMachine {

@@ -1,6 +1,6 @@
 /** The replicated state machine of group 0, which holds the cluster's members, accounts and stream placement. */
 
-export { encodeContent } from '../content.js';
+export { encodeContent } from '../content.ts';
 export {
   type Accounts,
   type ApiKey,
@@ -9,7 +9,7 @@ export {
   type NewSecret,
   type User,
   wrongPassword,
-} from './accounts.js';
+} from './accounts.ts';
 export {
   type BackupChange,
   type BackupPosition,
@@ -17,7 +17,7 @@ export {
   type DeletedEnd,
   hasBackup,
   type UploadedStream,
-} from './backups.js';
+} from './backups.ts';
 export {
   type CatalogueEntry,
   isHeldBy,
@@ -27,7 +27,7 @@ export {
   type StoredMebibytes,
   streamNamed,
   streamOf,
-} from './catalogue.js';
+} from './catalogue.ts';
 export {
   type Balancing,
   type ClusterCommand,
@@ -41,9 +41,9 @@ export {
   memberCommand,
   type RestoredStream,
   UNPINNED,
-} from './cluster-commands.js';
-export { actorInUseMessage, CLUSTER_KIND, ClusterAdmission } from './cluster-kind.js';
-export { ClusterMachine } from './cluster-machine.js';
+} from './cluster-commands.ts';
+export { actorInUseMessage, CLUSTER_KIND, ClusterAdmission } from './cluster-kind.ts';
+export { ClusterMachine } from './cluster-machine.ts';
 export {
   availabilityOf,
   balanced,
@@ -51,4 +51,4 @@ export {
   movesBetween,
   type StreamMove,
   successorsOf,
-} from './placement.js';
+} from './placement.ts';

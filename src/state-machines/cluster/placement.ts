@@ -1,6 +1,6 @@
-import type { ActorId, GroupId } from '../../base/index.js';
-import { isHeldBy, type NewStream, type Placement, type StoredMebibytes, streamOf } from './catalogue.js';
-import type { ClusterMember, ClusterState } from './cluster-commands.js';
+import type { ActorId, GroupId } from '../../base/index.ts';
+import { isHeldBy, type NewStream, type Placement, type StoredMebibytes, streamOf } from './catalogue.ts';
+import type { ClusterMember, ClusterState } from './cluster-commands.ts';
 
 /*
  * Stream placement. Every member computes it from the same state and must get the same result, so the behavior of these

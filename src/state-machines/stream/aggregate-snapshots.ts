@@ -7,8 +7,8 @@ import {
   counter,
   type LogIndex,
   logIndex,
-} from '../../base/index.js';
-import type { EventId } from '../../event/index.js';
+} from '../../base/index.ts';
+import type { EventId } from '../../event/index.ts';
 
 /**
  * The content of a snapshot record, which caches the state of an aggregate. Snapshots are found through the event index

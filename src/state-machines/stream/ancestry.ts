@@ -1,7 +1,7 @@
-import { type Counter, counter } from '../../base/index.js';
-import { decodeContent, encodeContent, unknownContent } from '../content.js';
-import type { CommittedRecord } from '../state-machine.js';
-import type { Lineage } from './erasure-list.js';
+import { type Counter, counter } from '../../base/index.ts';
+import { decodeContent, encodeContent, unknownContent } from '../content.ts';
+import type { CommittedRecord } from '../state-machine.ts';
+import type { Lineage } from './erasure-list.ts';
 
 /** The content of an `ancestry` record, which a restore, a recovery or a repair appends (ADR 30). */
 export interface AncestryContent {

@@ -1,6 +1,6 @@
-import { LIMITS, type LogIndex } from '../../base/index.js';
-import type { QueryTerms } from '../../event/index.js';
-import { decodeContent, encodeContent, unknownContent } from '../content.js';
+import { LIMITS, type LogIndex } from '../../base/index.ts';
+import type { QueryTerms } from '../../event/index.ts';
+import { decodeContent, encodeContent, unknownContent } from '../content.ts';
 
 /**
  * An event filter as stored in the stream state. The fields match `FilterTerms` in src/codecs. The optional ones

@@ -6,7 +6,7 @@ import {
   invalidArgument,
   type LogIndex,
   type Term,
-} from '../../base/index.js';
+} from '../../base/index.ts';
 import {
   type AppendCondition,
   BATCH_HEADER_BYTES,
@@ -17,28 +17,28 @@ import {
   NO_PRODUCER,
   type ProducerStamp,
   plainLengthOf,
-} from '../../event/index.js';
-import { decodeContent, encodeContent, unknownContent } from '../content.js';
-import type { Command, Proposed } from '../state-machine.js';
-import { type AggregateSnapshot, encodeAggregateSnapshot } from './aggregate-snapshots.js';
-import { type ChannelChange, encodeChannelChange } from './channels.js';
-import { encodeGroupChange, type GroupChange } from './consumers/group-records.js';
-import { groupKey } from './consumers/group-state.js';
-import { encodeFailuresRecord, type FailedJob, type FailuresHeader } from './consumers/job-failures.js';
-import type { Definition } from './definitions.js';
-import type { ErasureCommand } from './erasures.js';
-import type { ProposedImportStep } from './imports.js';
-import type { JobClaim } from './job-claim.js';
-import { changedJobRules, type RetentionSettings } from './job-rules.js';
-import type { BatchBody } from './known-batches.js';
-import type { OpenProducer } from './producers.js';
-import type { ProjectionChange } from './projections/projections.js';
-import type { NewestEvent, UnplacedEvents } from './recent-events.js';
-import type { KeyUse } from './recent-keys.js';
-import type { RecurringCommand } from './schedule/recurring.js';
-import type { EncodedScheduleUpdate } from './schedule/schedule.js';
-import type { LinkCommand } from './tag-links.js';
-import type { BatchCheck, ValidationChanges } from './validation.js';
+} from '../../event/index.ts';
+import { decodeContent, encodeContent, unknownContent } from '../content.ts';
+import type { Command, Proposed } from '../state-machine.ts';
+import { type AggregateSnapshot, encodeAggregateSnapshot } from './aggregate-snapshots.ts';
+import { type ChannelChange, encodeChannelChange } from './channels.ts';
+import { encodeGroupChange, type GroupChange } from './consumers/group-records.ts';
+import { groupKey } from './consumers/group-state.ts';
+import { encodeFailuresRecord, type FailedJob, type FailuresHeader } from './consumers/job-failures.ts';
+import type { Definition } from './definitions.ts';
+import type { ErasureCommand } from './erasures.ts';
+import type { ProposedImportStep } from './imports.ts';
+import type { JobClaim } from './job-claim.ts';
+import { changedJobRules, type RetentionSettings } from './job-rules.ts';
+import type { BatchBody } from './known-batches.ts';
+import type { OpenProducer } from './producers.ts';
+import type { ProjectionChange } from './projections/projections.ts';
+import type { NewestEvent, UnplacedEvents } from './recent-events.ts';
+import type { KeyUse } from './recent-keys.ts';
+import type { RecurringCommand } from './schedule/recurring.ts';
+import type { EncodedScheduleUpdate } from './schedule/schedule.ts';
+import type { LinkCommand } from './tag-links.ts';
+import type { BatchCheck, ValidationChanges } from './validation.ts';
 
 export interface StreamSettings extends RetentionSettings {
   /** The default for calls that state no history. Absent means `complete`. */

@@ -1,6 +1,6 @@
-import { LIMITS } from '../../base/index.js';
-import { globOfTemplate } from '../../event/index.js';
-import { decodeContent, encodeContent, unknownContent } from '../content.js';
+import { LIMITS } from '../../base/index.ts';
+import { globOfTemplate } from '../../event/index.ts';
+import { decodeContent, encodeContent, unknownContent } from '../content.ts';
 
 /** See `DefinitionTag` in definition_service.proto. Ids have 25 digits, so they compare as strings. */
 export interface DefinitionTag {

@@ -1,4 +1,4 @@
-import { CounterSet, invalidArgument } from '../../base/index.js';
+import { CounterSet, invalidArgument } from '../../base/index.ts';
 
 /** Identifies a stream, and the events that it shares with the streams that it was restored or recovered from. */
 export interface Lineage {

@@ -1,11 +1,11 @@
-import { type ActorId, CounterSet, FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
-import type { ScheduleKey } from '../../event/index.js';
-import { decodeContent, encodeContent, unknownContent } from '../content.js';
-import type { Command, Decision } from '../state-machine.js';
-import type { GroupProgress } from './consumers/group-records.js';
-import { hasNames } from './consumers/namespace-cursors.js';
-import { purgedReport } from './consumers/webhooks.js';
-import type { RecurringErasure } from './schedule/recurring.js';
+import { type ActorId, CounterSet, FlotillaError, type LogIndex, logIndex } from '../../base/index.ts';
+import type { ScheduleKey } from '../../event/index.ts';
+import { decodeContent, encodeContent, unknownContent } from '../content.ts';
+import type { Command, Decision } from '../state-machine.ts';
+import type { GroupProgress } from './consumers/group-records.ts';
+import { hasNames } from './consumers/namespace-cursors.ts';
+import { purgedReport } from './consumers/webhooks.ts';
+import type { RecurringErasure } from './schedule/recurring.ts';
 
 /** The content of an `erasure` record. It must never hold the selector, which often contains personal data. */
 export interface ErasurePart {

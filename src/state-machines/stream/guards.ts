@@ -1,8 +1,8 @@
-import { FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
-import { formatEventId } from '../../event/index.js';
-import type { Decision } from '../state-machine.js';
-import type { AppendCommand, Guard } from './commands.js';
-import { type BatchPosition, later, type NewestEvent, RecentEvents } from './recent-events.js';
+import { FlotillaError, type LogIndex, logIndex } from '../../base/index.ts';
+import { formatEventId } from '../../event/index.ts';
+import type { Decision } from '../state-machine.ts';
+import type { AppendCommand, Guard } from './commands.ts';
+import { type BatchPosition, later, type NewestEvent, RecentEvents } from './recent-events.ts';
 
 /**
  * Reports that the leader cannot decide from the records that it tracks, usually because the log has advanced since a

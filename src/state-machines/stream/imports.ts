@@ -1,7 +1,7 @@
-import { FlotillaError, LIMITS, type LogIndex, present, uint32At } from '../../base/index.js';
-import { BATCH_HEADER_BYTES, type BatchHeader, IMPORT_FLAG, readBatch } from '../../event/index.js';
-import { decodeContent, encodeContent } from '../content.js';
-import type { CommittedRecord, Decision, Proposed } from '../state-machine.js';
+import { FlotillaError, LIMITS, type LogIndex, present, uint32At } from '../../base/index.ts';
+import { BATCH_HEADER_BYTES, type BatchHeader, IMPORT_FLAG, readBatch } from '../../event/index.ts';
+import { decodeContent, encodeContent } from '../content.ts';
+import type { CommittedRecord, Decision, Proposed } from '../state-machine.ts';
 
 /** See `NamedImport` in import_service.proto. */
 interface ImportPosition {

@@ -1,45 +1,45 @@
 /** The replicated state machine of a stream, with its commands and their admission on the leader. */
 
-export * from './aggregate-snapshots.js';
-export * from './ancestry.js';
-export * from './channels.js';
-export * from './commands.js';
-export * from './consumers/consumer-groups.js';
-export * from './consumers/counter-ranges.js';
-export * from './consumers/counter-tree.js';
-export * from './consumers/filter-ledger.js';
-export * from './consumers/group-records.js';
-export * from './consumers/group-state.js';
-export * from './consumers/job-failures.js';
-export * from './consumers/namespace-cursors.js';
-export type { RateUsage, Starts, TenantUsage } from './consumers/rate-usage.js';
-export * from './consumers/webhooks.js';
-export * from './definitions.js';
-export * from './erasure-list.js';
-export * from './erasures.js';
-export { OutdatedGuard } from './guards.js';
-export * from './imports.js';
-export type { JobCheck, JobClaim, JobSearch, JobTerms } from './job-claim.js';
-export * from './job-rules.js';
-export type { BatchBody, KnownBatch } from './known-batches.js';
-export { isLegacyState, LEGACY_RULES_END, LEGACY_RULES_START, rulesAfter } from './legacy/index.js';
-export * from './log-time.js';
-export * from './producers.js';
-export * from './projections/projections.js';
-export * from './projections/shared-checkpoints.js';
-export * from './recent-events.js';
-export * from './recent-keys.js';
-export * from './removal.js';
-export * from './schedule/recurring.js';
-export * from './schedule/schedule.js';
+export * from './aggregate-snapshots.ts';
+export * from './ancestry.ts';
+export * from './channels.ts';
+export * from './commands.ts';
+export * from './consumers/consumer-groups.ts';
+export * from './consumers/counter-ranges.ts';
+export * from './consumers/counter-tree.ts';
+export * from './consumers/filter-ledger.ts';
+export * from './consumers/group-records.ts';
+export * from './consumers/group-state.ts';
+export * from './consumers/job-failures.ts';
+export * from './consumers/namespace-cursors.ts';
+export type { RateUsage, Starts, TenantUsage } from './consumers/rate-usage.ts';
+export * from './consumers/webhooks.ts';
+export * from './definitions.ts';
+export * from './erasure-list.ts';
+export * from './erasures.ts';
+export { OutdatedGuard } from './guards.ts';
+export * from './imports.ts';
+export type { JobCheck, JobClaim, JobSearch, JobTerms } from './job-claim.ts';
+export * from './job-rules.ts';
+export type { BatchBody, KnownBatch } from './known-batches.ts';
+export { isLegacyState, LEGACY_RULES_END, LEGACY_RULES_START, rulesAfter } from './legacy/index.ts';
+export * from './log-time.ts';
+export * from './producers.ts';
+export * from './projections/projections.ts';
+export * from './projections/shared-checkpoints.ts';
+export * from './recent-events.ts';
+export * from './recent-keys.ts';
+export * from './removal.ts';
+export * from './schedule/recurring.ts';
+export * from './schedule/schedule.ts';
 export {
   EMPTY_LEDGER,
   SkippedSnapshot,
   type SnapshotLedger,
   snapshotBudget,
   snapshotBytes,
-} from './snapshot-ledger.js';
-export { STREAM_KIND, StreamAdmission } from './stream-kind.js';
-export * from './stream-machine.js';
-export * from './tag-links.js';
-export * from './validation.js';
+} from './snapshot-ledger.ts';
+export { STREAM_KIND, StreamAdmission } from './stream-kind.ts';
+export * from './stream-machine.ts';
+export * from './tag-links.ts';
+export * from './validation.ts';

@@ -1,10 +1,10 @@
-import type { LogIndex, Term } from '../../base/index.js';
-import type { CommandPosition, Decision, Proposed } from '../state-machine.js';
-import type { AppendCommand } from './commands.js';
-import type { ConsumerGroups } from './consumers/consumer-groups.js';
-import { groupKey } from './consumers/group-state.js';
-import { LOOK_UP_AGAIN } from './guards.js';
-import type { JobClaim } from './job-claim.js';
+import type { LogIndex, Term } from '../../base/index.ts';
+import type { CommandPosition, Decision, Proposed } from '../state-machine.ts';
+import type { AppendCommand } from './commands.ts';
+import type { ConsumerGroups } from './consumers/consumer-groups.ts';
+import { groupKey } from './consumers/group-state.ts';
+import { LOOK_UP_AGAIN } from './guards.ts';
+import type { JobClaim } from './job-claim.ts';
 
 /** A search that this many applied unique jobs have overtaken is repeated. */
 const REMEMBERED_JOBS = 4096;

@@ -1,6 +1,6 @@
-import type { FlotillaError, LogIndex, Term } from '../../base/index.js';
-import type { Proposed } from '../state-machine.js';
-import type { StoredFilter } from './channels.js';
+import type { FlotillaError, LogIndex, Term } from '../../base/index.ts';
+import type { Proposed } from '../state-machine.ts';
+import type { StoredFilter } from './channels.ts';
 
 /** Makes an append enqueue jobs. See JobTerms in proto/flotilla/v1/event.proto. */
 export interface JobTerms {

@@ -1,6 +1,6 @@
 /** What a stream's settings mean for unfinished jobs. See docs/operations/streams.md. */
 
-import { VERSION_8, VERSION_9 } from '../../base/index.js';
+import { VERSION_8, VERSION_9 } from '../../base/index.ts';
 
 /** A stream's retention settings. An omitted limit means no limit. */
 export interface RetentionSettings {

@@ -1,12 +1,12 @@
-import { FlotillaError, type LogIndex } from '../../base/index.js';
-import { hashesOf, type ProducerStamp, producerIdOf } from '../../event/index.js';
-import type { Decision } from '../state-machine.js';
-import type { KeyClaim } from './commands.js';
-import { OutdatedGuard } from './guards.js';
-import { type BatchBody, isSameBatch } from './known-batches.js';
-import { isFirstOfUnnamed } from './producers.js';
-import type { KeyUse } from './recent-keys.js';
-import type { StreamMachine } from './stream-machine.js';
+import { FlotillaError, type LogIndex } from '../../base/index.ts';
+import { hashesOf, type ProducerStamp, producerIdOf } from '../../event/index.ts';
+import type { Decision } from '../state-machine.ts';
+import type { KeyClaim } from './commands.ts';
+import { OutdatedGuard } from './guards.ts';
+import { type BatchBody, isSameBatch } from './known-batches.ts';
+import { isFirstOfUnnamed } from './producers.ts';
+import type { KeyUse } from './recent-keys.ts';
+import type { StreamMachine } from './stream-machine.ts';
 
 export type KeyState = Pick<StreamMachine, 'producers'> & Partial<Pick<StreamMachine, 'keys' | 'begin'>>;
 

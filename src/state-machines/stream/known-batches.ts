@@ -9,9 +9,9 @@ import {
   logIndex,
   type Term,
   term as termOf,
-} from '../../base/index.js';
-import { plainChecksumOf, plainLengthOf } from '../../event/index.js';
-import { NO_ROW, NumberRows } from './producer-rows.js';
+} from '../../base/index.ts';
+import { plainChecksumOf, plainLengthOf } from '../../event/index.ts';
+import { NO_ROW, NumberRows } from './producer-rows.ts';
 
 /** The encoded events of one batch. `PackedBody` in src/codecs satisfies it. */
 export interface BatchBody {

@@ -1,8 +1,8 @@
-import { FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
-import type { Decision } from '../state-machine.js';
-import type { Guard } from './commands.js';
-import { LOOK_UP_AGAIN } from './guards.js';
-import type { LinkCommand } from './tag-links.js';
+import { FlotillaError, type LogIndex, logIndex } from '../../base/index.ts';
+import type { Decision } from '../state-machine.ts';
+import type { Guard } from './commands.ts';
+import { LOOK_UP_AGAIN } from './guards.ts';
+import type { LinkCommand } from './tag-links.ts';
 
 /** Each tag has two slots, which the halves of its hash select. */
 const SLOTS = 2 ** 16;

@@ -1,4 +1,4 @@
-import { LIMITS, type LogIndex, type TimeBound, type TimedPosition } from '../../base/index.js';
+import { LIMITS, type LogIndex, type TimeBound, type TimedPosition } from '../../base/index.ts';
 
 /**
  * A point at which log time was reset. Every earlier record was appended no later than this time, regardless of its own

@@ -8,10 +8,10 @@ import {
   logIndex,
   present,
   type Work,
-} from '../../base/index.js';
-import { type BatchHeader, DEAD_LETTERS_FLAG } from '../../event/index.js';
-import { type KnownBatch, KnownBatches } from './known-batches.js';
-import { NO_ROW, NumberRows, ProducerRows } from './producer-rows.js';
+} from '../../base/index.ts';
+import { type BatchHeader, DEAD_LETTERS_FLAG } from '../../event/index.ts';
+import { type KnownBatch, KnownBatches } from './known-batches.ts';
+import { NO_ROW, NumberRows, ProducerRows } from './producer-rows.ts';
 
 /** A producer's state, apart from its batches. */
 export interface ProducerState {

@@ -1,4 +1,4 @@
-import { type ActorId, actorId, type Counter, counter, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { type ActorId, actorId, type Counter, counter, type LogIndex, logIndex, type Work } from '../../base/index.ts';
 import {
   ANY_NAMESPACE,
   type AppendCondition,
@@ -10,7 +10,7 @@ import {
   NAME_END,
   type NamespaceFilter,
   narrowed,
-} from '../../event/index.js';
+} from '../../event/index.ts';
 
 /** The position of a batch in the log. */
 export interface BatchPosition {

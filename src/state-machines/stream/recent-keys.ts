@@ -10,9 +10,9 @@ import {
   term,
   uint32At,
   type Work,
-} from '../../base/index.js';
-import { type KeyedBatch, producerIdOf, type StoredKey } from '../../event/index.js';
-import { NO_ROW, NumberRows, ProducerRows } from './producer-rows.js';
+} from '../../base/index.ts';
+import { type KeyedBatch, producerIdOf, type StoredKey } from '../../event/index.ts';
+import { NO_ROW, NumberRows, ProducerRows } from './producer-rows.ts';
 
 /** The committed batch that used an idempotency key. */
 export interface KeyUse extends KeyedBatch {

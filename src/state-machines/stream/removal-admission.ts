@@ -1,6 +1,6 @@
-import { FlotillaError, type LogIndex, type Term } from '../../base/index.js';
-import type { Decision } from '../state-machine.js';
-import type { LogBeginCommand, StreamCommand } from './commands.js';
+import { FlotillaError, type LogIndex, type Term } from '../../base/index.ts';
+import type { Decision } from '../state-machine.ts';
+import type { LogBeginCommand, StreamCommand } from './commands.ts';
 
 /** Rejects a removal if the settings or consumer groups have changed since its search, even in the log's tail. */
 export class RemovalAdmission {

@@ -1,5 +1,5 @@
-import { CounterSet, type LogIndex } from '../../base/index.js';
-import { type RecurringErasure, recurringRecordsOf } from './schedule/recurring.js';
+import { CounterSet, type LogIndex } from '../../base/index.ts';
+import { type RecurringErasure, recurringRecordsOf } from './schedule/recurring.ts';
 
 /** The two sets of a {@link Removal}. Code that handles only one of them keeps personal data. */
 export interface RemovedSets {

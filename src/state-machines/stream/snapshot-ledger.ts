@@ -1,6 +1,6 @@
-import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
-import type { Decision } from '../state-machine.js';
-import type { SnapshotCommand, StreamSettings } from './commands.js';
+import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.ts';
+import type { Decision } from '../state-machine.ts';
+import type { SnapshotCommand, StreamSettings } from './commands.ts';
 
 /**
  * The total size of the snapshots in a range of the log. The range starts after the previous one and ends at

@@ -9,7 +9,7 @@ import {
   type LogIndex,
   present,
   type Term,
-} from '../../base/index.js';
+} from '../../base/index.ts';
 import {
   BATCH_HEADER_BYTES,
   DEAD_LETTERS_FLAG,
@@ -21,27 +21,27 @@ import {
   type ProducerStamp,
   SCHEDULE_FLAG,
   writeBatchHeader,
-} from '../../event/index.js';
-import type { Admission, CommandPosition, Decision, MachineKind, RecordPosition } from '../state-machine.js';
-import type { AppendCommand, Guard, Progress, StreamCommand } from './commands.js';
-import type { ConsumerGroups } from './consumers/consumer-groups.js';
-import { groupKey } from './consumers/group-state.js';
-import { ErasureAdmission, type ErasureCommand } from './erasures.js';
-import { GuardAdmission } from './guards.js';
-import { ImportAdmission } from './imports.js';
-import { JobAdmission } from './job-admission.js';
-import type { JobClaim } from './job-claim.js';
-import { KeyAdmission, type KeyState } from './key-admission.js';
-import { type BatchBody, isSameBatch } from './known-batches.js';
-import { LinkAdmission } from './link-admission.js';
-import { isFirstOfUnnamed, type KnownProducers, type ProducerState, UNNAMED_EPOCH } from './producers.js';
-import { NO_GROUP } from './projections/shared-checkpoints.js';
-import { RemovalAdmission } from './removal-admission.js';
-import { type EncodedScheduleUpdate, ScheduleAdmission } from './schedule/schedule.js';
-import { SnapshotAdmission } from './snapshot-ledger.js';
-import { StreamMachine } from './stream-machine.js';
-import { UntaggedAdmission } from './untagged-admission.js';
-import { ValidationAdmission } from './validation.js';
+} from '../../event/index.ts';
+import type { Admission, CommandPosition, Decision, MachineKind, RecordPosition } from '../state-machine.ts';
+import type { AppendCommand, Guard, Progress, StreamCommand } from './commands.ts';
+import type { ConsumerGroups } from './consumers/consumer-groups.ts';
+import { groupKey } from './consumers/group-state.ts';
+import { ErasureAdmission, type ErasureCommand } from './erasures.ts';
+import { GuardAdmission } from './guards.ts';
+import { ImportAdmission } from './imports.ts';
+import { JobAdmission } from './job-admission.ts';
+import type { JobClaim } from './job-claim.ts';
+import { KeyAdmission, type KeyState } from './key-admission.ts';
+import { type BatchBody, isSameBatch } from './known-batches.ts';
+import { LinkAdmission } from './link-admission.ts';
+import { isFirstOfUnnamed, type KnownProducers, type ProducerState, UNNAMED_EPOCH } from './producers.ts';
+import { NO_GROUP } from './projections/shared-checkpoints.ts';
+import { RemovalAdmission } from './removal-admission.ts';
+import { type EncodedScheduleUpdate, ScheduleAdmission } from './schedule/schedule.ts';
+import { SnapshotAdmission } from './snapshot-ledger.ts';
+import { StreamMachine } from './stream-machine.ts';
+import { UntaggedAdmission } from './untagged-admission.ts';
+import { ValidationAdmission } from './validation.ts';
 
 /** A batch in the leader's log that is not applied yet. */
 interface TailBatch {

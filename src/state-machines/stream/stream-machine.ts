@@ -13,13 +13,13 @@ import {
   type TimeBound,
   type TimedPosition,
   type Work,
-} from '../../base/index.js';
-import { keysIn, progressIn, stampedBatches } from '../../event/index.js';
-import { decodeContent, encodeContent } from '../content.js';
-import type { ClusterRecordKind } from '../record-kinds.js';
-import type { CommittedRecord, Sha256, StateMachine } from '../state-machine.js';
-import { Ancestry, type CounterGap } from './ancestry.js';
-import { type Channel, changedChannels, decodeChannelChange } from './channels.js';
+} from '../../base/index.ts';
+import { keysIn, progressIn, stampedBatches } from '../../event/index.ts';
+import { decodeContent, encodeContent } from '../content.ts';
+import type { ClusterRecordKind } from '../record-kinds.ts';
+import type { CommittedRecord, Sha256, StateMachine } from '../state-machine.ts';
+import { Ancestry, type CounterGap } from './ancestry.ts';
+import { type Channel, changedChannels, decodeChannelChange } from './channels.ts';
 import {
   changedSettings,
   checkSnapshotDiscard,
@@ -31,21 +31,21 @@ import {
   limitsRemoved,
   plainSettings,
   type StreamSettings,
-} from './commands.js';
-import { ConsumerGroups } from './consumers/consumer-groups.js';
-import { decodeGroupChange, decodeProgress, type GroupProgress } from './consumers/group-records.js';
-import type { ConsumerGroup } from './consumers/group-state.js';
-import { failuresHeaderOf } from './consumers/job-failures.js';
-import { type Definition, decodeDefinitions, mergedDefinitions } from './definitions.js';
-import { decodeErasure } from './erasures.js';
-import { importsAfter, type NamedImport } from './imports.js';
-import { isLegacyState, LegacyProducers, rulesAfter } from './legacy/index.js';
-import { appendedByMs, corrected, type LogTimeCorrection, timeBound } from './log-time.js';
-import { type KnownProducers, type ProducerState, ProducerTable } from './producers.js';
-import { changedProjections, decodeProjectionChange, type Projection } from './projections/projections.js';
-import { decodedProjection, encodedProjection, withSharedCheckpoint } from './projections/shared-checkpoints.js';
-import { RecentKeys } from './recent-keys.js';
-import { departuresIn } from './schedule/departures.js';
+} from './commands.ts';
+import { ConsumerGroups } from './consumers/consumer-groups.ts';
+import { decodeGroupChange, decodeProgress, type GroupProgress } from './consumers/group-records.ts';
+import type { ConsumerGroup } from './consumers/group-state.ts';
+import { failuresHeaderOf } from './consumers/job-failures.ts';
+import { type Definition, decodeDefinitions, mergedDefinitions } from './definitions.ts';
+import { decodeErasure } from './erasures.ts';
+import { importsAfter, type NamedImport } from './imports.ts';
+import { isLegacyState, LegacyProducers, rulesAfter } from './legacy/index.ts';
+import { appendedByMs, corrected, type LogTimeCorrection, timeBound } from './log-time.ts';
+import { type KnownProducers, type ProducerState, ProducerTable } from './producers.ts';
+import { changedProjections, decodeProjectionChange, type Projection } from './projections/projections.ts';
+import { decodedProjection, encodedProjection, withSharedCheckpoint } from './projections/shared-checkpoints.ts';
+import { RecentKeys } from './recent-keys.ts';
+import { departuresIn } from './schedule/departures.ts';
 import {
   type RecurringState,
   recurringAfterChange,
@@ -53,22 +53,22 @@ import {
   recurringAfterRuns,
   recurringAfterValidation,
   withoutRecurringEvents,
-} from './schedule/recurring.js';
+} from './schedule/recurring.ts';
 import {
   type ScheduleState,
   scheduleAfter,
   scheduleAfterErasure,
   scheduleAfterRetention,
-} from './schedule/schedule.js';
+} from './schedule/schedule.ts';
 import {
   EMPTY_LEDGER,
   ledgerAfterDiscard,
   ledgerAfterRetention,
   ledgerAfterSave,
   type SnapshotLedger,
-} from './snapshot-ledger.js';
-import { directoryAfter, type LinkDirectory } from './tag-links.js';
-import { changedValidation, type Validation } from './validation.js';
+} from './snapshot-ledger.ts';
+import { directoryAfter, type LinkDirectory } from './tag-links.ts';
+import { changedValidation, type Validation } from './validation.ts';
 
 interface State {
   index: LogIndex;

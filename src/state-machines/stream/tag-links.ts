@@ -1,6 +1,6 @@
-import { type ActorId, ByteSink, ByteSource, type CounterSet, LIMITS, type LogIndex } from '../../base/index.js';
-import { unknownContent } from '../content.js';
-import type { Command, CommittedRecord } from '../state-machine.js';
+import { type ActorId, ByteSink, ByteSource, type CounterSet, LIMITS, type LogIndex } from '../../base/index.ts';
+import { unknownContent } from '../content.ts';
+import type { Command, CommittedRecord } from '../state-machine.ts';
 
 /*
  * A `tag-links` record adds tags to earlier events (ADR 45). Its payload is the format and the fields of `LinkHeader`,

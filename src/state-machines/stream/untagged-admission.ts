@@ -1,8 +1,8 @@
-import { FlotillaError, type LogIndex, logIndex } from '../../base/index.js';
-import { compileNamespaces, type DerivedTag, type LastEvent, type NamespaceFilter } from '../../event/index.js';
-import type { Decision } from '../state-machine.js';
-import type { AppendCommand, Guard } from './commands.js';
-import { UnplacedEvents } from './recent-events.js';
+import { FlotillaError, type LogIndex, logIndex } from '../../base/index.ts';
+import { compileNamespaces, type DerivedTag, type LastEvent, type NamespaceFilter } from '../../event/index.ts';
+import type { Decision } from '../state-machine.ts';
+import type { AppendCommand, Guard } from './commands.ts';
+import { UnplacedEvents } from './recent-events.ts';
 
 /** Every appended event is tested for each watch. Forgetting one only causes a client to check again. */
 const WATCHES = { count: 256, unusedEvents: 65_536 };

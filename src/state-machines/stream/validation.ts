@@ -1,7 +1,7 @@
-import { FlotillaError, invalidArgument, LIMITS, type LogIndex } from '../../base/index.js';
-import { checkProducerName, compileGlob, excerpt, SYSTEM_NAMESPACE_PREFIX } from '../../event/index.js';
-import type { Decision } from '../state-machine.js';
-import type { BatchBody } from './known-batches.js';
+import { FlotillaError, invalidArgument, LIMITS, type LogIndex } from '../../base/index.ts';
+import { checkProducerName, compileGlob, excerpt, SYSTEM_NAMESPACE_PREFIX } from '../../event/index.ts';
+import type { Decision } from '../state-machine.ts';
+import type { BatchBody } from './known-batches.ts';
 
 /** The schema for the data of events whose namespace matches a glob. */
 export interface EventSchema {

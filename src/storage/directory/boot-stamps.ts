@@ -1,4 +1,4 @@
-import type { NodeIdentity } from './node-files.js';
+import type { NodeIdentity } from './node-files.ts';
 
 /*
  * Detects files that were replaced with older copies. Each boot (start of the node) writes its boot number, the stamp,

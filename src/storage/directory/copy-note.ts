@@ -1,7 +1,7 @@
 import { join } from 'node:path';
-import { FlotillaError } from '../../base/index.js';
-import { type Disk, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.js';
-import type { NodeIdentity } from './node-files.js';
+import { FlotillaError } from '../../base/index.ts';
+import { type Disk, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.ts';
+import type { NodeIdentity } from './node-files.ts';
 
 /**
  * The checked file `copied` marks a directory as a copy of a member. Without it, a copy that a service manager keeps

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { LIMITS } from '../../base/index.js';
+import { LIMITS } from '../../base/index.ts';
 import {
   type Disk,
   FileError,
@@ -7,10 +7,10 @@ import {
   readSlots,
   rethrowEnvironmentFailure,
   unlessDataLoss,
-} from '../disk/index.js';
-import { nodeDisk } from '../level/index.js';
-import { describeOutdated } from './boot-stamps.js';
-import { readKnownMembers } from './known-members.js';
+} from '../disk/index.ts';
+import { nodeDisk } from '../level/index.ts';
+import { describeOutdated } from './boot-stamps.ts';
+import { readKnownMembers } from './known-members.ts';
 import {
   groupIdsAmong,
   groupsPathOf,
@@ -19,7 +19,7 @@ import {
   type NodeIdentity,
   readIdentity,
   withNextBoot,
-} from './node-files.js';
+} from './node-files.ts';
 
 /**
  * Reads the identity file. If it is an outdated copy, advances its boot counter to the highest boot number in the hard

@@ -1,7 +1,7 @@
 import { closeSync, openSync, statSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
-import { FlotillaError } from '../../base/index.js';
-import { type Fence, systemCodeOf } from '../disk/index.js';
+import { FlotillaError } from '../../base/index.ts';
+import { type Fence, systemCodeOf } from '../disk/index.ts';
 
 /** The check interval, which determines how soon an idle node detects the loss of its directory. */
 const IDLE_CHECK_MS = 1000;

@@ -1,8 +1,8 @@
 import { mkdir, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { FlotillaError, messageOf } from '../../base/index.js';
-import { type KernelLocks, kernelLocks, type LockMode, type Unlock } from '../../platform/index.js';
-import { systemCodeOf } from '../disk/index.js';
+import { FlotillaError, messageOf } from '../../base/index.ts';
+import { type KernelLocks, kernelLocks, type LockMode, type Unlock } from '../../platform/index.ts';
+import { systemCodeOf } from '../disk/index.ts';
 
 /** A lock that the kernel releases when the process exits or is killed. */
 export interface DirectoryLock {

@@ -1,6 +1,6 @@
-import { type GroupId, VERSION_6 } from '../../base/index.js';
-import { guardedVersionOf } from '../disk/index.js';
-import { groupIdsAmong, type NodeIdentity } from './node-files.js';
+import { type GroupId, VERSION_6 } from '../../base/index.ts';
+import { guardedVersionOf } from '../disk/index.ts';
+import { groupIdsAmong, type NodeIdentity } from './node-files.ts';
 
 /*
  * Replicas, tombstones, quarantine notes and the journal come and go, so their absence looks normal. A marker file

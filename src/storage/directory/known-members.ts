@@ -1,5 +1,5 @@
 import { dirname, join } from 'node:path';
-import { LIMITS, type Member, type Voucher } from '../../base/index.js';
+import { LIMITS, type Member, type Voucher } from '../../base/index.ts';
 import {
   type Disk,
   type FileObserver,
@@ -8,7 +8,7 @@ import {
   replaceCheckedFile,
   unlessCorrupt,
   unlessDataLoss,
-} from '../disk/index.js';
+} from '../disk/index.ts';
 
 const pathOf = (nodePath: string): string => join(nodePath, 'known-members');
 

@@ -1,6 +1,6 @@
 import { access, constants, mkdir, readdir, stat } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { SerialQueue } from '../../async/index.js';
+import { SerialQueue } from '../../async/index.ts';
 import {
   type ActorId,
   assert,
@@ -10,8 +10,8 @@ import {
   messageOf,
   present,
   type Voucher,
-} from '../../base/index.js';
-import { unlessCode } from '../../platform/index.js';
+} from '../../base/index.ts';
+import { unlessCode } from '../../platform/index.ts';
 import {
   type Disk,
   type FileObserver,
@@ -20,15 +20,15 @@ import {
   isStoredAs,
   systemCodeOf,
   unlessCorrupt,
-} from '../disk/index.js';
-import { nodeDisk } from '../level/index.js';
-import { withStamps } from './boot-stamps.js';
-import { requireNoCopyNote } from './copy-note.js';
-import { readCurrentIdentity } from './current-identity.js';
-import type { DirectoryGuard } from './directory-guard.js';
-import { type DirectoryLock, isLockedByThisThread, lockDirectory, lockFileIn } from './directory-lock.js';
-import { ExpectedFiles, withExpectedFiles } from './expected-files.js';
-import { KnownMembers } from './known-members.js';
+} from '../disk/index.ts';
+import { nodeDisk } from '../level/index.ts';
+import { withStamps } from './boot-stamps.ts';
+import { requireNoCopyNote } from './copy-note.ts';
+import { readCurrentIdentity } from './current-identity.ts';
+import type { DirectoryGuard } from './directory-guard.ts';
+import { type DirectoryLock, isLockedByThisThread, lockDirectory, lockFileIn } from './directory-lock.ts';
+import { ExpectedFiles, withExpectedFiles } from './expected-files.ts';
+import { KnownMembers } from './known-members.ts';
 import {
   groupIdsAmong,
   groupsPathOf,
@@ -40,8 +40,8 @@ import {
   requireNoPlan,
   withNextBoot,
   writeIdentity,
-} from './node-files.js';
-import { hasOtherMembers, resync, singleNodeCorruptionError } from './predecessor.js';
+} from './node-files.ts';
+import { hasOtherMembers, resync, singleNodeCorruptionError } from './predecessor.ts';
 
 export interface NodeDirectoryOptions {
   /** Contains one directory per node, so nodes on one host can share it. Created if missing. */

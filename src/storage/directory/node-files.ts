@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import { type ActorId, FlotillaError, type GroupId, groupId, LIMITS, type Member } from '../../base/index.js';
-import { NodeKey } from '../../codecs/index.js';
+import { type ActorId, FlotillaError, type GroupId, groupId, LIMITS, type Member } from '../../base/index.ts';
+import { NodeKey } from '../../codecs/index.ts';
 import {
   type Disk,
   FileError,
@@ -9,8 +9,8 @@ import {
   readCheckedFile,
   replaceCheckedFile,
   unlessDataLoss,
-} from '../disk/index.js';
-import { nodeDisk } from '../level/index.js';
+} from '../disk/index.ts';
+import { nodeDisk } from '../level/index.ts';
 
 export const identityPath = (nodePath: string): string => join(nodePath, 'identity');
 export const groupsPathOf = (nodePath: string): string => join(nodePath, 'groups');

@@ -1,10 +1,10 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { type ActorId, FlotillaError, type GroupId, messageOf } from '../../base/index.js';
-import type { Disk } from '../disk/index.js';
-import { nodeDisk } from '../level/index.js';
-import { JOURNAL_FILE, JOURNAL_WITNESS } from './expected-files.js';
-import type { KnownCluster } from './known-members.js';
+import { type ActorId, FlotillaError, type GroupId, messageOf } from '../../base/index.ts';
+import type { Disk } from '../disk/index.ts';
+import { nodeDisk } from '../level/index.ts';
+import { JOURNAL_FILE, JOURNAL_WITNESS } from './expected-files.ts';
+import type { KnownCluster } from './known-members.ts';
 import {
   groupIdsAmong,
   groupsPathOf,
@@ -12,7 +12,7 @@ import {
   newIdentity,
   numericSuffixes,
   type Predecessor,
-} from './node-files.js';
+} from './node-files.ts';
 
 /*
  * A node that has lost a vote or the end of its log must not participate under its old identity, because it could help

@@ -1,8 +1,8 @@
-import type { ActorId } from '../../base/index.js';
-import type { Disk } from '../disk/index.js';
-import { KnownMembers } from './known-members.js';
-import { NodeDirectory, nodePathOf } from './node-directory.js';
-import { groupsPathOf, newIdentity, readIdentity, withNextBoot, writeIdentity } from './node-files.js';
+import type { ActorId } from '../../base/index.ts';
+import type { Disk } from '../disk/index.ts';
+import { KnownMembers } from './known-members.ts';
+import { NodeDirectory, nodePathOf } from './node-directory.ts';
+import { groupsPathOf, newIdentity, readIdentity, withNextBoot, writeIdentity } from './node-files.ts';
 
 /** Opens a node's directory at the root of an in-memory disk that only this node uses, so it needs no lock. */
 export async function openPrivateDirectory(disk: Disk, actor: ActorId, hasPeers: boolean): Promise<NodeDirectory> {

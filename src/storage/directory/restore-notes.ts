@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import type { Disk } from '../disk/index.js';
+import type { Disk } from '../disk/index.ts';
 
 /**
  * The steps that remain after a restore or recovery. Each is a text file in `after-restore`, so an operator can

@@ -1,13 +1,13 @@
 import { randomFillSync } from 'node:crypto';
 import { open, readdir, rm, stat, truncate } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Semaphore, SerialQueue } from '../../async/index.js';
-import { FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import { type DiskSpace, diskSpaceOf, unlessCode } from '../../platform/index.js';
-import { systemClock } from '../../raft-group/index.js';
-import { retrying } from './budgeted-disk.js';
-import type { DatabaseEntry, Disk, DiskDatabase, DiskFile } from './disk.js';
-import { isDiskFull, lacksDescriptors } from './failure-texts.js';
+import { Semaphore, SerialQueue } from '../../async/index.ts';
+import { FlotillaError, LIMITS, messageOf } from '../../base/index.ts';
+import { type DiskSpace, diskSpaceOf, unlessCode } from '../../platform/index.ts';
+import { systemClock } from '../../raft-group/index.ts';
+import { retrying } from './budgeted-disk.ts';
+import type { DatabaseEntry, Disk, DiskDatabase, DiskFile } from './disk.ts';
+import { isDiskFull, lacksDescriptors } from './failure-texts.ts';
 
 /*
  * Opening a LevelDB converts its write-ahead log into a table of about the same size before deleting the log. A node

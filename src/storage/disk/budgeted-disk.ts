@@ -1,9 +1,9 @@
-import { Semaphore } from '../../async/index.js';
-import { type DescriptorBudget, FlotillaError, LIMITS, messageOf } from '../../base/index.js';
-import { type Clock, systemClock } from '../../raft-group/index.js';
-import type { Disk, DiskBudget } from './disk.js';
-import { lacksDescriptors } from './failure-texts.js';
-import { HandlePool } from './handle-pool.js';
+import { Semaphore } from '../../async/index.ts';
+import { type DescriptorBudget, FlotillaError, LIMITS, messageOf } from '../../base/index.ts';
+import { type Clock, systemClock } from '../../raft-group/index.ts';
+import type { Disk, DiskBudget } from './disk.ts';
+import { lacksDescriptors } from './failure-texts.ts';
+import { HandlePool } from './handle-pool.ts';
 
 /** The maximum number of concurrent operations that hold a descriptor briefly. They use the reserved descriptors. */
 const BRIEF_OPERATIONS = 16;

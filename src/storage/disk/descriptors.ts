@@ -1,5 +1,5 @@
-import { type DescriptorBudget, descriptorBudget } from '../../base/index.js';
-import { openFileCount, openFileLimit } from '../../platform/index.js';
+import { type DescriptorBudget, descriptorBudget } from '../../base/index.ts';
+import { openFileCount, openFileLimit } from '../../platform/index.ts';
 
 /** The limit to assume on a system that has none. */
 const UNLIMITED = 2 ** 20;

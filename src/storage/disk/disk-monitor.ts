@@ -1,8 +1,8 @@
 import { join } from 'node:path';
-import { ignoreFailure, LIMITS } from '../../base/index.js';
-import type { Clock, Logger, Timer } from '../../raft-group/index.js';
-import type { Disk } from './disk.js';
-import { type DiskOperation, watchedDisk } from './watched-disk.js';
+import { ignoreFailure, LIMITS } from '../../base/index.ts';
+import type { Clock, Logger, Timer } from '../../raft-group/index.ts';
+import type { Disk } from './disk.ts';
+import { type DiskOperation, watchedDisk } from './watched-disk.ts';
 
 /** A long operation may take this many times as long as a short one. */
 const LONG_FACTOR = 4;

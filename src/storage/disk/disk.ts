@@ -1,5 +1,5 @@
-import { systemCodeOf } from '../../platform/index.js';
-import type { HandlePool } from './handle-pool.js';
+import { systemCodeOf } from '../../platform/index.ts';
+import type { HandlePool } from './handle-pool.ts';
 
 /**
  * The disk operations that the storage layer needs. The server uses `nodeDisk`. The simulator's implementation loses

@@ -1,8 +1,8 @@
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { FlotillaError } from '../../base/index.js';
-import type { Disk } from './disk.js';
-import { FileError } from './file-error.js';
+import { FlotillaError } from '../../base/index.ts';
+import type { Disk } from './disk.ts';
+import { FileError } from './file-error.ts';
 
 /** Marks directories that are being deleted. Startup removes any that a crash left behind. */
 const REMOVED_PREFIX = 'removed-';

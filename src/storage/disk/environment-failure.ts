@@ -1,6 +1,6 @@
-import { type ErrorCode, FlotillaError, isError, messageOf } from '../../base/index.js';
-import { type Disk, systemCodeOf } from './disk.js';
-import { isDiskFull, isLevelFileFault, lacksDescriptors, lacksMemory } from './failure-texts.js';
+import { type ErrorCode, FlotillaError, isError, messageOf } from '../../base/index.ts';
+import { type Disk, systemCodeOf } from './disk.ts';
+import { isDiskFull, isLevelFileFault, lacksDescriptors, lacksMemory } from './failure-texts.ts';
 
 /** A problem with the host prevented a check, so the state of the data is unknown. */
 export class EnvironmentFailure extends FlotillaError {

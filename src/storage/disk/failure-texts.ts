@@ -1,6 +1,6 @@
 /** Classifies the failures that LevelDB, which has no error numbers, and the allocators report only as text. */
-import { isError, messageOf } from '../../base/index.js';
-import { systemCodeOf } from '../../platform/index.js';
+import { isError, messageOf } from '../../base/index.ts';
+import { systemCodeOf } from '../../platform/index.ts';
 
 const FULL_CODES: ReadonlySet<string | undefined> = new Set(['ENOSPC', 'EDQUOT']);
 /** A full disk or an exhausted quota on Linux, macOS and Windows. */

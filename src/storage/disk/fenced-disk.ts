@@ -1,4 +1,4 @@
-import type { DatabaseOptions, Disk, DiskDatabase, DiskFile } from './disk.js';
+import type { DatabaseOptions, Disk, DiskDatabase, DiskFile } from './disk.ts';
 
 /** Checks that the caller still owns its directory. Both methods throw if it does not. */
 export interface Fence {

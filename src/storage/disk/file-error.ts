@@ -1,4 +1,4 @@
-import { type ErrorCode, FlotillaError, messageOf } from '../../base/index.js';
+import { type ErrorCode, FlotillaError, messageOf } from '../../base/index.ts';
 
 /** An error about the content of one file. */
 export class FileError extends FlotillaError {

@@ -1,4 +1,4 @@
-import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7, VERSION_8, VERSION_9 } from '../../base/index.js';
+import { FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7, VERSION_8, VERSION_9 } from '../../base/index.ts';
 
 /*
  * Every release reads a directory's identity, or a backup's manifest, before anything else, and stops if it does not

@@ -1,5 +1,5 @@
-import type { BudgetUse } from '../../base/index.js';
-import type { Clock, Timer } from '../../raft-group/index.js';
+import type { BudgetUse } from '../../base/index.ts';
+import type { Clock, Timer } from '../../raft-group/index.ts';
 
 /** A handle that occupies a slot in the pool. */
 export interface Evictable {

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { uint64At, viewOf } from '../../base/index.js';
+import { uint64At, viewOf } from '../../base/index.ts';
 
 const HEADER_BYTES = 16;
 const HARD_STATE_BYTES = 16;

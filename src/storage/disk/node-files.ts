@@ -2,7 +2,7 @@ import { closeSync, openSync, readSync, writeSync } from 'node:fs';
 import { type FileHandle, mkdir, open, readdir, readFile } from 'node:fs/promises';
 import { performance } from 'node:perf_hooks';
 import { isMainThread } from 'node:worker_threads';
-import { Semaphore } from '../../async/index.js';
+import { Semaphore } from '../../async/index.ts';
 import {
   bindCachedRead,
   type CachedRead,
@@ -10,9 +10,9 @@ import {
   renamePath,
   syncDirectory,
   unlessCode,
-} from '../../platform/index.js';
-import type { DiskFile, FileSystem } from './disk.js';
-import { InlineReads } from './inline-reads.js';
+} from '../../platform/index.ts';
+import type { DiskFile, FileSystem } from './disk.ts';
+import { InlineReads } from './inline-reads.ts';
 
 const INLINE_READ_BYTES = 64 * 1024;
 const inlineReads = new InlineReads();

@@ -1,5 +1,5 @@
-import { Wakeup } from '../../async/index.js';
-import type { Evictable, HandlePool } from './handle-pool.js';
+import { Wakeup } from '../../async/index.ts';
+import type { Evictable, HandlePool } from './handle-pool.ts';
 
 export interface HandleOptions<Resource> {
   /** Without a pool, the resource stays open until it is closed explicitly. */

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
-import { FlotillaError } from '../../base/index.js';
-import { systemCodeOf } from './disk.js';
-import { isDataLoss, STORED_FORMAT } from './durable-files.js';
+import { FlotillaError } from '../../base/index.ts';
+import { systemCodeOf } from './disk.ts';
+import { isDataLoss, STORED_FORMAT } from './durable-files.ts';
 
 /**
  * Counts bytes that the scrub has read, and waits as long as the rate limit requires. Rejects if the scrub has stopped.

@@ -1,7 +1,7 @@
-import { LIMITS, messageOf } from '../../base/index.js';
-import type { DiskPressure } from '../../raft/index.js';
-import type { Clock, Logger, Timer } from '../../raft-group/index.js';
-import { type BallastFile, bytesToOpen } from './ballast-file.js';
+import { LIMITS, messageOf } from '../../base/index.ts';
+import type { DiskPressure } from '../../raft/index.ts';
+import type { Clock, Logger, Timer } from '../../raft-group/index.ts';
+import { type BallastFile, bytesToOpen } from './ballast-file.ts';
 
 /** The storage statistics that the guard needs. */
 export interface StorageActivity {

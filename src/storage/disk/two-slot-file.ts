@@ -1,9 +1,9 @@
-import { assert, present } from '../../base/index.js';
-import type { Disk, DiskFile } from './disk.js';
-import { decodeChecked, encodeChecked, replaceFile, requireKnownFormat } from './durable-files.js';
-import { FileError } from './file-error.js';
-import { decodeLegacySlot } from './legacy-slot.js';
-import { isStoredAs, unlessCorrupt } from './scrubbing.js';
+import { assert, present } from '../../base/index.ts';
+import type { Disk, DiskFile } from './disk.ts';
+import { decodeChecked, encodeChecked, replaceFile, requireKnownFormat } from './durable-files.ts';
+import { FileError } from './file-error.ts';
+import { decodeLegacySlot } from './legacy-slot.ts';
+import { isStoredAs, unlessCorrupt } from './scrubbing.ts';
 
 const SLOT_SPACING_BYTES = 4096;
 const SECTOR_BYTES = 512;

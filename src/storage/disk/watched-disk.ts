@@ -1,4 +1,4 @@
-import type { DatabaseReader, Disk, DiskDatabase, DiskFile } from './disk.js';
+import type { DatabaseReader, Disk, DiskDatabase, DiskFile } from './disk.ts';
 
 const SMALL_FILE_BYTES = 1024 * 1024;
 

@@ -1,6 +1,6 @@
 import { basename, dirname, join } from 'node:path';
-import { FlotillaError, messageOf } from '../../base/index.js';
-import { unlessCode } from '../../platform/index.js';
+import { FlotillaError, messageOf } from '../../base/index.ts';
+import { unlessCode } from '../../platform/index.ts';
 import {
   type FileEntry,
   type FlushJob,
@@ -8,10 +8,10 @@ import {
   type IndexFolder,
   type IndexOutput,
   type MergeJob,
-} from '../../stream/event-index/index.js';
-import { type DiskFile, type FileObserver, type FileSystem, type Pace, systemCodeOf } from '../disk/index.js';
-import type { OpenFiles } from './open-files.js';
-import { UncachedIndexReader } from './uncached-reader.js';
+} from '../../stream/event-index/index.ts';
+import { type DiskFile, type FileObserver, type FileSystem, type Pace, systemCodeOf } from '../disk/index.ts';
+import type { OpenFiles } from './open-files.ts';
+import { UncachedIndexReader } from './uncached-reader.ts';
 
 /** Settings and resources shared by all index directories of a node. */
 export interface IndexFileSettings {

@@ -1,6 +1,6 @@
 /** Provides file access and the worker threads for the event index. */
 
-export { type IndexFileSettings, StoredIndexFolder } from './index-folder.js';
-export { writeInThread } from './merge-thread.js';
-export { OpenFiles } from './open-files.js';
-export { UncachedIndexReader } from './uncached-reader.js';
+export { type IndexFileSettings, StoredIndexFolder } from './index-folder.ts';
+export { writeInThread } from './merge-thread.ts';
+export { OpenFiles } from './open-files.ts';
+export { UncachedIndexReader } from './uncached-reader.ts';

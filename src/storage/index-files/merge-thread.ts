@@ -1,5 +1,6 @@
+import { extname } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { type FileEntry, type FlushJob, IndexFault, type MergeJob } from '../../stream/event-index/index.js';
+import { type FileEntry, type FlushJob, IndexFault, type MergeJob } from '../../stream/event-index/index.ts';
 
 export type MergeRequest =
   | { readonly kind: 'start'; readonly id: number; readonly directory: string; readonly job: MergeJob | FlushJob }
@@ -17,7 +18,7 @@ export interface MergeResponse {
 /** Merges have a low priority and can take minutes. A build waits for its flushes, so they get a separate thread. */
 export type ThreadRole = 'merges' | 'flushes';
 
-const WORKER = import.meta.url.endsWith('.ts') ? './merge-worker.ts' : './merge-worker.js';
+const WORKER = `./merge-worker${extname(import.meta.url)}`;
 
 /** How long the thread waits for another merge. Compiling its code again would cost as much as a typical merge. */
 const IDLE_MS = 20_000;

@@ -1,12 +1,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parentPort, workerData } from 'node:worker_threads';
-import type { TimeSlices } from '../../async/index.js';
-import { lowerThreadPriority } from '../../platform/index.js';
-import { type FlushJob, flushTable, IndexFault, type MergeJob, mergeRuns } from '../../stream/event-index/index.js';
-import { nodeFiles } from '../disk/index.js';
-import { StoredIndexFolder } from './index-folder.js';
-import type { MergeOutcome, MergeRequest, MergeResponse, ThreadRole } from './merge-thread.js';
-import { OpenFiles } from './open-files.js';
+import type { TimeSlices } from '../../async/index.ts';
+import { lowerThreadPriority } from '../../platform/index.ts';
+import { type FlushJob, flushTable, IndexFault, type MergeJob, mergeRuns } from '../../stream/event-index/index.ts';
+import { nodeFiles } from '../disk/index.ts';
+import { StoredIndexFolder } from './index-folder.ts';
+import type { MergeOutcome, MergeRequest, MergeResponse, ThreadRole } from './merge-thread.ts';
+import { OpenFiles } from './open-files.ts';
 
 const SLICE_MS = 10;
 /** The most work time that one slice counts for. A longer slice has mostly waited for a CPU core or the disk. */

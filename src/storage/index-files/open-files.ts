@@ -1,7 +1,7 @@
 import { setImmediate } from 'node:timers/promises';
-import { Semaphore } from '../../async/index.js';
-import { ignoreFailure, LIMITS } from '../../base/index.js';
-import type { Disk, DiskFile } from '../disk/index.js';
+import { Semaphore } from '../../async/index.ts';
+import { ignoreFailure, LIMITS } from '../../base/index.ts';
+import type { Disk, DiskFile } from '../disk/index.ts';
 
 /**
  * After a page cache miss, the kernel fetches the pages. On a busy node they usually arrive within this many event loop

@@ -1,9 +1,9 @@
 import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { LIMITS, messageOf } from '../../base/index.js';
-import { unlessCode } from '../../platform/index.js';
-import { IndexFault, type IndexReader } from '../../stream/event-index/index.js';
-import { type Pace, systemCodeOf } from '../disk/index.js';
+import { LIMITS, messageOf } from '../../base/index.ts';
+import { unlessCode } from '../../platform/index.ts';
+import { IndexFault, type IndexReader } from '../../stream/event-index/index.ts';
+import { type Pace, systemCodeOf } from '../disk/index.ts';
 
 /** The number of buffered chunks: one for each B-tree level of a run. */
 const CHUNKS = 5;

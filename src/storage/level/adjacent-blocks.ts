@@ -1,7 +1,7 @@
 import { uncompress, uncompressSync } from 'snappy';
-import { ByteSink } from '../../base/index.js';
-import { FormatReader } from './format.js';
-import { hasValidChecksum, TRAILER_BYTES, UNCOMPRESSED } from './table-check.js';
+import { ByteSink } from '../../base/index.ts';
+import { FormatReader } from './format.ts';
+import { hasValidChecksum, TRAILER_BYTES, UNCOMPRESSED } from './table-check.ts';
 
 /** Up to this size, decompressing takes less time than a round trip through the thread pool. */
 const INLINE_BYTES = 320 * 1024;

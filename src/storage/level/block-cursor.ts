@@ -1,5 +1,5 @@
-import { viewOf } from '../../base/index.js';
-import { FormatReader, lastIndexUpTo } from './format.js';
+import { viewOf } from '../../base/index.ts';
+import { FormatReader, lastIndexUpTo } from './format.ts';
 
 /** A record's key is its index (8 bytes), the operation (1) and a sequence number (7). */
 export const RECORD_KEY_BYTES = 16;

@@ -1,12 +1,12 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import { LIMITS, messageOf } from '../../base/index.js';
-import { type DatabaseFault, type IndexRange, isDataLoss, systemCodeOf } from '../disk/index.js';
-import { type LogFault, verifiedRecords } from './log-format.js';
-import { liveTables } from './manifest.js';
-import { indexesPutBy, readLog } from './recovery-check.js';
-import { holesIn } from './table-check.js';
+import { LIMITS, messageOf } from '../../base/index.ts';
+import { type DatabaseFault, type IndexRange, isDataLoss, systemCodeOf } from '../disk/index.ts';
+import { type LogFault, verifiedRecords } from './log-format.ts';
+import { liveTables } from './manifest.ts';
+import { indexesPutBy, readLog } from './recovery-check.ts';
+import { holesIn } from './table-check.ts';
 
 /** See `Disk.checkDatabase`. */
 export async function checkLevelFiles(directory: string, required: IndexRange): Promise<DatabaseFault | undefined> {

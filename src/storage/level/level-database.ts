@@ -1,8 +1,8 @@
 import { readdir } from 'node:fs/promises';
 import { ClassicLevel } from 'classic-level';
-import { Semaphore } from '../../async/index.js';
-import { FlotillaError, isError, LIMITS, messageOf } from '../../base/index.js';
-import { type DriveCache, openDriveCache } from '../../platform/index.js';
+import { Semaphore } from '../../async/index.ts';
+import { FlotillaError, isError, LIMITS, messageOf } from '../../base/index.ts';
+import { type DriveCache, openDriveCache } from '../../platform/index.ts';
 import {
   type DatabaseEntry,
   type DatabaseOptions,
@@ -11,10 +11,10 @@ import {
   logSizesIn,
   pooledReads,
   rethrowEnvironmentFailure,
-} from '../disk/index.js';
-import { type LiveTable, liveTables } from './manifest.js';
-import { requireLosslessRecovery } from './recovery-check.js';
-import { type Hole, inspect, subtractRange } from './table-check.js';
+} from '../disk/index.ts';
+import { type LiveTable, liveTables } from './manifest.ts';
+import { requireLosslessRecovery } from './recovery-check.ts';
+import { type Hole, inspect, subtractRange } from './table-check.ts';
 
 type Level = ClassicLevel<Uint8Array, Uint8Array>;
 

@@ -1,5 +1,5 @@
-import { viewOf } from '../../base/index.js';
-import { maskedChecksum } from './format.js';
+import { viewOf } from '../../base/index.ts';
+import { maskedChecksum } from './format.ts';
 
 /** A file in LevelDB's log format, which manifests and write-ahead logs share. */
 export interface LogFile {

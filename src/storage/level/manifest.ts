@@ -1,9 +1,9 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { FlotillaError, messageOf } from '../../base/index.js';
-import { logSizesIn, rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.js';
-import { FormatReader, lastIndexUpTo } from './format.js';
-import { parseLogFile } from './log-format.js';
+import { FlotillaError, messageOf } from '../../base/index.ts';
+import { logSizesIn, rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.ts';
+import { FormatReader, lastIndexUpTo } from './format.ts';
+import { parseLogFile } from './log-format.ts';
 
 /** A table that the manifest lists. LevelDB deletes all other tables in the directory. */
 export interface LiveTable {

@@ -1,15 +1,15 @@
 import { copyFile, mkdir, open, readdir, readFile, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
-import { FlotillaError, ignoreFailure, messageOf } from '../../base/index.js';
-import { linkOrCopy, removePath } from '../../platform/index.js';
+import { FlotillaError, ignoreFailure, messageOf } from '../../base/index.ts';
+import { linkOrCopy, removePath } from '../../platform/index.ts';
 import {
   EnvironmentFailure,
   isEnvironmentFailure,
   messageForOriginal,
   systemCodeOf,
   unlessDataLoss,
-} from '../disk/index.js';
-import { liveTables } from './manifest.js';
+} from '../disk/index.ts';
+import { liveTables } from './manifest.ts';
 
 /**
  * Runs `action` on a writable mirror of one of the node's directories, so that the original stays unchanged. Opening a

@@ -1,9 +1,9 @@
-import { budgetedDisk, type Disk, diskBudget, nodeFiles, processBudget } from '../disk/index.js';
-import { checkLevelFiles } from './file-check.js';
-import { fingerprintLevelFiles } from './fingerprint.js';
-import { createLevelDatabase, levelDatabaseIsEmpty, openLevelDatabase } from './level-database.js';
-import { countLevelWrites } from './manifest.js';
-import { openTableReader } from './table-reader.js';
+import { budgetedDisk, type Disk, diskBudget, nodeFiles, processBudget } from '../disk/index.ts';
+import { checkLevelFiles } from './file-check.ts';
+import { fingerprintLevelFiles } from './fingerprint.ts';
+import { createLevelDatabase, levelDatabaseIsEmpty, openLevelDatabase } from './level-database.ts';
+import { countLevelWrites } from './manifest.ts';
+import { openTableReader } from './table-reader.ts';
 
 const hostDisk: Disk = {
   ...nodeFiles,

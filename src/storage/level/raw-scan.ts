@@ -2,11 +2,11 @@ import { open, readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { crc32c } from '@node-rs/crc32';
 import { uncompress } from 'snappyjs';
-import { unlessCode } from '../../platform/index.js';
-import { rethrowEnvironmentFailure } from '../disk/index.js';
-import { BlockCursor } from './block-cursor.js';
-import { masked, maskedChecksum } from './format.js';
-import { CorruptTableError, dataBlocks, TableFile } from './table-check.js';
+import { unlessCode } from '../../platform/index.ts';
+import { rethrowEnvironmentFailure } from '../disk/index.ts';
+import { BlockCursor } from './block-cursor.ts';
+import { masked, maskedChecksum } from './format.ts';
+import { CorruptTableError, dataBlocks, TableFile } from './table-check.ts';
 
 /**
  * Part of a database's files. A `value` is the newest version of a key in the intact table blocks. A `block` is a

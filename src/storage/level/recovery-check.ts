@@ -1,10 +1,10 @@
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { FlotillaError, messageOf, viewOf } from '../../base/index.js';
-import { type IndexRange, systemCodeOf } from '../disk/index.js';
-import { FormatReader } from './format.js';
-import { type LogFile, parseLogFile } from './log-format.js';
-import type { LiveTable } from './manifest.js';
+import { FlotillaError, messageOf, viewOf } from '../../base/index.ts';
+import { type IndexRange, systemCodeOf } from '../disk/index.ts';
+import { FormatReader } from './format.ts';
+import { type LogFile, parseLogFile } from './log-format.ts';
+import type { LiveTable } from './manifest.ts';
 
 /**
  * Rejects with DATA_LOSS if opening a database would destroy records that could still be salvaged.

@@ -1,10 +1,10 @@
 import { compressSync } from 'snappy';
-import { ByteSink, FlotillaError, messageOf } from '../../base/index.js';
-import type { DatabaseEntry, StoredBlocks } from '../disk/index.js';
-import { openBlocks } from './adjacent-blocks.js';
-import { BlockCursor, PUT, RECORD_KEY_BYTES } from './block-cursor.js';
-import { maskedChecksum } from './format.js';
-import { TRAILER_BYTES, UNCOMPRESSED } from './table-check.js';
+import { ByteSink, FlotillaError, messageOf } from '../../base/index.ts';
+import type { DatabaseEntry, StoredBlocks } from '../disk/index.ts';
+import { openBlocks } from './adjacent-blocks.ts';
+import { BlockCursor, PUT, RECORD_KEY_BYTES } from './block-cursor.ts';
+import { maskedChecksum } from './format.ts';
+import { TRAILER_BYTES, UNCOMPRESSED } from './table-check.ts';
 
 /** LevelDB's defaults, so that a read costs the same in any table. */
 const BLOCK_BYTES = 4096;

@@ -1,10 +1,10 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { uncompress } from 'snappyjs';
-import { FlotillaError, messageOf, present, viewOf } from '../../base/index.js';
-import { logSizesIn, rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.js';
-import { BlockCursor } from './block-cursor.js';
-import { FormatReader, maskedChecksum } from './format.js';
-import type { LiveTable } from './manifest.js';
+import { FlotillaError, messageOf, present, viewOf } from '../../base/index.ts';
+import { logSizesIn, rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.ts';
+import { BlockCursor } from './block-cursor.ts';
+import { FormatReader, maskedChecksum } from './format.ts';
+import type { LiveTable } from './manifest.ts';
 
 /** The corrupt ranges of a closed database, and the write buffer size that allows opening it safely. */
 export interface Inspection {

@@ -1,11 +1,11 @@
 import { closeSync, open, read } from 'node:fs';
 import { promisify } from 'node:util';
-import { firstWhere } from '../../base/index.js';
-import { type BlockRange, type DatabaseReader, logSizesIn, pooledReads } from '../disk/index.js';
-import { openBlocks } from './adjacent-blocks.js';
-import { BlockCursor } from './block-cursor.js';
-import { countLevelWrites, type LiveTable, liveTables } from './manifest.js';
-import { dataBlocks, hasValidChecksum, TableFile, TRAILER_BYTES } from './table-check.js';
+import { firstWhere } from '../../base/index.ts';
+import { type BlockRange, type DatabaseReader, logSizesIn, pooledReads } from '../disk/index.ts';
+import { openBlocks } from './adjacent-blocks.ts';
+import { BlockCursor } from './block-cursor.ts';
+import { countLevelWrites, type LiveTable, liveTables } from './manifest.ts';
+import { dataBlocks, hasValidChecksum, TableFile, TRAILER_BYTES } from './table-check.ts';
 
 /** The data blocks of a table, which are adjacent and start at offset 0. A table is smaller than 4 GiB. */
 interface TableLayout {

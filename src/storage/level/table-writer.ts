@@ -1,10 +1,10 @@
 import { join } from 'node:path';
-import { ByteSink } from '../../base/index.js';
-import type { DatabaseEntry, Disk } from '../disk/index.js';
-import { RECORD_KEY_BYTES } from './block-cursor.js';
-import { logFileOf } from './log-format.js';
-import { BlockBuilder, type ReceivedBlock, type TableBlock, writeKey } from './table-blocks.js';
-import { FOOTER_BYTES, MAGIC, TRAILER_BYTES } from './table-check.js';
+import { ByteSink } from '../../base/index.ts';
+import type { DatabaseEntry, Disk } from '../disk/index.ts';
+import { RECORD_KEY_BYTES } from './block-cursor.ts';
+import { logFileOf } from './log-format.ts';
+import { BlockBuilder, type ReceivedBlock, type TableBlock, writeKey } from './table-blocks.ts';
+import { FOOTER_BYTES, MAGIC, TRAILER_BYTES } from './table-check.ts';
 
 /** Collects adjacent blocks in memory, and stores them as a closed database. */
 export interface DatabaseWriter {

@@ -1,8 +1,8 @@
 import { dirname } from 'node:path';
-import { SerialQueue } from '../../async/index.js';
-import type { DatabaseEntry, DatabaseOptions, Disk, DiskDatabase } from '../disk/index.js';
-import { BlockPacker } from './table-blocks.js';
-import { TableWriter } from './table-writer.js';
+import { SerialQueue } from '../../async/index.ts';
+import type { DatabaseEntry, DatabaseOptions, Disk, DiskDatabase } from '../disk/index.ts';
+import { BlockPacker } from './table-blocks.ts';
+import { TableWriter } from './table-writer.ts';
 
 /**
  * Makes new databases pack their entries straight into a table, without a write-ahead log or a memtable. A write is

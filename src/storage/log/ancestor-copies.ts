@@ -1,11 +1,11 @@
 import { join } from 'node:path';
-import type { GroupId } from '../../base/index.js';
-import { groupIdsAmong } from '../directory/index.js';
-import { type Disk, isRemoved, unlessDataLoss } from '../disk/index.js';
-import { headerPath, readHeader, segmentSequenceOf } from '../segment/index.js';
-import { readPurgedFile } from './log-purge.js';
-import { copyFolders, deleteReplicaCopies } from './replica-copies.js';
-import { salvageJournal } from './salvaged-journal.js';
+import type { GroupId } from '../../base/index.ts';
+import { groupIdsAmong } from '../directory/index.ts';
+import { type Disk, isRemoved, unlessDataLoss } from '../disk/index.ts';
+import { headerPath, readHeader, segmentSequenceOf } from '../segment/index.ts';
+import { readPurgedFile } from './log-purge.ts';
+import { copyFolders, deleteReplicaCopies } from './replica-copies.ts';
+import { salvageJournal } from './salvaged-journal.ts';
 
 /** Identifies the deleted streams from which a stream was restored. */
 export interface DeletedAncestors {

@@ -1,6 +1,6 @@
 import { basename } from 'node:path';
-import { SerialQueue } from '../../async/index.js';
-import { LIMITS, type LogIndex } from '../../base/index.js';
+import { SerialQueue } from '../../async/index.ts';
+import { LIMITS, type LogIndex } from '../../base/index.ts';
 import {
   checkpointPath,
   readCheckpoint,
@@ -8,8 +8,8 @@ import {
   type Segment,
   staggeredSegmentBytes,
   writeCheckpoint,
-} from '../segment/index.js';
-import type { LogParts } from './segment-list.js';
+} from '../segment/index.ts';
+import type { LogParts } from './segment-list.ts';
 
 /** The checkpoint files of one log. Every segment gets one, and from cluster version 7 on, most lose it again. */
 export class CheckpointFiles {

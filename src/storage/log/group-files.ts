@@ -1,20 +1,20 @@
 import { dirname, join } from 'node:path';
-import { FlotillaError, type GroupId, logIndex, term } from '../../base/index.js';
-import { EMPTY_LOG_TAIL, logPositionOf } from '../../codecs/index.js';
-import type { NewGroup } from '../../raft-group/index.js';
-import { type Boots, describeOutdated, hardStatePath, JOURNAL_WITNESS } from '../directory/index.js';
-import { isDataLoss, isRemoved, readSlots, type SlotsOnDisk, TwoSlotFile } from '../disk/index.js';
-import { type IndexFileSettings, StoredIndexFolder } from '../index-files/index.js';
-import { type DatabaseSettings, prepareSegment, Segment } from '../segment/index.js';
-import { GroupStore } from './group-store.js';
-import { HardStateFile, type StoredHardState } from './hard-state-file.js';
-import type { JournaledRecords } from './journal-file.js';
-import { LogPurge, type NodePurge } from './log-purge.js';
-import { type Marker, recoverLog } from './log-recovery.js';
-import { recoverRebuild } from './segment-repairs.js';
-import { recoverSwap } from './segment-swap.js';
-import { SegmentedLog } from './segmented-log.js';
-import type { Tombstones } from './tombstones.js';
+import { FlotillaError, type GroupId, logIndex, term } from '../../base/index.ts';
+import { EMPTY_LOG_TAIL, logPositionOf } from '../../codecs/index.ts';
+import type { NewGroup } from '../../raft-group/index.ts';
+import { type Boots, describeOutdated, hardStatePath, JOURNAL_WITNESS } from '../directory/index.ts';
+import { isDataLoss, isRemoved, readSlots, type SlotsOnDisk, TwoSlotFile } from '../disk/index.ts';
+import { type IndexFileSettings, StoredIndexFolder } from '../index-files/index.ts';
+import { type DatabaseSettings, prepareSegment, Segment } from '../segment/index.ts';
+import { GroupStore } from './group-store.ts';
+import { HardStateFile, type StoredHardState } from './hard-state-file.ts';
+import type { JournaledRecords } from './journal-file.ts';
+import { LogPurge, type NodePurge } from './log-purge.ts';
+import { type Marker, recoverLog } from './log-recovery.ts';
+import { recoverRebuild } from './segment-repairs.ts';
+import { recoverSwap } from './segment-swap.ts';
+import { SegmentedLog } from './segmented-log.ts';
+import type { Tombstones } from './tombstones.ts';
 
 /*
  * The files of one Raft group, in `groups/<id>/`:

@@ -1,17 +1,17 @@
-import { assert, type Counter, FlotillaError, type LogIndex, logIndex, type TimeBound } from '../../base/index.js';
-import { type Checkpoint, type LogPosition, type LogRecord, type LogTail, logPositionOf } from '../../codecs/index.js';
-import type { LogCopies, LogCopy, RecoveredGroup } from '../../raft-group/index.js';
-import type { StreamLog } from '../../stream/index.js';
-import { type Pace, PooledHandle, TWO_SLOT_FILE_BYTES, type TwoSlotFile } from '../disk/index.js';
-import type { StoredIndexFolder } from '../index-files/index.js';
-import type { DatabaseSettings } from '../segment/index.js';
-import type { HardStateFile } from './hard-state-file.js';
-import type { LogPurge } from './log-purge.js';
-import type { Marker } from './log-recovery.js';
-import { MarkerFile } from './marker-file.js';
-import type { SegmentedLog } from './segmented-log.js';
-import type { Tombstone } from './tombstones.js';
-import type { GroupWrite } from './write-queue.js';
+import { assert, type Counter, FlotillaError, type LogIndex, logIndex, type TimeBound } from '../../base/index.ts';
+import { type Checkpoint, type LogPosition, type LogRecord, type LogTail, logPositionOf } from '../../codecs/index.ts';
+import type { LogCopies, LogCopy, RecoveredGroup } from '../../raft-group/index.ts';
+import type { StreamLog } from '../../stream/index.ts';
+import { type Pace, PooledHandle, TWO_SLOT_FILE_BYTES, type TwoSlotFile } from '../disk/index.ts';
+import type { StoredIndexFolder } from '../index-files/index.ts';
+import type { DatabaseSettings } from '../segment/index.ts';
+import type { HardStateFile } from './hard-state-file.ts';
+import type { LogPurge } from './log-purge.ts';
+import type { Marker } from './log-recovery.ts';
+import { MarkerFile } from './marker-file.ts';
+import type { SegmentedLog } from './segmented-log.ts';
+import type { Tombstone } from './tombstones.ts';
+import type { GroupWrite } from './write-queue.ts';
 
 type StateFile = Pick<TwoSlotFile<unknown>, 'path' | 'isIntact' | 'restore'>;
 

@@ -1,6 +1,6 @@
-import { assert, term } from '../../base/index.js';
-import type { HardState } from '../../raft/index.js';
-import { type Disk, TwoSlotFile } from '../disk/index.js';
+import { assert, term } from '../../base/index.ts';
+import type { HardState } from '../../raft/index.ts';
+import { type Disk, TwoSlotFile } from '../disk/index.ts';
 
 /** The contents of the `hard-state` file. */
 export interface StoredHardState extends HardState {

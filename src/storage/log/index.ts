@@ -1,6 +1,6 @@
 /** Stores each Raft group's hard state, marker and segmented log, and the journal that they share. */
 
-export { type AncestorCopies, type DeletedAncestors, deleteAncestorCopies } from './ancestor-copies.js';
+export { type AncestorCopies, type DeletedAncestors, deleteAncestorCopies } from './ancestor-copies.ts';
 export {
   cleanGroupsDirectory,
   createGroupFiles,
@@ -13,9 +13,9 @@ export {
   openGroup,
   segmentsPath,
   unfinishedPathOf,
-} from './group-files.js';
-export type { GroupStore } from './group-store.js';
-export { hardStateOf, type StoredHardState } from './hard-state-file.js';
+} from './group-files.ts';
+export type { GroupStore } from './group-store.ts';
+export { hardStateOf, type StoredHardState } from './hard-state-file.ts';
 export {
   JOURNAL_NAMES,
   type JournaledRecords,
@@ -24,15 +24,15 @@ export {
   journalPath,
   readJournal,
   writeJournal,
-} from './journal-file.js';
-export type { NodePurge } from './log-purge.js';
-export type { Marker } from './log-recovery.js';
-export { moveToQuarantine, quarantineNoteName, quarantineNotePath, readQuarantineNotes } from './quarantine-files.js';
-export { deleteAbandonedStaging, deleteReplicaCopies, type ErasedReplica } from './replica-copies.js';
-export { lostEntries, ReplicaMarkers } from './replica-markers.js';
-export { type SalvagedJournal, salvageJournal } from './salvaged-journal.js';
-export { scrubPlan } from './scrub-plan.js';
-export { Scrubber } from './scrubber.js';
-export { isStagedLogCurrent, stagedPath } from './segment-swap.js';
-export { Tombstones } from './tombstones.js';
-export { notStored, Writer } from './writer.js';
+} from './journal-file.ts';
+export type { NodePurge } from './log-purge.ts';
+export type { Marker } from './log-recovery.ts';
+export { moveToQuarantine, quarantineNoteName, quarantineNotePath, readQuarantineNotes } from './quarantine-files.ts';
+export { deleteAbandonedStaging, deleteReplicaCopies, type ErasedReplica } from './replica-copies.ts';
+export { lostEntries, ReplicaMarkers } from './replica-markers.ts';
+export { type SalvagedJournal, salvageJournal } from './salvaged-journal.ts';
+export { scrubPlan } from './scrub-plan.ts';
+export { Scrubber } from './scrubber.ts';
+export { isStagedLogCurrent, stagedPath } from './segment-swap.ts';
+export { Tombstones } from './tombstones.ts';
+export { notStored, Writer } from './writer.ts';

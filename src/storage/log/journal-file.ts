@@ -1,12 +1,12 @@
 import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { FlotillaError, type GroupId, groupId, LIMITS, uint64At, viewOf, writeUint64 } from '../../base/index.js';
-import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../codecs/index.js';
-import { areStampsRequired, type Boots, describeOutdated, JOURNAL_FILE, JOURNAL_WITNESS } from '../directory/index.js';
-import { type Disk, type DiskFile, FileError, readSlots, TwoSlotFile } from '../disk/index.js';
-import type { DatabaseSettings } from '../segment/index.js';
-import { MarkerFile } from './marker-file.js';
+import { FlotillaError, type GroupId, groupId, LIMITS, uint64At, viewOf, writeUint64 } from '../../base/index.ts';
+import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../codecs/index.ts';
+import { areStampsRequired, type Boots, describeOutdated, JOURNAL_FILE, JOURNAL_WITNESS } from '../directory/index.ts';
+import { type Disk, type DiskFile, FileError, readSlots, TwoSlotFile } from '../disk/index.ts';
+import type { DatabaseSettings } from '../segment/index.ts';
+import { MarkerFile } from './marker-file.ts';
 
 /*
  * A node's journal consists of three files in `groups/`, which exist only while it is in use:

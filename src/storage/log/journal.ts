@@ -1,7 +1,7 @@
-import { type GroupId, LIMITS } from '../../base/index.js';
-import type { Timer } from '../../raft-group/index.js';
-import { type Boots, type ExpectedFiles, JOURNAL_FILE } from '../directory/index.js';
-import type { GroupStore } from './group-store.js';
+import { type GroupId, LIMITS } from '../../base/index.ts';
+import type { Timer } from '../../raft-group/index.ts';
+import { type Boots, type ExpectedFiles, JOURNAL_FILE } from '../directory/index.ts';
+import type { GroupStore } from './group-store.ts';
 import {
   JOURNAL_NAMES,
   type JournalEntry,
@@ -10,8 +10,8 @@ import {
   type JournalFileOptions,
   readJournal,
   removeJournalFiles,
-} from './journal-file.js';
-import { bytesOf, type GroupWrite } from './write-queue.js';
+} from './journal-file.ts';
+import { bytesOf, type GroupWrite } from './write-queue.ts';
 
 /** The minimum number of Raft groups that share an fsync. With fewer, the saving does not justify writing twice. */
 const SHARING_GROUPS = 3;

@@ -1,4 +1,4 @@
-import { runSliced, SerialQueue, TimeSlicer } from '../../async/index.js';
+import { runSliced, SerialQueue, TimeSlicer } from '../../async/index.ts';
 import {
   type CounterSet,
   FlotillaError,
@@ -8,13 +8,13 @@ import {
   logIndex,
   messageOf,
   present,
-} from '../../base/index.js';
-import { type Checkpoint, sha256Hex } from '../../codecs/index.js';
-import type { GroupLog, IndexedState, RoundEnd, StateMachine, StoredMachine } from '../../raft-group/index.js';
-import { type Pace, unlessCorrupt, unlessDataLoss } from '../disk/index.js';
-import { checkpointPath, originOf, type Segment } from '../segment/index.js';
-import { CheckpointFiles } from './checkpoint-files.js';
-import { type LogParts, positionRemovedError } from './segment-list.js';
+} from '../../base/index.ts';
+import { type Checkpoint, sha256Hex } from '../../codecs/index.ts';
+import type { GroupLog, IndexedState, RoundEnd, StateMachine, StoredMachine } from '../../raft-group/index.ts';
+import { type Pace, unlessCorrupt, unlessDataLoss } from '../disk/index.ts';
+import { checkpointPath, originOf, type Segment } from '../segment/index.ts';
+import { CheckpointFiles } from './checkpoint-files.ts';
+import { type LogParts, positionRemovedError } from './segment-list.ts';
 
 /** Manages the checkpoints of a log's segments, which determine where its prefix can be deleted. */
 export class LogCheckpoints {

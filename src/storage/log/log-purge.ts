@@ -1,13 +1,13 @@
 import { dirname, join } from 'node:path';
-import { runSliced } from '../../async/index.js';
-import { counter, FlotillaError, ignoreFailure, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import type { BlankAudit, PurgePacing, RecordPurge, StoredPurge } from '../../stream/index.js';
-import { bytesToOpen, type Disk, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.js';
-import type { Segment } from '../segment/index.js';
-import { planMerges, type SegmentRun } from './merge-plan.js';
-import { readAhead } from './read-ahead.js';
-import type { SegmentedLog } from './segmented-log.js';
+import { runSliced } from '../../async/index.ts';
+import { counter, FlotillaError, ignoreFailure, LIMITS, type LogIndex, logIndex } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import type { BlankAudit, PurgePacing, RecordPurge, StoredPurge } from '../../stream/index.ts';
+import { bytesToOpen, type Disk, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.ts';
+import type { Segment } from '../segment/index.ts';
+import { planMerges, type SegmentRun } from './merge-plan.ts';
+import { readAhead } from './read-ahead.ts';
+import type { SegmentedLog } from './segmented-log.ts';
 
 /**
  * A sample record that a purge has rewritten. If that record is later found unpurged, its segment has been replaced

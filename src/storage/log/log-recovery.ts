@@ -1,9 +1,9 @@
 import { join } from 'node:path';
-import { FlotillaError, type GroupId, type LogIndex, present } from '../../base/index.js';
-import { type IndexedMembership, isSamePosition, type LogPosition, type LogTail } from '../../codecs/index.js';
-import type { TermStart } from '../../raft/index.js';
-import type { MachineKinds, RecoveredGroup, StoredMachine } from '../../raft-group/index.js';
-import { type Disk, isRemoved, removeDirectories, rethrowEnvironmentFailure, unlessDataLoss } from '../disk/index.js';
+import { FlotillaError, type GroupId, type LogIndex, present } from '../../base/index.ts';
+import { type IndexedMembership, isSamePosition, type LogPosition, type LogTail } from '../../codecs/index.ts';
+import type { TermStart } from '../../raft/index.ts';
+import type { MachineKinds, RecoveredGroup, StoredMachine } from '../../raft-group/index.ts';
+import { type Disk, isRemoved, removeDirectories, rethrowEnvironmentFailure, unlessDataLoss } from '../disk/index.ts';
 import {
   type ContentsSummary,
   type DatabaseSettings,
@@ -15,9 +15,9 @@ import {
   type SegmentHeader,
   segmentName,
   segmentSequenceOf,
-} from '../segment/index.js';
-import { type JournaledRecords, journaledAfter } from './journal-file.js';
-import { readAhead } from './read-ahead.js';
+} from '../segment/index.ts';
+import { type JournaledRecords, journaledAfter } from './journal-file.ts';
+import { readAhead } from './read-ahead.ts';
 
 /**
  * Identifies a record that the log is known to contain. It is stored outside the log, because LevelDB may open cleanly

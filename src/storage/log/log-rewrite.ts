@@ -1,7 +1,7 @@
-import { LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import { bytesToOpen, unlessDataLoss } from '../disk/index.js';
-import type { LogParts } from './segment-list.js';
+import { LIMITS, type LogIndex, logIndex } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import { bytesToOpen, unlessDataLoss } from '../disk/index.ts';
+import type { LogParts } from './segment-list.ts';
 
 /*
  * Retention normally deletes whole segments, so a stream that retains little would keep up to a segment of expired

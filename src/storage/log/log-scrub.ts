@@ -1,7 +1,7 @@
-import { LIMITS, logIndex } from '../../base/index.js';
-import { isSamePosition } from '../../codecs/index.js';
-import type { BlankAudit } from '../../stream/index.js';
-import { type DatabaseFault, isStoredAs, type Pace, unlessCorrupt } from '../disk/index.js';
+import { LIMITS, logIndex } from '../../base/index.ts';
+import { isSamePosition } from '../../codecs/index.ts';
+import type { BlankAudit } from '../../stream/index.ts';
+import { type DatabaseFault, isStoredAs, type Pace, unlessCorrupt } from '../disk/index.ts';
 import {
   CorruptSegmentError,
   footerPath,
@@ -10,11 +10,11 @@ import {
   readHeader,
   type Segment,
   writeHeader,
-} from '../segment/index.js';
-import type { LogCheckpoints } from './log-checkpoints.js';
-import type { ScrubStep } from './scrubber.js';
-import type { LogParts } from './segment-list.js';
-import type { SegmentRepairs } from './segment-repairs.js';
+} from '../segment/index.ts';
+import type { LogCheckpoints } from './log-checkpoints.ts';
+import type { ScrubStep } from './scrubber.ts';
+import type { LogParts } from './segment-list.ts';
+import type { SegmentRepairs } from './segment-repairs.ts';
 
 export interface ScrubbedLog extends LogParts {
   readonly repairs: SegmentRepairs;

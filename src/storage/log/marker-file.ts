@@ -1,7 +1,7 @@
-import { LIMITS } from '../../base/index.js';
-import type { Timer } from '../../raft-group/index.js';
-import type { TwoSlotFile } from '../disk/index.js';
-import type { DatabaseSettings } from '../segment/index.js';
+import { LIMITS } from '../../base/index.ts';
+import type { Timer } from '../../raft-group/index.ts';
+import type { TwoSlotFile } from '../disk/index.ts';
+import type { DatabaseSettings } from '../segment/index.ts';
 
 /**
  * Records how far a log extends. An fsync per update would double the fsyncs that producers wait for. Updates are

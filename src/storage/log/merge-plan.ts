@@ -1,5 +1,5 @@
-import { LIMITS } from '../../base/index.js';
-import { type Segment, staggeredSegmentBytes } from '../segment/index.js';
+import { LIMITS } from '../../base/index.ts';
+import { type Segment, staggeredSegmentBytes } from '../segment/index.ts';
 
 /** Consecutive segments that a purge rewrites into one. */
 export type SegmentRun = readonly [first: Segment, ...merged: Segment[]];

@@ -1,11 +1,11 @@
 import { dirname, join } from 'node:path';
-import type { GroupId } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import type { QuarantineNote } from '../../raft-group/index.js';
-import { groupIdsAmong, nextQuarantinePath } from '../directory/index.js';
-import { type Disk, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.js';
-import { writeJournal } from './journal-file.js';
-import { tombstoneName } from './tombstones.js';
+import type { GroupId } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import type { QuarantineNote } from '../../raft-group/index.ts';
+import { groupIdsAmong, nextQuarantinePath } from '../directory/index.ts';
+import { type Disk, readCheckedFile, replaceCheckedFile, unlessDataLoss } from '../disk/index.ts';
+import { writeJournal } from './journal-file.ts';
+import { tombstoneName } from './tombstones.ts';
 
 const SUFFIX = '.quarantined';
 

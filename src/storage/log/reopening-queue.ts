@@ -1,7 +1,7 @@
-import { Semaphore } from '../../async/index.js';
-import { type GroupId, LIMITS } from '../../base/index.js';
-import type { GroupStore } from './group-store.js';
-import type { PendingWrite } from './write-queue.js';
+import { Semaphore } from '../../async/index.ts';
+import { type GroupId, LIMITS } from '../../base/index.ts';
+import type { GroupStore } from './group-store.ts';
+import type { PendingWrite } from './write-queue.ts';
 
 /**
  * Holds the writes of Raft groups whose database is being reopened. That takes dozens of file operations, for which the

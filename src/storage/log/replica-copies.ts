@@ -1,11 +1,11 @@
 import { basename, dirname, join } from 'node:path';
-import { FlotillaError, type GroupId, type LogIndex } from '../../base/index.js';
-import { type LogRecord, openRecord } from '../../codecs/index.js';
-import { recoveryStagingPathOf } from '../directory/index.js';
-import { type Disk, removeDirectories } from '../disk/index.js';
-import { journalMarkerPath, journalPath, removeJournalFiles, writeJournal } from './journal-file.js';
-import { readPurgedFile } from './log-purge.js';
-import { salvageJournal } from './salvaged-journal.js';
+import { FlotillaError, type GroupId, type LogIndex } from '../../base/index.ts';
+import { type LogRecord, openRecord } from '../../codecs/index.ts';
+import { recoveryStagingPathOf } from '../directory/index.ts';
+import { type Disk, removeDirectories } from '../disk/index.ts';
+import { journalMarkerPath, journalPath, removeJournalFiles, writeJournal } from './journal-file.ts';
+import { readPurgedFile } from './log-purge.ts';
+import { salvageJournal } from './salvaged-journal.ts';
 
 /** The directories into which a quarantine, a resync, a repair or a recovery moves entries of `groups/`. */
 const COPY_DIRECTORY = /^(damaged|replaced)-\d+$/;

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
-import type { GroupId } from '../../base/index.js';
-import { type ExpectedFiles, groupIdsAmong, groupOfEntry } from '../directory/index.js';
-import type { Disk } from '../disk/index.js';
+import type { GroupId } from '../../base/index.ts';
+import { type ExpectedFiles, groupIdsAmong, groupOfEntry } from '../directory/index.ts';
+import type { Disk } from '../disk/index.ts';
 
 const SUFFIX = '.held';
 

@@ -1,6 +1,6 @@
-import { viewOf } from '../../base/index.js';
-import type { Boots } from '../directory/index.js';
-import { type Disk, readSlots } from '../disk/index.js';
+import { viewOf } from '../../base/index.ts';
+import type { Boots } from '../directory/index.ts';
+import { type Disk, readSlots } from '../disk/index.ts';
 import {
   describeOutdatedJournal,
   ENTRY_HEADER_BYTES,
@@ -12,7 +12,7 @@ import {
   type JournalMarker,
   journalMarkerPath,
   journalPath,
-} from './journal-file.js';
+} from './journal-file.ts';
 
 /** The readable parts of a corrupt journal. */
 export interface SalvagedJournal {

@@ -1,7 +1,7 @@
-import type { NodeDirectory } from '../directory/index.js';
-import type { DatabaseSettings } from '../segment/index.js';
-import type { GroupStore } from './group-store.js';
-import type { ScrubPlan } from './scrubber.js';
+import type { NodeDirectory } from '../directory/index.ts';
+import type { DatabaseSettings } from '../segment/index.ts';
+import type { GroupStore } from './group-store.ts';
+import type { ScrubPlan } from './scrubber.ts';
 
 /** Lists what the scrub of a node verifies. */
 export function scrubPlan(

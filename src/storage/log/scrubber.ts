@@ -1,7 +1,7 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { Clock, Timer } from '../../raft-group/index.js';
-import { type Pace, systemCodeOf } from '../disk/index.js';
-import type { RepairObserver } from '../segment/index.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import type { Clock, Timer } from '../../raft-group/index.ts';
+import { type Pace, systemCodeOf } from '../disk/index.ts';
+import type { RepairObserver } from '../segment/index.ts';
 
 /** Verifies some files and repairs them. A failed step does not prevent the next one. */
 export type ScrubStep = (pace: Pace) => Promise<void>;

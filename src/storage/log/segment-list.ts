@@ -1,7 +1,7 @@
-import { SerialQueue } from '../../async/index.js';
-import { assert, FlotillaError, firstWhere, type LogIndex, present } from '../../base/index.js';
-import type { LogTail } from '../../codecs/index.js';
-import type { DatabaseSettings, Segment } from '../segment/index.js';
+import { SerialQueue } from '../../async/index.ts';
+import { assert, FlotillaError, firstWhere, type LogIndex, present } from '../../base/index.ts';
+import type { LogTail } from '../../codecs/index.ts';
+import type { DatabaseSettings, Segment } from '../segment/index.ts';
 
 /** The total size of some segments' records, and of their event records. */
 type Sizes = Pick<Segment, 'bytes' | 'eventBytes'>;

@@ -1,7 +1,7 @@
 import { basename, dirname, join } from 'node:path';
-import { SerialQueue } from '../../async/index.js';
-import { FlotillaError, type GroupId, LIMITS, logIndex } from '../../base/index.js';
-import { follows, isSamePosition, type LogRecord, type LogTail, tailAfter } from '../../codecs/index.js';
+import { SerialQueue } from '../../async/index.ts';
+import { FlotillaError, type GroupId, LIMITS, logIndex } from '../../base/index.ts';
+import { follows, isSamePosition, type LogRecord, type LogTail, tailAfter } from '../../codecs/index.ts';
 import {
   bytesToOpen,
   type Disk,
@@ -10,7 +10,7 @@ import {
   removedPath,
   replaceFile,
   unlessDataLoss,
-} from '../disk/index.js';
+} from '../disk/index.ts';
 import {
   type CorruptSegmentError,
   checkpointPath,
@@ -21,8 +21,8 @@ import {
   Segment,
   segmentName,
   segmentSequenceOf,
-} from '../segment/index.js';
-import type { LogParts } from './segment-list.js';
+} from '../segment/index.ts';
+import type { LogParts } from './segment-list.ts';
 
 /*
  * A corrupt sealed segment is rebuilt next to the old one, from its intact records and from records fetched from peers.

@@ -1,7 +1,7 @@
 import { dirname, join } from 'node:path';
-import { FlotillaError, type GroupId, type LogIndex } from '../../base/index.js';
-import type { Checkpoint, LogRecord } from '../../codecs/index.js';
-import { type Disk, isRemoved, removeDirectories } from '../disk/index.js';
+import { FlotillaError, type GroupId, type LogIndex } from '../../base/index.ts';
+import type { Checkpoint, LogRecord } from '../../codecs/index.ts';
+import { type Disk, isRemoved, removeDirectories } from '../disk/index.ts';
 import {
   type DatabaseSettings,
   originOf,
@@ -12,8 +12,8 @@ import {
   segmentName,
   segmentSequenceOf,
   writeCheckpoint,
-} from '../segment/index.js';
-import { COPIED, removeCopied } from './staged-copy.js';
+} from '../segment/index.ts';
+import { COPIED, removeCopied } from './staged-copy.ts';
 
 /*
  * A snapshot replaces the whole log in three steps, so that a crash at any point leaves either the old or the new log:

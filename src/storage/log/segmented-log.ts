@@ -10,7 +10,7 @@ import {
   logIndex,
   present,
   type TimeBound,
-} from '../../base/index.js';
+} from '../../base/index.ts';
 import {
   type Checkpoint,
   decodeMembership,
@@ -20,11 +20,11 @@ import {
   type LogTail,
   openRecord,
   tailAfter,
-} from '../../codecs/index.js';
-import { IndexedHistory } from '../../raft/index.js';
-import type { LogBlocks, LogCopy } from '../../raft-group/index.js';
-import { removeDirectories } from '../disk/index.js';
-import { blocksOf } from '../level/index.js';
+} from '../../codecs/index.ts';
+import { IndexedHistory } from '../../raft/index.ts';
+import type { LogBlocks, LogCopy } from '../../raft-group/index.ts';
+import { removeDirectories } from '../disk/index.ts';
+import { blocksOf } from '../level/index.ts';
 import {
   CorruptSegmentError,
   type DatabaseSettings,
@@ -35,15 +35,15 @@ import {
   segmentName,
   staggeredSegmentBytes,
   stopAtCorruption,
-} from '../segment/index.js';
-import { LogCheckpoints } from './log-checkpoints.js';
-import { machineOf, type RecoveredLog } from './log-recovery.js';
-import { isWorthRewriting, recordsToKeep } from './log-rewrite.js';
-import { LogScrub } from './log-scrub.js';
-import { type LogParts, positionRemovedError, RemovalBarrier, SegmentList } from './segment-list.js';
-import { SegmentRepairs } from './segment-repairs.js';
-import { stageSegments, swapSegments } from './segment-swap.js';
-import { StagedCopy } from './staged-copy.js';
+} from '../segment/index.ts';
+import { LogCheckpoints } from './log-checkpoints.ts';
+import { machineOf, type RecoveredLog } from './log-recovery.ts';
+import { isWorthRewriting, recordsToKeep } from './log-rewrite.ts';
+import { LogScrub } from './log-scrub.ts';
+import { type LogParts, positionRemovedError, RemovalBarrier, SegmentList } from './segment-list.ts';
+import { SegmentRepairs } from './segment-repairs.ts';
+import { stageSegments, swapSegments } from './segment-swap.ts';
+import { StagedCopy } from './staged-copy.ts';
 
 /**
  * A Raft group's log, stored as a sequence of contiguous segments. Writes must be serialized, and reads may run

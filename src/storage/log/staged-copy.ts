@@ -1,6 +1,6 @@
 import { dirname, join } from 'node:path';
-import { SerialQueue } from '../../async/index.js';
-import { FlotillaError, ignoreFailure, present } from '../../base/index.js';
+import { SerialQueue } from '../../async/index.ts';
+import { FlotillaError, ignoreFailure, present } from '../../base/index.ts';
 import {
   type Checkpoint,
   follows,
@@ -9,11 +9,11 @@ import {
   type LogRecord,
   type LogTail,
   openRecord,
-} from '../../codecs/index.js';
-import type { TermStart } from '../../raft/index.js';
-import type { LogBlocks, LogCopy } from '../../raft-group/index.js';
-import { bytesToOpen, type Disk } from '../disk/index.js';
-import { type DatabaseWriter, databaseWriterFor, openReceivedBlocks, type ReceivedBlock } from '../level/index.js';
+} from '../../codecs/index.ts';
+import type { TermStart } from '../../raft/index.ts';
+import type { LogBlocks, LogCopy } from '../../raft-group/index.ts';
+import { bytesToOpen, type Disk } from '../disk/index.ts';
+import { type DatabaseWriter, databaseWriterFor, openReceivedBlocks, type ReceivedBlock } from '../level/index.ts';
 import {
   type DatabaseSettings,
   databasePath,
@@ -24,8 +24,8 @@ import {
   staggeredSegmentBytes,
   writeFooter,
   writeHeader,
-} from '../segment/index.js';
-import type { LogParts } from './segment-list.js';
+} from '../segment/index.ts';
+import type { LogParts } from './segment-list.ts';
 
 /*
  * Committed records from a peer join the log as sealed segments:

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
-import type { FlotillaError, GroupId } from '../../base/index.js';
-import { type HardState, isBehind, type LastEntry } from '../../raft/index.js';
-import { areStampsRequired, type Boots, describeOutdated, ExpectedFiles, groupIdsAmong } from '../directory/index.js';
-import { type Disk, FileError, isDataLoss, readCheckedFile, replaceCheckedFile } from '../disk/index.js';
+import type { FlotillaError, GroupId } from '../../base/index.ts';
+import { type HardState, isBehind, type LastEntry } from '../../raft/index.ts';
+import { areStampsRequired, type Boots, describeOutdated, ExpectedFiles, groupIdsAmong } from '../directory/index.ts';
+import { type Disk, FileError, isDataLoss, readCheckedFile, replaceCheckedFile } from '../disk/index.ts';
 
 const SUFFIX = '.tombstone';
 

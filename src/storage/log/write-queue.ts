@@ -1,7 +1,7 @@
-import { BoundedQueue, type GroupId, LIMITS, type LogIndex } from '../../base/index.js';
-import type { Checkpoint, LogRecord } from '../../codecs/index.js';
-import type { HardState } from '../../raft/index.js';
-import type { IndexedState, LogCopy, PersistRequest } from '../../raft-group/index.js';
+import { BoundedQueue, type GroupId, LIMITS, type LogIndex } from '../../base/index.ts';
+import type { Checkpoint, LogRecord } from '../../codecs/index.ts';
+import type { HardState } from '../../raft/index.ts';
+import type { IndexedState, LogCopy, PersistRequest } from '../../raft-group/index.ts';
 
 /** A queued `persist` call. */
 export interface PendingWrite {

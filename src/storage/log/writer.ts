@@ -1,10 +1,10 @@
-import { assert, FlotillaError, type GroupId, LIMITS } from '../../base/index.js';
-import type { PersistRequest } from '../../raft-group/index.js';
-import type { WriteBuffers } from '../segment/index.js';
-import type { GroupStore } from './group-store.js';
-import { Journal, type JournalOptions, type StoreWrite } from './journal.js';
-import { ReopeningQueue } from './reopening-queue.js';
-import { bytesOf, mergeByGroup, type PendingWrite, WriteQueue } from './write-queue.js';
+import { assert, FlotillaError, type GroupId, LIMITS } from '../../base/index.ts';
+import type { PersistRequest } from '../../raft-group/index.ts';
+import type { WriteBuffers } from '../segment/index.ts';
+import type { GroupStore } from './group-store.ts';
+import { Journal, type JournalOptions, type StoreWrite } from './journal.ts';
+import { ReopeningQueue } from './reopening-queue.ts';
+import { bytesOf, mergeByGroup, type PendingWrite, WriteQueue } from './write-queue.ts';
 
 export interface WriterOptions extends Omit<JournalOptions, 'onDraining'> {
   /** The writable Raft groups. `dismiss` removes entries from this map. */

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { type DatabaseSettings, SegmentDatabase } from './segment-database.js';
-import { databasePath, segmentName } from './segment-files.js';
+import { type DatabaseSettings, SegmentDatabase } from './segment-database.ts';
+import { databasePath, segmentName } from './segment-files.ts';
 
 /** A segment created in advance. Its LevelDB is open, but it is not part of the log until it has a header. */
 export interface PreparedSegment {

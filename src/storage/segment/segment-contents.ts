@@ -1,13 +1,13 @@
-import { type Counter, firstWhere, type LogIndex, type Term } from '../../base/index.js';
+import { type Counter, firstWhere, type LogIndex, type Term } from '../../base/index.ts';
 import {
   decodeMembership,
   type IndexedMembership,
   type LogRecord,
   type LogTail,
   tailAfter,
-} from '../../codecs/index.js';
-import type { TermStart } from '../../raft/index.js';
-import { mayQuoteEvents } from '../../stream/index.js';
+} from '../../codecs/index.ts';
+import type { TermStart } from '../../raft/index.ts';
+import { mayQuoteEvents } from '../../stream/index.ts';
 
 /** A sparse index entry, from which a search by counter, time or size starts. */
 export interface Landmark {

@@ -1,5 +1,5 @@
-import { FlotillaError, type GroupId, ignoreFailure, LIMITS, messageOf } from '../../base/index.js';
-import type { Clock, MachineKinds, RecordSource, Timer } from '../../raft-group/index.js';
+import { FlotillaError, type GroupId, ignoreFailure, LIMITS, messageOf } from '../../base/index.ts';
+import type { Clock, MachineKinds, RecordSource, Timer } from '../../raft-group/index.ts';
 import {
   bytesToOpen,
   type DatabaseEntry,
@@ -10,8 +10,8 @@ import {
   type FileObserver,
   type IndexRange,
   PooledHandle,
-} from '../disk/index.js';
-import { type Buffering, WriteBuffers } from './write-buffers.js';
+} from '../disk/index.ts';
+import { type Buffering, WriteBuffers } from './write-buffers.ts';
 
 /** Receives reports of corruption and repairs, for logs and metrics. */
 export interface RepairObserver extends FileObserver {

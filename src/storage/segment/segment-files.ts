@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { FlotillaError, type GroupId } from '../../base/index.js';
-import { isSamePosition, type LogOrigin, type LogPosition, type LogTail, logPositionOf } from '../../codecs/index.js';
+import { FlotillaError, type GroupId } from '../../base/index.ts';
+import { isSamePosition, type LogOrigin, type LogPosition, type LogTail, logPositionOf } from '../../codecs/index.ts';
 import {
   type Disk,
   decodeChecked,
@@ -9,8 +9,8 @@ import {
   readCheckedFileAndRest,
   replaceCheckedFile,
   unlessCorrupt,
-} from '../disk/index.js';
-import type { ContentsSummary } from './segment-contents.js';
+} from '../disk/index.ts';
+import type { ContentsSummary } from './segment-contents.ts';
 
 /**
  * A segment is a directory whose name is its sequence in ten digits:

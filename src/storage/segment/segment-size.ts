@@ -1,4 +1,4 @@
-import type { GroupId } from '../../base/index.js';
+import type { GroupId } from '../../base/index.ts';
 
 /** The number of distinct segment sizes, which consecutive Raft groups cycle through. */
 const SIZES = 64;

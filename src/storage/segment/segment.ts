@@ -9,12 +9,12 @@ import {
   logIndex,
   messageOf,
   type TimeBound,
-} from '../../base/index.js';
-import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../codecs/index.js';
-import { type DatabaseEntry, lacksDescriptors, removeDirectories } from '../disk/index.js';
-import type { PreparedSegment } from './prepared-segment.js';
-import { type ContentsSummary, type Landmark, SegmentContents, termAt } from './segment-contents.js';
-import { type DatabaseSettings, SegmentDatabase } from './segment-database.js';
+} from '../../base/index.ts';
+import { follows, type LogRecord, type LogTail, openRecord, tailAfter } from '../../codecs/index.ts';
+import { type DatabaseEntry, lacksDescriptors, removeDirectories } from '../disk/index.ts';
+import type { PreparedSegment } from './prepared-segment.ts';
+import { type ContentsSummary, type Landmark, SegmentContents, termAt } from './segment-contents.ts';
+import { type DatabaseSettings, SegmentDatabase } from './segment-database.ts';
 import {
   databasePath,
   readFooter,
@@ -22,7 +22,7 @@ import {
   type SegmentHeader,
   writeFooter,
   writeHeader,
-} from './segment-files.js';
+} from './segment-files.ts';
 
 /** Reports corrupt or unreadable data in a segment. */
 export class CorruptSegmentError extends FlotillaError {

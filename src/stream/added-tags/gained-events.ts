@@ -1,12 +1,12 @@
-import { runSliced, type TimeSlices } from '../../async/index.js';
-import type { Work } from '../../base/index.js';
-import { compileStoredFilter, type Filter } from '../../codecs/index.js';
-import { type Event, matchesItems } from '../../event/index.js';
-import type { ConsumerGroup } from '../../state-machines/stream/index.js';
-import { firstOf, type StreamGroup } from '../base/stream-group.js';
-import { outcomesIn } from '../consumers/base/ledger-filter.js';
-import { EventSet } from '../consumers/base/tally.js';
-import { decodeLinks, type EventIndex, eventsAt, type Links, withAdded } from '../event-index/index.js';
+import { runSliced, type TimeSlices } from '../../async/index.ts';
+import type { Work } from '../../base/index.ts';
+import { compileStoredFilter, type Filter } from '../../codecs/index.ts';
+import { type Event, matchesItems } from '../../event/index.ts';
+import type { ConsumerGroup } from '../../state-machines/stream/index.ts';
+import { firstOf, type StreamGroup } from '../base/stream-group.ts';
+import { outcomesIn } from '../consumers/base/ledger-filter.ts';
+import { EventSet } from '../consumers/base/tally.ts';
+import { decodeLinks, type EventIndex, eventsAt, type Links, withAdded } from '../event-index/index.ts';
 
 /**
  * Finds a retained event that matches a filter only through added tags. It needs no index. `start` is a counter, or the

@@ -1,7 +1,7 @@
-import type { LogRecord } from '../../codecs/index.js';
-import type { Event } from '../../event/index.js';
-import { type LinkHeader, linkHeaderOf } from '../../state-machines/stream/index.js';
-import { decodeLinks, type Links, withAdded } from '../event-index/index.js';
+import type { LogRecord } from '../../codecs/index.ts';
+import type { Event } from '../../event/index.ts';
+import { type LinkHeader, linkHeaderOf } from '../../state-machines/stream/index.ts';
+import { decodeLinks, type Links, withAdded } from '../event-index/index.ts';
 
 /** Holds the encoded links of a whole log, for an offline tool that can read the log only from its start. */
 export class LinkCollection {

@@ -1,10 +1,10 @@
-import { runSliced } from '../../async/index.js';
-import { LIMITS, logIndex } from '../../base/index.js';
-import { type Event, sizeOf } from '../../event/index.js';
-import { firstOf, retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
-import { type EventIndex, Search } from '../event-index/index.js';
-import { selected } from '../lookup/selected.js';
-import { indexAfter, stepBytesOf, type UntaggedPage, type UntaggedRequest } from './untagged-events.js';
+import { runSliced } from '../../async/index.ts';
+import { LIMITS, logIndex } from '../../base/index.ts';
+import { type Event, sizeOf } from '../../event/index.ts';
+import { firstOf, retryIfOvertaken, type StreamGroup } from '../base/stream-group.ts';
+import { type EventIndex, Search } from '../event-index/index.ts';
+import { selected } from '../lookup/selected.ts';
+import { indexAfter, stepBytesOf, type UntaggedPage, type UntaggedRequest } from './untagged-events.ts';
 
 interface SampledStream {
   readonly group: StreamGroup;

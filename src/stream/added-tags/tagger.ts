@@ -1,10 +1,10 @@
-import { Semaphore, type TimeSlices } from '../../async/index.js';
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { canonicalTags, type Event, type EventId, formatEventId, NO_TAGS, sizeOf } from '../../event/index.js';
-import { linkCommand } from '../../state-machines/stream/index.js';
-import { firstOf, lostEventError, type StreamGroup } from '../base/stream-group.js';
-import type { Eraser } from '../erasure/eraser.js';
-import { type EventIndex, encodeLinks, eventsAt, FORWARDABLE, type Links } from '../event-index/index.js';
+import { Semaphore, type TimeSlices } from '../../async/index.ts';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
+import { canonicalTags, type Event, type EventId, formatEventId, NO_TAGS, sizeOf } from '../../event/index.ts';
+import { linkCommand } from '../../state-machines/stream/index.ts';
+import { firstOf, lostEventError, type StreamGroup } from '../base/stream-group.ts';
+import type { Eraser } from '../erasure/eraser.ts';
+import { type EventIndex, encodeLinks, eventsAt, FORWARDABLE, type Links } from '../event-index/index.ts';
 
 export interface TagAddition {
   readonly id: EventId;

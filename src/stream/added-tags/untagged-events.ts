@@ -1,10 +1,10 @@
-import { runSliced } from '../../async/index.js';
-import { LIMITS, logIndex } from '../../base/index.js';
-import { type Event, sizeOf } from '../../event/index.js';
-import type { LogMatches } from '../base/ports.js';
-import { firstOf, indexKeptFrom, retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
-import { type EventIndex, hasTagNamed, Search, type UntaggedTerms } from '../event-index/index.js';
-import { selected } from '../lookup/selected.js';
+import { runSliced } from '../../async/index.ts';
+import { LIMITS, logIndex } from '../../base/index.ts';
+import { type Event, sizeOf } from '../../event/index.ts';
+import type { LogMatches } from '../base/ports.ts';
+import { firstOf, indexKeptFrom, retryIfOvertaken, type StreamGroup } from '../base/stream-group.ts';
+import { type EventIndex, hasTagNamed, Search, type UntaggedTerms } from '../event-index/index.ts';
+import { selected } from '../lookup/selected.ts';
 
 export interface UntaggedRequest extends UntaggedTerms {
   readonly afterCounter: number;

@@ -1,7 +1,7 @@
-import { type ActorId, FlotillaError, LIMITS } from '../../base/index.js';
-import type { PackedBody } from '../../codecs/index.js';
-import { hasSchedules, NO_PRODUCER, plainLengthOf } from '../../event/index.js';
-import type { Proposed } from '../../state-machines/index.js';
+import { type ActorId, FlotillaError, LIMITS } from '../../base/index.ts';
+import type { PackedBody } from '../../codecs/index.ts';
+import { hasSchedules, NO_PRODUCER, plainLengthOf } from '../../event/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
 import {
   type AppendCommand,
   appendCommand,
@@ -10,21 +10,21 @@ import {
   OutdatedCheck,
   OutdatedGuard,
   type UnplacedEvents,
-} from '../../state-machines/stream/index.js';
-import type { DeferredProgress } from '../base/deferred-progress.js';
-import type { SubmittedBatch } from '../base/ports.js';
-import type { StreamGroup } from '../base/stream-group.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import { type EventIndex, FORWARDABLE, IndexNotReady, RETRIED } from '../event-index/index.js';
-import { CommandTurns } from './command-turns.js';
-import type { ConditionLookup } from './condition-lookup.js';
-import type { DotGuard } from './dot-guard.js';
-import type { CheckedBatch, EventChecks } from './event-checks.js';
-import type { JobChecks } from './job-checks.js';
-import type { KeyLookup } from './key-lookup.js';
-import { OvertakenLookups } from './overtaken-lookups.js';
-import { maxAgeRejection } from './schedule-checks.js';
-import { ValidationQueue } from './validation-queue.js';
+} from '../../state-machines/stream/index.ts';
+import type { DeferredProgress } from '../base/deferred-progress.ts';
+import type { SubmittedBatch } from '../base/ports.ts';
+import type { StreamGroup } from '../base/stream-group.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import { type EventIndex, FORWARDABLE, IndexNotReady, RETRIED } from '../event-index/index.ts';
+import { CommandTurns } from './command-turns.ts';
+import type { ConditionLookup } from './condition-lookup.ts';
+import type { DotGuard } from './dot-guard.ts';
+import type { CheckedBatch, EventChecks } from './event-checks.ts';
+import type { JobChecks } from './job-checks.ts';
+import type { KeyLookup } from './key-lookup.ts';
+import { OvertakenLookups } from './overtaken-lookups.ts';
+import { maxAgeRejection } from './schedule-checks.ts';
+import { ValidationQueue } from './validation-queue.ts';
 
 export type AppendedBatch = SubmittedBatch & Partial<Pick<AppendCommand, 'progress' | 'schedule'>>;
 

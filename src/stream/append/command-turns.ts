@@ -1,7 +1,7 @@
-import { withTimeout } from '../../async/index.js';
-import { FlotillaError, ignoreFailure, LIMITS } from '../../base/index.js';
-import { type AppendCondition, type LastEvent, matchesItems } from '../../event/index.js';
-import type { Clock } from '../../raft-group/index.js';
+import { withTimeout } from '../../async/index.ts';
+import { FlotillaError, ignoreFailure, LIMITS } from '../../base/index.ts';
+import { type AppendCondition, type LastEvent, matchesItems } from '../../event/index.ts';
+import type { Clock } from '../../raft-group/index.ts';
 
 /** The conditional append of an aggregate's command. */
 export interface CommandAppend {

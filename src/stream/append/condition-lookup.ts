@@ -1,5 +1,5 @@
-import { runSliced, Semaphore, type TimeSlicer, type Waiter } from '../../async/index.js';
-import { counter, FlotillaError, type LogIndex, logIndex, partialHistoryError, type Work } from '../../base/index.js';
+import { runSliced, Semaphore, type TimeSlicer, type Waiter } from '../../async/index.ts';
+import { counter, FlotillaError, type LogIndex, logIndex, partialHistoryError, type Work } from '../../base/index.ts';
 import {
   batchesOf,
   lastEventsIn,
@@ -9,7 +9,7 @@ import {
   openingStoredBatch,
   type PackedBody,
   queriedFieldsOf,
-} from '../../codecs/index.js';
+} from '../../codecs/index.ts';
 import {
   type AppendCondition,
   ERASED_NAMESPACE,
@@ -19,13 +19,13 @@ import {
   hasTags,
   type LastEvent,
   matchesItems,
-} from '../../event/index.js';
-import { type Guard, isKeyed, later, type NewestEvent, UnplacedEvents } from '../../state-machines/stream/index.js';
-import type { LogMatches } from '../base/ports.js';
-import { firstOf, lostEventError, retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
-import { type EventIndex, FORWARDABLE, Search } from '../event-index/index.js';
-import type { EventLookup } from '../lookup/event-lookup.js';
-import type { ErasedKeys } from './erased-keys.js';
+} from '../../event/index.ts';
+import { type Guard, isKeyed, later, type NewestEvent, UnplacedEvents } from '../../state-machines/stream/index.ts';
+import type { LogMatches } from '../base/ports.ts';
+import { firstOf, lostEventError, retryIfOvertaken, type StreamGroup } from '../base/stream-group.ts';
+import { type EventIndex, FORWARDABLE, Search } from '../event-index/index.ts';
+import type { EventLookup } from '../lookup/event-lookup.ts';
+import type { ErasedKeys } from './erased-keys.ts';
 
 /** After this many records without a conditional append, appends skip the bookkeeping for conditions. */
 const UNUSED_RECORDS = 65_536;

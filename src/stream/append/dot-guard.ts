@@ -2,8 +2,8 @@
  * Wildcards skip a component that starts with a dot, and stored permissions depend on that. So that no job, exclusion
  * or schema overlooks such an event, the leader refuses whichever comes second: the event or the glob.
  */
-import { runSliced, type TimeSlices } from '../../async/index.js';
-import { actorId, counter, type FlotillaError, invalidArgument, type Work } from '../../base/index.js';
+import { runSliced, type TimeSlices } from '../../async/index.ts';
+import { actorId, counter, type FlotillaError, invalidArgument, type Work } from '../../base/index.ts';
 import {
   type Filter,
   type FilterTerms,
@@ -12,18 +12,18 @@ import {
   overlookedBy,
   type PackedBody,
   skipsDots,
-} from '../../codecs/index.js';
-import { excerpt, formatEventId, type NamespaceFilter } from '../../event/index.js';
-import { FEATURES } from '../../operations/index.js';
-import type { EventSchema, StoredFilter } from '../../state-machines/stream/index.js';
-import type { NamespaceCount } from '../base/ports.js';
-import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import { type EventIndex, lacksIndex, Search } from '../event-index/index.js';
-import { scanLog } from '../lookup/log-scan.js';
-import type { NamespaceListing } from '../lookup/namespace-list.js';
-import { onlyNames } from '../lookup/namespace-search.js';
-import { selected } from '../lookup/selected.js';
+} from '../../codecs/index.ts';
+import { excerpt, formatEventId, type NamespaceFilter } from '../../event/index.ts';
+import { FEATURES } from '../../operations/index.ts';
+import type { EventSchema, StoredFilter } from '../../state-machines/stream/index.ts';
+import type { NamespaceCount } from '../base/ports.ts';
+import { firstOf, retryIfOvertaken } from '../base/stream-group.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import { type EventIndex, lacksIndex, Search } from '../event-index/index.ts';
+import { scanLog } from '../lookup/log-scan.ts';
+import type { NamespaceListing } from '../lookup/namespace-list.ts';
+import { onlyNames } from '../lookup/namespace-search.ts';
+import { selected } from '../lookup/selected.ts';
 
 interface Lookups {
   readonly index: EventIndex;

@@ -1,6 +1,6 @@
 import { crc32 } from 'node:zlib';
-import { LIMITS, type LogIndex, type Term } from '../../base/index.js';
-import { type Event, NAME_END, type NamespaceFilter, type Query } from '../../event/index.js';
+import { LIMITS, type LogIndex, type Term } from '../../base/index.ts';
+import { type Event, NAME_END, type NamespaceFilter, type Query } from '../../event/index.ts';
 
 type KeyKind = 'name' | 'parent' | 'type' | 'tag';
 

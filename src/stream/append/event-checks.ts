@@ -1,5 +1,5 @@
-import { runSliced, type TimeSlicer } from '../../async/index.js';
-import { actorId, counter, FlotillaError, invalidArgument, LIMITS, messageOf, type Work } from '../../base/index.js';
+import { runSliced, type TimeSlicer } from '../../async/index.ts';
+import { actorId, counter, FlotillaError, invalidArgument, LIMITS, messageOf, type Work } from '../../base/index.ts';
 import {
   type BodyReader,
   decodePayload,
@@ -9,13 +9,13 @@ import {
   openingBody,
   type PackedBody,
   packBody,
-} from '../../codecs/index.js';
-import { compileGlob, type EventId, excerpt, type Glob, namespaceProblem } from '../../event/index.js';
-import { JsonSchema, SchemaError } from '../../schema/index.js';
-import type { BatchCheck, EventSchema, Validation, ValidationChanges } from '../../state-machines/stream/index.js';
-import type { StreamGroup } from '../base/stream-group.js';
-import { shortReason, systemCopy } from '../base/system-copy.js';
-import { refuseMisspelledKeywords } from './misspelled-keywords.js';
+} from '../../codecs/index.ts';
+import { compileGlob, type EventId, excerpt, type Glob, namespaceProblem } from '../../event/index.ts';
+import { JsonSchema, SchemaError } from '../../schema/index.ts';
+import type { BatchCheck, EventSchema, Validation, ValidationChanges } from '../../state-machines/stream/index.ts';
+import type { StreamGroup } from '../base/stream-group.ts';
+import { shortReason, systemCopy } from '../base/system-copy.ts';
+import { refuseMisspelledKeywords } from './misspelled-keywords.ts';
 
 interface CompiledSchema {
   readonly glob: Glob;

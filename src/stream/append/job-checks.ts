@@ -1,11 +1,11 @@
-import { runSliced, SerialQueue } from '../../async/index.js';
-import { actorId, counter, FlotillaError, invalidArgument, versionError, type Work } from '../../base/index.js';
-import { compileStoredFilter, type Filter, openingBody, type PackedBody } from '../../codecs/index.js';
-import { type Event, excerpt } from '../../event/index.js';
-import { FEATURES } from '../../operations/index.js';
-import type { JobCheck, JobClaim, JobSearch, JobTerms, StoredFilter } from '../../state-machines/stream/index.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import { deadLettersIn } from './event-checks.js';
+import { runSliced, SerialQueue } from '../../async/index.ts';
+import { actorId, counter, FlotillaError, invalidArgument, versionError, type Work } from '../../base/index.ts';
+import { compileStoredFilter, type Filter, openingBody, type PackedBody } from '../../codecs/index.ts';
+import { type Event, excerpt } from '../../event/index.ts';
+import { FEATURES } from '../../operations/index.ts';
+import type { JobCheck, JobClaim, JobSearch, JobTerms, StoredFilter } from '../../state-machines/stream/index.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import { deadLettersIn } from './event-checks.ts';
 
 export type SearchJob = (group: string, namespace: string) => Promise<JobSearch>;
 

@@ -1,5 +1,5 @@
-import { runSliced, type TimeSlicer, type Waiter } from '../../async/index.js';
-import { LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { runSliced, type TimeSlicer, type Waiter } from '../../async/index.ts';
+import { LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.ts';
 import {
   type BodyReader,
   batchesOf,
@@ -9,7 +9,7 @@ import {
   openingBody,
   openingStoredBatch,
   type PackedBody,
-} from '../../codecs/index.js';
+} from '../../codecs/index.ts';
 import {
   ERASED_NAMESPACE,
   type HashedKey,
@@ -17,11 +17,11 @@ import {
   keysIn,
   producerIdOf,
   type StoredBatch,
-} from '../../event/index.js';
-import type { KeyClaim, KeyUse } from '../../state-machines/stream/index.js';
-import { firstOf, retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
-import { type EventIndex, FORWARDABLE, type IndexView, RETRIED } from '../event-index/index.js';
-import { deadLettersIn } from './event-checks.js';
+} from '../../event/index.ts';
+import type { KeyClaim, KeyUse } from '../../state-machines/stream/index.ts';
+import { firstOf, retryIfOvertaken, type StreamGroup } from '../base/stream-group.ts';
+import { type EventIndex, FORWARDABLE, type IndexView, RETRIED } from '../event-index/index.ts';
+import { deadLettersIn } from './event-checks.ts';
 
 /** The number of receipt lookups that a stream remembers. */
 const LOOKUPS_MAX = 512;

@@ -1,6 +1,6 @@
 /** Refuses misspelled keywords in a JSON Schema. Validators ignore unknown keywords, so the rule would be lost. */
-import { isTypo } from '../../codecs/index.js';
-import { SchemaError } from '../../schema/index.js';
+import { isTypo } from '../../codecs/index.ts';
+import { SchemaError } from '../../schema/index.ts';
 
 const wordsOf = (text: string): string[] => text.split(/\s+/);
 const plain = (word: string): string => word.toLowerCase().replace(/[-_$]/g, '');

@@ -1,5 +1,5 @@
-import { LIMITS } from '../../base/index.js';
-import type { Clock } from '../../raft-group/index.js';
+import { LIMITS } from '../../base/index.ts';
+import type { Clock } from '../../raft-group/index.ts';
 
 const CHECK_MS = 5;
 const LARGE_BATCH_EVENTS = 64;

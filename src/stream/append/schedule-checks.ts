@@ -1,7 +1,7 @@
-import { type FlotillaError, invalidArgument } from '../../base/index.js';
-import type { PackedBody } from '../../codecs/index.js';
-import { dueTimesIn } from '../../event/index.js';
-import type { StreamOptions } from '../context/stream-options.js';
+import { type FlotillaError, invalidArgument } from '../../base/index.ts';
+import type { PackedBody } from '../../codecs/index.ts';
+import { dueTimesIn } from '../../event/index.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
 
 /** Returns an error if the batch has an event that would expire before it is due. */
 export function maxAgeRejection(options: StreamOptions, { body, count }: PackedBody): FlotillaError | undefined {

@@ -1,5 +1,5 @@
-import { SerialQueue } from '../../async/index.js';
-import { FlotillaError, LIMITS } from '../../base/index.js';
+import { SerialQueue } from '../../async/index.ts';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
 
 /** Validates batches one at a time, in arrival order, and limits the total size of the queued batches. */
 export class ValidationQueue {

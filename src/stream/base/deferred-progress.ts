@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../raft-group/index.js';
+import type { Clock, Timer } from '../../raft-group/index.ts';
 
 /** Proposes progress in the current event loop iteration, and resolves when it has an outcome. Never rejects. */
 export type WriteProgress = () => Promise<unknown>;

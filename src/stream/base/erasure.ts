@@ -1,4 +1,4 @@
-import type { LogIndex } from '../../base/index.js';
+import type { LogIndex } from '../../base/index.ts';
 
 /** A completed or interrupted erasure. */
 export interface Erasure {

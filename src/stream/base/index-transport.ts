@@ -1,4 +1,4 @@
-import type { ActorId, GroupId } from '../../base/index.js';
+import type { ActorId, GroupId } from '../../base/index.ts';
 
 /** A run that a replica can send. */
 export interface OfferedRun {

@@ -1,5 +1,5 @@
-import { LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { type Clock, systemClock } from '../../raft-group/index.js';
+import { LIMITS, type LogIndex, logIndex } from '../../base/index.ts';
+import { type Clock, systemClock } from '../../raft-group/index.ts';
 
 /**
  * Returns the time on the clock that timestamps incoming calls. It keeps following real time when a test cluster's

@@ -1,6 +1,6 @@
-import type { LogIndex } from '../../base/index.js';
-import type { GroupLog } from '../../raft-group/index.js';
-import { firstOf, indexFrom, type StreamGroup } from './stream-group.js';
+import type { LogIndex } from '../../base/index.ts';
+import type { GroupLog } from '../../raft-group/index.ts';
+import { firstOf, indexFrom, type StreamGroup } from './stream-group.ts';
 
 /** The applied position at the start of a check. */
 export interface Applied {

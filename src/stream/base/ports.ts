@@ -1,11 +1,11 @@
-import type { TimeSlices } from '../../async/index.js';
-import type { ActorId, GroupId, LogIndex, Work } from '../../base/index.js';
-import type { EventJson, LogRecord, PackedBody } from '../../codecs/index.js';
-import type { AppendCondition, Event, EventId, HashedKey, ProducerStamp } from '../../event/index.js';
-import type { CommandTransport, GroupsEvents, GroupsTransport } from '../../raft-group/index.js';
-import type { Proposed } from '../../state-machines/index.js';
-import type { Erased, JobTerms, StreamCommand, Webhook, WebhookAttempt } from '../../state-machines/stream/index.js';
-import type { IndexRequest, IndexResponse } from './index-transport.js';
+import type { TimeSlices } from '../../async/index.ts';
+import type { ActorId, GroupId, LogIndex, Work } from '../../base/index.ts';
+import type { EventJson, LogRecord, PackedBody } from '../../codecs/index.ts';
+import type { AppendCondition, Event, EventId, HashedKey, ProducerStamp } from '../../event/index.ts';
+import type { CommandTransport, GroupsEvents, GroupsTransport } from '../../raft-group/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
+import type { Erased, JobTerms, StreamCommand, Webhook, WebhookAttempt } from '../../state-machines/stream/index.ts';
+import type { IndexRequest, IndexResponse } from './index-transport.ts';
 
 /** The committed records of this node's copy of a log. */
 export interface CommittedLog {

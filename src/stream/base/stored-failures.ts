@@ -1,4 +1,4 @@
-import type { StoredFailure } from '../../state-machines/stream/index.js';
+import type { StoredFailure } from '../../state-machines/stream/index.ts';
 
 const [ENCODER, DECODER] = [new TextEncoder(), new TextDecoder()];
 

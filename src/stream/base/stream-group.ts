@@ -1,8 +1,8 @@
 import { createHash } from 'node:crypto';
-import { FlotillaError, groupId, type LogIndex, logIndex } from '../../base/index.js';
-import { type EventId, formatEventId } from '../../event/index.js';
-import type { RaftGroup } from '../../raft-group/index.js';
-import type { LogBegin, StreamCommand, StreamMachine } from '../../state-machines/stream/index.js';
+import { FlotillaError, groupId, type LogIndex, logIndex } from '../../base/index.ts';
+import { type EventId, formatEventId } from '../../event/index.ts';
+import type { RaftGroup } from '../../raft-group/index.ts';
+import type { LogBegin, StreamCommand, StreamMachine } from '../../state-machines/stream/index.ts';
 
 /** The Raft group of the stream `default`. Group 0 is reserved for the cluster state. */
 export const DEFAULT_GROUP = groupId(1);

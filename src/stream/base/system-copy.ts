@@ -1,5 +1,5 @@
-import { ignoreFailure, LIMITS } from '../../base/index.js';
-import { checkNewEvent, type NewEvent, shorten, withOccurrence } from '../../event/index.js';
+import { ignoreFailure, LIMITS } from '../../base/index.ts';
+import { checkNewEvent, type NewEvent, shorten, withOccurrence } from '../../event/index.ts';
 
 const REASON_LENGTH = 512;
 

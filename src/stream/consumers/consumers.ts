@@ -1,9 +1,9 @@
-import { SerialQueue } from '../../async/index.js';
-import type { Term } from '../../base/index.js';
-import { type CounterSet, FlotillaError, ignoreFailure, LIMITS } from '../../base/index.js';
-import { areSameRules, type EventId, findRegroupedKey, formatEventId } from '../../event/index.js';
-import { FEATURES } from '../../operations/index.js';
-import type { Proposed } from '../../state-machines/index.js';
+import { SerialQueue } from '../../async/index.ts';
+import type { Term } from '../../base/index.ts';
+import { type CounterSet, FlotillaError, ignoreFailure, LIMITS } from '../../base/index.ts';
+import { areSameRules, type EventId, findRegroupedKey, formatEventId } from '../../event/index.ts';
+import { FEATURES } from '../../operations/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
 import {
   type ConsumerGroup,
   encodeProgress,
@@ -26,38 +26,38 @@ import {
   type Unparking,
   type Webhook,
   waitsForJobs,
-} from '../../state-machines/stream/index.js';
-import type { DeferredProgress } from '../base/deferred-progress.js';
-import type { SubmittedBatch } from '../base/ports.js';
-import { firstOf } from '../base/stream-group.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import type { EventIndex } from '../event-index/index.js';
-import type { EventLookup } from '../lookup/event-lookup.js';
-import type { CommitMatcher } from '../matching/commit-matcher.js';
-import type { CountedStats } from './backlog/backlog.js';
-import { limitExpiringJobs, recordExpiringParked, recordExpiringReplays } from './backlog/expiring-jobs.js';
-import { type LostJobs, lostJobs } from './backlog/lost-jobs.js';
-import { type NewKinds, PassedEvents } from './backlog/passed-events.js';
-import { type Release, requireNoLoss } from './backlog/released-jobs.js';
-import { UnfinishedEvents } from './backlog/unfinished-events.js';
-import { cancelMarkers } from './base/cancel-marker.js';
-import type { ConsumerHandle, ConsumerPort, Delivery, WorkerJoin } from './base/consumer.js';
-import { groupFilter } from './base/group-filters.js';
-import type { Job } from './base/jobs.js';
-import type { AppendProgress } from './base/progress-committer.js';
-import type { CountedLog } from './base/tally.js';
-import { type GroupHealth, healthOf, postponedCountOf } from './health.js';
-import { JobFailures } from './job-failures.js';
-import { LeaseHolders } from './lease-holders.js';
-import { JobWaiters } from './outcomes/job-waiters.js';
-import { ParkedMoves } from './parked-moves.js';
-import { Handover } from './running/handover.js';
-import { haveSameFilterAndOrder, LocalGroup, unknownGroup } from './running/local-group.js';
-import type { PullConsumer, PullLimits } from './running/pull-consumer.js';
-import type { Runner, RunnerStats } from './running/runner.js';
-import { RunningGroups } from './running/running-groups.js';
-import { SingleJobs, type SingleJobsOptions } from './single-jobs.js';
-import { joinWorker } from './worker-join.js';
+} from '../../state-machines/stream/index.ts';
+import type { DeferredProgress } from '../base/deferred-progress.ts';
+import type { SubmittedBatch } from '../base/ports.ts';
+import { firstOf } from '../base/stream-group.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import type { EventIndex } from '../event-index/index.ts';
+import type { EventLookup } from '../lookup/event-lookup.ts';
+import type { CommitMatcher } from '../matching/commit-matcher.ts';
+import type { CountedStats } from './backlog/backlog.ts';
+import { limitExpiringJobs, recordExpiringParked, recordExpiringReplays } from './backlog/expiring-jobs.ts';
+import { type LostJobs, lostJobs } from './backlog/lost-jobs.ts';
+import { type NewKinds, PassedEvents } from './backlog/passed-events.ts';
+import { type Release, requireNoLoss } from './backlog/released-jobs.ts';
+import { UnfinishedEvents } from './backlog/unfinished-events.ts';
+import { cancelMarkers } from './base/cancel-marker.ts';
+import type { ConsumerHandle, ConsumerPort, Delivery, WorkerJoin } from './base/consumer.ts';
+import { groupFilter } from './base/group-filters.ts';
+import type { Job } from './base/jobs.ts';
+import type { AppendProgress } from './base/progress-committer.ts';
+import type { CountedLog } from './base/tally.ts';
+import { type GroupHealth, healthOf, postponedCountOf } from './health.ts';
+import { JobFailures } from './job-failures.ts';
+import { LeaseHolders } from './lease-holders.ts';
+import { JobWaiters } from './outcomes/job-waiters.ts';
+import { ParkedMoves } from './parked-moves.ts';
+import { Handover } from './running/handover.ts';
+import { haveSameFilterAndOrder, LocalGroup, unknownGroup } from './running/local-group.ts';
+import type { PullConsumer, PullLimits } from './running/pull-consumer.ts';
+import type { Runner, RunnerStats } from './running/runner.ts';
+import { RunningGroups } from './running/running-groups.ts';
+import { SingleJobs, type SingleJobsOptions } from './single-jobs.ts';
+import { joinWorker } from './worker-join.ts';
 
 /**
  * Selects the parked events to unpark. Resolves to undefined if there are none. If `maxDropped` is finite, a drop may

@@ -1,9 +1,9 @@
-import { type GroupRateLimit, LIMITS } from '../../base/index.js';
-import type { Clock } from '../../raft-group/index.js';
-import { type ConsumerGroup, failingCountOf, pauseOf, rateLimitOf } from '../../state-machines/stream/index.js';
-import type { CountedStats } from './backlog/backlog.js';
-import { isRecentLoss } from './dispatch/loss-notices.js';
-import type { RunnerStats, Waits } from './running/runner.js';
+import { type GroupRateLimit, LIMITS } from '../../base/index.ts';
+import type { Clock } from '../../raft-group/index.ts';
+import { type ConsumerGroup, failingCountOf, pauseOf, rateLimitOf } from '../../state-machines/stream/index.ts';
+import type { CountedStats } from './backlog/backlog.ts';
+import { isRecentLoss } from './dispatch/loss-notices.ts';
+import type { RunnerStats, Waits } from './running/runner.ts';
 
 /** The one assessment of a consumer group that `doctor` and the metrics for alerts both report. */
 export interface GroupHealth {

@@ -1,6 +1,6 @@
-import { type Waiter, withTimeout } from '../../async/index.js';
-import { ignoreFailure, LIMITS, logIndex } from '../../base/index.js';
-import { FEATURES } from '../../operations/index.js';
+import { type Waiter, withTimeout } from '../../async/index.ts';
+import { ignoreFailure, LIMITS, logIndex } from '../../base/index.ts';
+import { FEATURES } from '../../operations/index.ts';
 import {
   type ConsumerGroup,
   type FailedJob,
@@ -11,13 +11,13 @@ import {
   groupKey,
   type JobFailure,
   type StoredFailure,
-} from '../../state-machines/stream/index.js';
-import { decodeFailures, encodeFailures } from '../base/stored-failures.js';
-import { firstOf, indexFrom, retryIfOvertaken } from '../base/stream-group.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import { type IndexView, RETRIED } from '../event-index/index.js';
-import type { ScannedLog } from '../lookup/log-scan.js';
-import { type FailureReport, storedFailureOf, withDistinct } from './base/failure-report.js';
+} from '../../state-machines/stream/index.ts';
+import { decodeFailures, encodeFailures } from '../base/stored-failures.ts';
+import { firstOf, indexFrom, retryIfOvertaken } from '../base/stream-group.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import { type IndexView, RETRIED } from '../event-index/index.ts';
+import type { ScannedLog } from '../lookup/log-scan.ts';
+import { type FailureReport, storedFailureOf, withDistinct } from './base/failure-report.ts';
 
 interface JobFailuresOptions extends Pick<StreamOptions, 'clock' | 'activeVersion'> {
   readonly log: ScannedLog;

@@ -1,7 +1,7 @@
-import type { JobWait } from '../../base/index.js';
-import type { StreamGroup } from '../base/stream-group.js';
-import type { UnfinishedEvent } from './backlog/unfinished-events.js';
-import type { LocalGroup } from './running/local-group.js';
+import type { JobWait } from '../../base/index.ts';
+import type { StreamGroup } from '../base/stream-group.ts';
+import type { UnfinishedEvent } from './backlog/unfinished-events.ts';
+import type { LocalGroup } from './running/local-group.ts';
 
 /** Who holds the jobs of a stream on its leader, which decides whether a full stream accepts an append. */
 export class LeaseHolders {

@@ -1,6 +1,6 @@
-import { SerialQueue, withTimeout } from '../../async/index.js';
-import { ignoreFailure, LIMITS, type Term } from '../../base/index.js';
-import { openBody, packBody } from '../../codecs/index.js';
+import { SerialQueue, withTimeout } from '../../async/index.ts';
+import { ignoreFailure, LIMITS, type Term } from '../../base/index.ts';
+import { openBody, packBody } from '../../codecs/index.ts';
 import {
   canonicalTags,
   type Event,
@@ -10,9 +10,9 @@ import {
   parkedEventOf,
   sizeOf,
   withAddedTags,
-} from '../../event/index.js';
-import type { Clock } from '../../raft-group/index.js';
-import type { Proposed } from '../../state-machines/index.js';
+} from '../../event/index.ts';
+import type { Clock } from '../../raft-group/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -21,13 +21,13 @@ import {
   hasRetention,
   type Progress,
   protectsJobs,
-} from '../../state-machines/stream/index.js';
-import type { SubmittedBatch } from '../base/ports.js';
-import { firstOf } from '../base/stream-group.js';
-import { parkedEvents } from './backlog/backlog.js';
-import { parkedCopies, parkedNamespaces } from './base/parked.js';
-import type { AppendProgress } from './base/progress-committer.js';
-import { type CountedLog, overlap, scanToCount } from './base/tally.js';
+} from '../../state-machines/stream/index.ts';
+import type { SubmittedBatch } from '../base/ports.ts';
+import { firstOf } from '../base/stream-group.ts';
+import { parkedEvents } from './backlog/backlog.ts';
+import { parkedCopies, parkedNamespaces } from './base/parked.ts';
+import type { AppendProgress } from './base/progress-committer.ts';
+import { type CountedLog, overlap, scanToCount } from './base/tally.ts';
 
 interface ParkedMovesOptions {
   readonly log: CountedLog;

@@ -1,8 +1,8 @@
-import { Semaphore } from '../../async/index.js';
-import { FlotillaError, type JobState, LIMITS, type Term, versionError } from '../../base/index.js';
-import type { EventId } from '../../event/index.js';
-import { FEATURES } from '../../operations/index.js';
-import type { Proposed } from '../../state-machines/index.js';
+import { Semaphore } from '../../async/index.ts';
+import { FlotillaError, type JobState, LIMITS, type Term, versionError } from '../../base/index.ts';
+import type { EventId } from '../../event/index.ts';
+import { FEATURES } from '../../operations/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -11,21 +11,21 @@ import {
   mergeRanges,
   type Unparking,
   without,
-} from '../../state-machines/stream/index.js';
-import type { SubmittedBatch } from '../base/ports.js';
-import { firstOf } from '../base/stream-group.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import { RETRIED } from '../event-index/index.js';
-import type { QueuedEvent } from '../lookup/due-copies.js';
-import { type Cancellation, cancelMarkers, checkMarkerMetadata } from './base/cancel-marker.js';
-import { openFilter } from './base/group-filters.js';
-import type { JobInfo } from './base/jobs.js';
-import { parkedCopies } from './base/parked.js';
-import { SingleEvents } from './base/single-event.js';
-import { type CountedLog, EventSet, overlap, rangeOf, scanToCount } from './base/tally.js';
-import { type FoundJob, findJob, infoOf, type JobSource } from './outcomes/job-search.js';
-import type { Status } from './running/job-list.js';
-import { type LocalGroup, unknownGroup } from './running/local-group.js';
+} from '../../state-machines/stream/index.ts';
+import type { SubmittedBatch } from '../base/ports.ts';
+import { firstOf } from '../base/stream-group.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import { RETRIED } from '../event-index/index.ts';
+import type { QueuedEvent } from '../lookup/due-copies.ts';
+import { type Cancellation, cancelMarkers, checkMarkerMetadata } from './base/cancel-marker.ts';
+import { openFilter } from './base/group-filters.ts';
+import type { JobInfo } from './base/jobs.ts';
+import { parkedCopies } from './base/parked.ts';
+import { SingleEvents } from './base/single-event.ts';
+import { type CountedLog, EventSet, overlap, rangeOf, scanToCount } from './base/tally.ts';
+import { type FoundJob, findJob, infoOf, type JobSource } from './outcomes/job-search.ts';
+import type { Status } from './running/job-list.ts';
+import { type LocalGroup, unknownGroup } from './running/local-group.ts';
 
 export interface SingleJobsOptions extends Omit<JobSource, 'singles'>, Pick<StreamOptions, 'activeVersion'> {
   /** No scheduled event is released while `run` runs. */

@@ -1,8 +1,8 @@
-import { Semaphore } from '../../async/index.js';
-import { counter, firstWhere, logIndex } from '../../base/index.js';
-import { sha256Hex } from '../../codecs/index.js';
-import { dueNamespace, type EventId, exactNamespace, Ordering, parkedEventOf } from '../../event/index.js';
-import type { Proposed } from '../../state-machines/index.js';
+import { Semaphore } from '../../async/index.ts';
+import { counter, firstWhere, logIndex } from '../../base/index.ts';
+import { sha256Hex } from '../../codecs/index.ts';
+import { dueNamespace, type EventId, exactNamespace, Ordering, parkedEventOf } from '../../event/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -12,17 +12,17 @@ import {
   NEVER_MS,
   OutdatedGuard,
   without,
-} from '../../state-machines/stream/index.js';
-import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
-import { RETRIED } from '../event-index/index.js';
-import type { GroupFilter, QueuedEvent } from '../lookup/due-copies.js';
-import type { EventLookup } from '../lookup/event-lookup.js';
-import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
-import { PendingEvents } from '../schedule/pending-events.js';
-import { DeferredEvents } from './base/deferred-events.js';
-import { openFilterIn, storedFilterIn } from './base/group-filters.js';
-import { parkedNamespaceOf } from './base/parked.js';
-import { overlap } from './base/tally.js';
+} from '../../state-machines/stream/index.ts';
+import { firstOf, retryIfOvertaken } from '../base/stream-group.ts';
+import { RETRIED } from '../event-index/index.ts';
+import type { GroupFilter, QueuedEvent } from '../lookup/due-copies.ts';
+import type { EventLookup } from '../lookup/event-lookup.ts';
+import { type ScannedLog, scanLog } from '../lookup/log-scan.ts';
+import { PendingEvents } from '../schedule/pending-events.ts';
+import { DeferredEvents } from './base/deferred-events.ts';
+import { openFilterIn, storedFilterIn } from './base/group-filters.ts';
+import { parkedNamespaceOf } from './base/parked.ts';
+import { overlap } from './base/tally.ts';
 
 export interface UniqueJobsOptions {
   readonly log: ScannedLog;

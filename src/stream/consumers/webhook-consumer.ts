@@ -1,10 +1,10 @@
-import { type ErrorCode, FlotillaError, LIMITS, type Random } from '../../base/index.js';
-import { eventToJson } from '../../codecs/index.js';
-import type { Clock } from '../../raft-group/index.js';
-import type { AttemptReport, WebhookAttempt, WebhookGroup } from '../../state-machines/stream/index.js';
-import type { WebhookRequest, WebhookResponse, WebhookTransport } from '../base/ports.js';
-import type { ConsumerHandle, Delivery, Nack, Settlement } from './base/consumer.js';
-import type { Consumers } from './consumers.js';
+import { type ErrorCode, FlotillaError, LIMITS, type Random } from '../../base/index.ts';
+import { eventToJson } from '../../codecs/index.ts';
+import type { Clock } from '../../raft-group/index.ts';
+import type { AttemptReport, WebhookAttempt, WebhookGroup } from '../../state-machines/stream/index.ts';
+import type { WebhookRequest, WebhookResponse, WebhookTransport } from '../base/ports.ts';
+import type { ConsumerHandle, Delivery, Nack, Settlement } from './base/consumer.ts';
+import type { Consumers } from './consumers.ts';
 
 export interface WebhookConsumerOptions {
   /** Constant for the lifetime of this consumer. A change to the consumer group starts a new consumer. */

@@ -1,11 +1,11 @@
-import { FlotillaError, LIMITS, type Random } from '../../base/index.js';
-import { cloudEventSource, type EventJson } from '../../codecs/index.js';
-import type { Clock } from '../../raft-group/index.js';
-import { pauseOf, type Webhook, type WebhookAttempt, type WebhookGroup } from '../../state-machines/stream/index.js';
-import type { WebhookTransport } from '../base/ports.js';
-import type { StreamGroup } from '../base/stream-group.js';
-import type { Consumers } from './consumers.js';
-import { attemptDelivery, WebhookConsumer } from './webhook-consumer.js';
+import { FlotillaError, LIMITS, type Random } from '../../base/index.ts';
+import { cloudEventSource, type EventJson } from '../../codecs/index.ts';
+import type { Clock } from '../../raft-group/index.ts';
+import { pauseOf, type Webhook, type WebhookAttempt, type WebhookGroup } from '../../state-machines/stream/index.ts';
+import type { WebhookTransport } from '../base/ports.ts';
+import type { StreamGroup } from '../base/stream-group.ts';
+import type { Consumers } from './consumers.ts';
+import { attemptDelivery, WebhookConsumer } from './webhook-consumer.ts';
 
 export interface WebhooksOptions {
   readonly group: StreamGroup;

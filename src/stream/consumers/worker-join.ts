@@ -1,12 +1,12 @@
-import { ignoreFailure, LIMITS } from '../../base/index.js';
-import type { ConsumerGroup } from '../../state-machines/stream/index.js';
-import type { ScannedLog } from '../lookup/log-scan.js';
-import type { ConsumerHandle, ConsumerPort, WorkerJoin } from './base/consumer.js';
-import { workerLeaseMsOf } from './base/worker-records.js';
-import { type ClaimedJob, isUnfinished, parseClaim, readClaimed } from './dispatch/claims.js';
-import type { LocalGroup } from './running/local-group.js';
-import { changedGroup, type Runner } from './running/runner.js';
-import type { SingleJobs } from './single-jobs.js';
+import { ignoreFailure, LIMITS } from '../../base/index.ts';
+import type { ConsumerGroup } from '../../state-machines/stream/index.ts';
+import type { ScannedLog } from '../lookup/log-scan.ts';
+import type { ConsumerHandle, ConsumerPort, WorkerJoin } from './base/consumer.ts';
+import { workerLeaseMsOf } from './base/worker-records.ts';
+import { type ClaimedJob, isUnfinished, parseClaim, readClaimed } from './dispatch/claims.ts';
+import type { LocalGroup } from './running/local-group.ts';
+import { changedGroup, type Runner } from './running/runner.ts';
+import type { SingleJobs } from './single-jobs.ts';
 
 export interface JoinedGroup {
   readonly state: ConsumerGroup;

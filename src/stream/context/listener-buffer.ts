@@ -1,5 +1,5 @@
-import { LIMITS } from '../../base/index.js';
-import type { StoredBatch } from '../../event/index.js';
+import { LIMITS } from '../../base/index.ts';
+import type { StoredBatch } from '../../event/index.ts';
 
 /** A non-durable batch that some listeners have not read yet. */
 export interface BufferedBatch {

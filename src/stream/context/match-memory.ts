@@ -1,4 +1,4 @@
-import { LIMITS } from '../../base/index.js';
+import { LIMITS } from '../../base/index.ts';
 
 interface Holder {
   /** Drops the matches, and calls `release`. */

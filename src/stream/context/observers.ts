@@ -1,7 +1,7 @@
-import type { FlotillaError, LogIndex } from '../../base/index.js';
-import type { CounterRange } from '../../state-machines/stream/index.js';
-import type { Erasure } from '../base/erasure.js';
-import type { IndexObserver } from '../event-index/index.js';
+import type { FlotillaError, LogIndex } from '../../base/index.ts';
+import type { CounterRange } from '../../state-machines/stream/index.ts';
+import type { Erasure } from '../base/erasure.ts';
+import type { IndexObserver } from '../event-index/index.ts';
 
 /** Receives notifications from a stream, for telemetry. */
 export interface StreamObserver {

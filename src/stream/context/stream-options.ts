@@ -1,16 +1,16 @@
-import type { Semaphore, TimeSlicer } from '../../async/index.js';
-import type { Random } from '../../base/index.js';
-import type { ActiveVersion } from '../../operations/index.js';
-import type { Clock, Deadlines } from '../../raft-group/index.js';
-import type { InitialSettings } from '../../state-machines/stream/index.js';
-import type { WebhookTransport } from '../base/ports.js';
-import type { StreamGroup } from '../base/stream-group.js';
-import type { IndexBudget, PeerIndexes } from '../event-index/index.js';
-import type { GroupMemory } from './group-memory.js';
-import type { ListenerBuffer } from './listener-buffer.js';
-import type { MatchMemory } from './match-memory.js';
-import type { StreamObserver } from './observers.js';
-import type { StreamLog } from './stream-storage.js';
+import type { Semaphore, TimeSlicer } from '../../async/index.ts';
+import type { Random } from '../../base/index.ts';
+import type { ActiveVersion } from '../../operations/index.ts';
+import type { Clock, Deadlines } from '../../raft-group/index.ts';
+import type { InitialSettings } from '../../state-machines/stream/index.ts';
+import type { WebhookTransport } from '../base/ports.ts';
+import type { StreamGroup } from '../base/stream-group.ts';
+import type { IndexBudget, PeerIndexes } from '../event-index/index.ts';
+import type { GroupMemory } from './group-memory.ts';
+import type { ListenerBuffer } from './listener-buffer.ts';
+import type { MatchMemory } from './match-memory.ts';
+import type { StreamObserver } from './observers.ts';
+import type { StreamLog } from './stream-storage.ts';
 
 /** This node's copy of the accounts. An account's permissions never change, so it has them as long as it exists. */
 export interface KnownAccounts {

@@ -1,7 +1,7 @@
-import type { GroupId } from '../../base/index.js';
-import type { GroupLog, Storage } from '../../raft-group/index.js';
-import type { StoredPurge } from '../base/ports.js';
-import type { IndexFolder } from '../event-index/index.js';
+import type { GroupId } from '../../base/index.ts';
+import type { GroupLog, Storage } from '../../raft-group/index.ts';
+import type { StoredPurge } from '../base/ports.ts';
+import type { IndexFolder } from '../event-index/index.ts';
 
 /** The stored log of a stream. */
 export interface StreamLog extends GroupLog {

@@ -1,9 +1,9 @@
-import { runSliced, type TimeSlices } from '../../async/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import { type CounterRange, mergeRanges, without } from '../../state-machines/stream/index.js';
-import { firstOf, type StreamGroup } from '../base/stream-group.js';
-import { erasureRecords } from './erasure-records.js';
-import { findingBlanks, RESTORED_PURGE } from './purged-record.js';
+import { runSliced, type TimeSlices } from '../../async/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import { type CounterRange, mergeRanges, without } from '../../state-machines/stream/index.ts';
+import { firstOf, type StreamGroup } from '../base/stream-group.ts';
+import { erasureRecords } from './erasure-records.ts';
+import { findingBlanks, RESTORED_PURGE } from './purged-record.ts';
 
 /**
  * Checks the purged records of a replica against the erasures in its log. Their original checksum cannot

@@ -1,13 +1,13 @@
-import { finish } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
+import { finish } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
 import {
   type CounterRange,
   decodeErasure,
   decodeLogBegin,
   mergeRanges,
   without,
-} from '../../state-machines/stream/index.js';
-import { findingBlanks, RESTORED_PURGE } from './purged-record.js';
+} from '../../state-machines/stream/index.ts';
+import { findingBlanks, RESTORED_PURGE } from './purged-record.ts';
 
 /** Compares the blanks in consecutive records with the erasures among them. Restored blanks are ignored. */
 export class BlankLedger {

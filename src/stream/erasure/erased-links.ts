@@ -1,6 +1,6 @@
-import { CounterSet, type LogIndex, logIndex } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import { type LinkExtent, linkHeaderOf, withoutLinksOf } from '../../state-machines/stream/index.js';
+import { CounterSet, type LogIndex, logIndex } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import { type LinkExtent, linkHeaderOf, withoutLinksOf } from '../../state-machines/stream/index.ts';
 
 export interface LinkSearch {
   readonly counters: CounterSet;

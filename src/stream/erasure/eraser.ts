@@ -1,26 +1,26 @@
-import { Semaphore, type TimeSlices } from '../../async/index.js';
-import { CounterSet, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import { type ErasureSelector, requireAtMost } from '../../codecs/index.js';
-import type { Event, ScheduleKey } from '../../event/index.js';
+import { Semaphore, type TimeSlices } from '../../async/index.ts';
+import { CounterSet, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.ts';
+import { type ErasureSelector, requireAtMost } from '../../codecs/index.ts';
+import type { Event, ScheduleKey } from '../../event/index.ts';
 import {
   ERROR_ERASURE_MARK,
   erasureCommand,
   groupCommand,
   type RecurringSchedule,
   recurringErasure,
-} from '../../state-machines/stream/index.js';
-import { addKeysOf, type ErasedKeys } from '../append/erased-keys.js';
-import type { Erasure } from '../base/erasure.js';
-import type { StreamGroup } from '../base/stream-group.js';
-import type { Consumers } from '../consumers/consumers.js';
-import type { ErasureObserver } from '../context/observers.js';
-import type { EventIndex } from '../event-index/index.js';
-import type { EventLookup } from '../lookup/event-lookup.js';
-import type { RecurringSchedules } from '../schedule/recurring-schedules.js';
-import type { Scheduler } from '../schedule/scheduler.js';
-import { erasureRecords, erasuresThrough, type StoredErasurePart } from './erasure-records.js';
-import { selectsOccurrences } from './matcher.js';
-import { ErasureSelection } from './selection.js';
+} from '../../state-machines/stream/index.ts';
+import { addKeysOf, type ErasedKeys } from '../append/erased-keys.ts';
+import type { Erasure } from '../base/erasure.ts';
+import type { StreamGroup } from '../base/stream-group.ts';
+import type { Consumers } from '../consumers/consumers.ts';
+import type { ErasureObserver } from '../context/observers.ts';
+import type { EventIndex } from '../event-index/index.ts';
+import type { EventLookup } from '../lookup/event-lookup.ts';
+import type { RecurringSchedules } from '../schedule/recurring-schedules.ts';
+import type { Scheduler } from '../schedule/scheduler.ts';
+import { erasureRecords, erasuresThrough, type StoredErasurePart } from './erasure-records.ts';
+import { selectsOccurrences } from './matcher.ts';
+import { ErasureSelection } from './selection.ts';
 
 export interface ErasureRequest {
   readonly selector: ErasureSelector;

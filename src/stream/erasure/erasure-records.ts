@@ -1,8 +1,8 @@
-import { advanced, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import { decodeErasure, type ErasurePart } from '../../state-machines/stream/index.js';
-import type { Erasure } from '../base/erasure.js';
-import { retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
+import { advanced, LIMITS, type LogIndex, logIndex } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import { decodeErasure, type ErasurePart } from '../../state-machines/stream/index.ts';
+import type { Erasure } from '../base/erasure.ts';
+import { retryIfOvertaken, type StreamGroup } from '../base/stream-group.ts';
 
 export interface StoredErasurePart extends ErasurePart {
   readonly index: LogIndex;

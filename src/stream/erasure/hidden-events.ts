@@ -1,12 +1,12 @@
-import { runSliced, type TimeSlices } from '../../async/index.js';
-import { CounterSet, ignoreFailure, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import type { Redaction } from '../../raft-group/index.js';
-import { type Erased, Removal } from '../../state-machines/stream/index.js';
-import type { StoredPurge } from '../base/ports.js';
-import type { StreamGroup } from '../base/stream-group.js';
-import { erasureRecords } from './erasure-records.js';
-import { purgingRecord } from './purged-record.js';
+import { runSliced, type TimeSlices } from '../../async/index.ts';
+import { CounterSet, ignoreFailure, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import type { Redaction } from '../../raft-group/index.ts';
+import { type Erased, Removal } from '../../state-machines/stream/index.ts';
+import type { StoredPurge } from '../base/ports.ts';
+import type { StreamGroup } from '../base/stream-group.ts';
+import { erasureRecords } from './erasure-records.ts';
+import { purgingRecord } from './purged-record.ts';
 
 /** The events of the erasure records that were loaded together. */
 interface Loaded extends Erased {

@@ -1,5 +1,5 @@
-import { actorId, counter, finish } from '../../base/index.js';
-import type { ErasureSelector, Filter } from '../../codecs/index.js';
+import { actorId, counter, finish } from '../../base/index.ts';
+import type { ErasureSelector, Filter } from '../../codecs/index.ts';
 import {
   asUnstored,
   ERASED_NAMESPACE,
@@ -12,9 +12,9 @@ import {
   originalOf,
   PARKED_ROOT,
   parkedEventOf,
-} from '../../event/index.js';
-import { DEAD_LETTERS } from '../append/event-checks.js';
-import { SelectedTags } from './selected-tags.js';
+} from '../../event/index.ts';
+import { DEAD_LETTERS } from '../append/event-checks.ts';
+import { SelectedTags } from './selected-tags.ts';
 
 /** Decides whether an erasure covers an event, either directly or as the copy of a selected event. */
 export class ErasureMatcher {

@@ -1,10 +1,10 @@
-import { CounterSet, counter, type LogIndex, logIndex } from '../../base/index.js';
-import { type Checkpoint, type LogRecord, sha256Hex } from '../../codecs/index.js';
-import { decodeErasure, type Erased, Removal, StreamMachine } from '../../state-machines/stream/index.js';
-import type { StreamLog } from '../context/stream-storage.js';
-import type { IndexWriter } from '../event-index/index.js';
-import { purgeRecord } from './purged-record.js';
-import { mayQuoteEvents } from './quoting-records.js';
+import { CounterSet, counter, type LogIndex, logIndex } from '../../base/index.ts';
+import { type Checkpoint, type LogRecord, sha256Hex } from '../../codecs/index.ts';
+import { decodeErasure, type Erased, Removal, StreamMachine } from '../../state-machines/stream/index.ts';
+import type { StreamLog } from '../context/stream-storage.ts';
+import type { IndexWriter } from '../event-index/index.ts';
+import { purgeRecord } from './purged-record.ts';
+import { mayQuoteEvents } from './quoting-records.ts';
 
 const DERIVED_DATA: Erased = Removal.NONE.before(logIndex(Number.MAX_SAFE_INTEGER));
 

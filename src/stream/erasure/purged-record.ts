@@ -1,4 +1,4 @@
-import { asciiBytes, type CounterSet, counter, finish, logIndex, type Work } from '../../base/index.js';
+import { asciiBytes, type CounterSet, counter, finish, logIndex, type Work } from '../../base/index.ts';
 import {
   batchesOf,
   compressingBody,
@@ -9,7 +9,7 @@ import {
   partsOf,
   sha256Hex,
   withPurgedPayload,
-} from '../../codecs/index.js';
+} from '../../codecs/index.ts';
 import {
   BATCH_HEADER_BYTES,
   type BatchHeader,
@@ -25,7 +25,7 @@ import {
   plainLengthOf,
   type StoredBatch,
   writeBatchHeader,
-} from '../../event/index.js';
+} from '../../event/index.ts';
 import {
   type CounterRange,
   decodeProgress,
@@ -38,9 +38,9 @@ import {
   purgedReport,
   withoutFailures,
   withoutLinksOf,
-} from '../../state-machines/stream/index.js';
-import type { RecordPurge } from '../base/ports.js';
-import { mayQuoteEvents } from './quoting-records.js';
+} from '../../state-machines/stream/index.ts';
+import type { RecordPurge } from '../base/ports.ts';
+import { mayQuoteEvents } from './quoting-records.ts';
 
 /**
  * The `purgedBy` of a record that was restored with blanks. Their erasure need not be in this log: it may follow the

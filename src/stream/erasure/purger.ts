@@ -1,14 +1,14 @@
-import { FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import type { Timer } from '../../raft-group/index.js';
-import type { CounterRange } from '../../state-machines/stream/index.js';
-import type { PurgePacing, StoredPurge } from '../base/ports.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import type { EventIndex } from '../event-index/index.js';
-import { BlankCheck } from './blank-check.js';
-import { findErasedLinks } from './erased-links.js';
-import type { HiddenEvents } from './hidden-events.js';
-import { recordPurgeOf } from './purged-record.js';
+import { FlotillaError, LIMITS, type LogIndex, logIndex } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import type { Timer } from '../../raft-group/index.ts';
+import type { CounterRange } from '../../state-machines/stream/index.ts';
+import type { PurgePacing, StoredPurge } from '../base/ports.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import type { EventIndex } from '../event-index/index.ts';
+import { BlankCheck } from './blank-check.ts';
+import { findErasedLinks } from './erased-links.ts';
+import type { HiddenEvents } from './hidden-events.ts';
+import { recordPurgeOf } from './purged-record.ts';
 
 /** The progress of one replica's purge. Each index refers to an erasure record, or is 0. */
 export interface PurgeProgress {

@@ -1,7 +1,7 @@
-import { asciiBytes } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import { progressIn } from '../../event/index.js';
-import { decodeProgress, type GroupProgress, hasEventContent } from '../../state-machines/stream/index.js';
+import { asciiBytes } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import { progressIn } from '../../event/index.ts';
+import { decodeProgress, type GroupProgress, hasEventContent } from '../../state-machines/stream/index.ts';
 
 const COLON = 0x3a;
 const QUOTING_FIELDS = (['reports', 'deferred'] satisfies (keyof GroupProgress)[]).map((name) =>

@@ -1,7 +1,7 @@
-import { CounterSet } from '../../base/index.js';
-import type { LogRecord } from '../../codecs/index.js';
-import type { Event, Query } from '../../event/index.js';
-import { decodeLinks, withAdded } from '../event-index/index.js';
+import { CounterSet } from '../../base/index.ts';
+import type { LogRecord } from '../../codecs/index.ts';
+import type { Event, Query } from '../../event/index.ts';
+import { decodeLinks, withAdded } from '../event-index/index.ts';
 
 /** Collects the events to which the tags of one query were added. */
 export class SelectedTags {

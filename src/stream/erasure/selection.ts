@@ -1,5 +1,5 @@
-import { CounterSet, counter } from '../../base/index.js';
-import { type ErasureSelector, type Filter, filterOfQuery, skippedEventsError } from '../../codecs/index.js';
+import { CounterSet, counter } from '../../base/index.ts';
+import { type ErasureSelector, type Filter, filterOfQuery, skippedEventsError } from '../../codecs/index.ts';
 import {
   ANY_NAMESPACE,
   dueNamespace,
@@ -8,14 +8,14 @@ import {
   NAME_END,
   type NamespaceFilter,
   PARKED_ROOT,
-} from '../../event/index.js';
-import type { CounterRange } from '../../state-machines/stream/index.js';
-import { DEAD_LETTERS } from '../append/event-checks.js';
-import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
-import { dueCopiesOf } from '../lookup/due-copies.js';
-import type { EventLookup, LastBatch } from '../lookup/event-lookup.js';
-import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
-import { ErasureMatcher, isBelow } from './matcher.js';
+} from '../../event/index.ts';
+import type { CounterRange } from '../../state-machines/stream/index.ts';
+import { DEAD_LETTERS } from '../append/event-checks.ts';
+import { firstOf, retryIfOvertaken } from '../base/stream-group.ts';
+import { dueCopiesOf } from '../lookup/due-copies.ts';
+import type { EventLookup, LastBatch } from '../lookup/event-lookup.ts';
+import { type ScannedLog, scanLog } from '../lookup/log-scan.ts';
+import { ErasureMatcher, isBelow } from './matcher.ts';
 
 const EVENTS_PER_PAGE = 256;
 /** If more events have a selector's tags, all link records are read once, instead of some for each event. */

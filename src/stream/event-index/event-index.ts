@@ -1,14 +1,14 @@
-import type { Waiter } from '../../async/index.js';
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { IndexRequest, IndexResponse } from '../base/index-transport.js';
-import type { Span } from './keys/posting.js';
-import type { LinkReader } from './links/link-reader.js';
-import { IndexView } from './query/index-view.js';
-import { IndexFault, type Purge } from './tree/folder.js';
-import type { EventIndexOptions, IndexedLog } from './upkeep/index-options.js';
-import { ACTIONS, type Action, type Caller, type IndexState, lacksIndex } from './upkeep/index-state.js';
-import { IndexNotReady } from './upkeep/index-waits.js';
-import { Indexer } from './upkeep/indexer.js';
+import type { Waiter } from '../../async/index.ts';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import type { IndexRequest, IndexResponse } from '../base/index-transport.ts';
+import type { Span } from './keys/posting.ts';
+import type { LinkReader } from './links/link-reader.ts';
+import { IndexView } from './query/index-view.ts';
+import { IndexFault, type Purge } from './tree/folder.ts';
+import type { EventIndexOptions, IndexedLog } from './upkeep/index-options.ts';
+import { ACTIONS, type Action, type Caller, type IndexState, lacksIndex } from './upkeep/index-state.ts';
+import { IndexNotReady } from './upkeep/index-waits.ts';
+import { Indexer } from './upkeep/indexer.ts';
 
 const BACKGROUND: Waiter = {};
 const NO_WAIT: Waiter = {};

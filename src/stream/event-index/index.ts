@@ -1,19 +1,19 @@
 /** Indexes a stream's events by namespace, tag, type, id, parent and delivery time in a log-structured merge tree. */
 
-export { PeerIndexes } from './copy/peer-indexes.js';
-export { EventIndex } from './event-index.js';
-export { compareKeys, keyOf } from './keys/keys.js';
-export { FORMS, type Span } from './keys/posting.js';
-export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './keys/schedule-keys.js';
-export { hasTagNamed } from './keys/tag-names.js';
-export { eventsAt } from './links/events-at.js';
-export { decodeLinks, encodeLinks, type Links, withAdded } from './links/links.js';
-export type { IndexView } from './query/index-view.js';
-export { loadRows } from './query/load.js';
-export { type CopiedMatches, needsIndex, Search, type SearchOptions } from './query/search.js';
-export type { UntaggedTerms } from './query/untagged-records.js';
-export { IndexBudget } from './tree/budget.js';
-export { flushTable } from './tree/flush.js';
+export { PeerIndexes } from './copy/peer-indexes.ts';
+export { EventIndex } from './event-index.ts';
+export { compareKeys, keyOf } from './keys/keys.ts';
+export { FORMS, type Span } from './keys/posting.ts';
+export { type SchedulePage, type ScheduleQuery, scanSchedule, schedulePage } from './keys/schedule-keys.ts';
+export { hasTagNamed } from './keys/tag-names.ts';
+export { eventsAt } from './links/events-at.ts';
+export { decodeLinks, encodeLinks, type Links, withAdded } from './links/links.ts';
+export type { IndexView } from './query/index-view.ts';
+export { loadRows } from './query/load.ts';
+export { type CopiedMatches, needsIndex, Search, type SearchOptions } from './query/search.ts';
+export type { UntaggedTerms } from './query/untagged-records.ts';
+export { IndexBudget } from './tree/budget.ts';
+export { flushTable } from './tree/flush.ts';
 export {
   type FileEntry,
   type FlushJob,
@@ -23,10 +23,10 @@ export {
   type IndexReader,
   type MergeJob,
   type Purge,
-} from './tree/folder.js';
-export { findIndexFault } from './tree/index-check.js';
-export { mergeRuns } from './tree/merge.js';
-export type { IndexObserver } from './upkeep/index-options.js';
-export { lacksIndex } from './upkeep/index-state.js';
-export { FORWARDABLE, IndexNotReady, RETRIED } from './upkeep/index-waits.js';
-export { IndexWriter, type UnservedLog } from './upkeep/index-writer.js';
+} from './tree/folder.ts';
+export { findIndexFault } from './tree/index-check.ts';
+export { mergeRuns } from './tree/merge.ts';
+export type { IndexObserver } from './upkeep/index-options.ts';
+export { lacksIndex } from './upkeep/index-state.ts';
+export { FORWARDABLE, IndexNotReady, RETRIED } from './upkeep/index-waits.ts';
+export { IndexWriter, type UnservedLog } from './upkeep/index-writer.ts';

@@ -1,5 +1,5 @@
-import type { TimeSlices } from '../../async/index.js';
-import { type LogIndex, logIndex } from '../../base/index.js';
+import type { TimeSlices } from '../../async/index.ts';
+import { type LogIndex, logIndex } from '../../base/index.ts';
 import {
   type AggregateSnapshot,
   decodeAggregateSnapshot,
@@ -11,11 +11,11 @@ import {
   snapshotBudget,
   snapshotBytes,
   snapshotCommand,
-} from '../../state-machines/stream/index.js';
-import { UNSLICED } from '../base/ports.js';
-import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import type { EventIndex } from '../event-index/index.js';
+} from '../../state-machines/stream/index.ts';
+import { UNSLICED } from '../base/ports.ts';
+import { firstOf, retryIfOvertaken } from '../base/stream-group.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import type { EventIndex } from '../event-index/index.ts';
 
 export interface SnapshotSaveOptions {
   /** {@link AggregateSnapshots.generation} when the state was loaded, or 0 if that is unknown. */

@@ -1,6 +1,6 @@
-import { firstWhere } from '../../base/index.js';
-import type { EventId, NamespaceFilter } from '../../event/index.js';
-import type { CausedEvent } from '../base/ports.js';
+import { firstWhere } from '../../base/index.ts';
+import type { EventId, NamespaceFilter } from '../../event/index.ts';
+import type { CausedEvent } from '../base/ports.ts';
 
 /** An event that another event caused, directly or indirectly. */
 export interface Descendant extends CausedEvent {

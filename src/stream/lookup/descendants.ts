@@ -1,12 +1,12 @@
-import { runSliced, type TimeSlices } from '../../async/index.js';
-import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work } from '../../base/index.js';
-import { batchesOf, eventOfRow, type LogRecord, openingStoredBatch } from '../../codecs/index.js';
-import type { Event, EventId, NamespaceFilter } from '../../event/index.js';
-import type { CommittedLog } from '../base/ports.js';
-import { firstOf, retryIfOvertaken } from '../base/stream-group.js';
-import { type EventIndex, FORMS, type IndexView, type Span } from '../event-index/index.js';
-import { type Descendant, DescendantSearch } from './descendant-search.js';
-import type { ScannedLog } from './log-scan.js';
+import { runSliced, type TimeSlices } from '../../async/index.ts';
+import { advanced, counter, LIMITS, type LogIndex, logIndex, present, type Work } from '../../base/index.ts';
+import { batchesOf, eventOfRow, type LogRecord, openingStoredBatch } from '../../codecs/index.ts';
+import type { Event, EventId, NamespaceFilter } from '../../event/index.ts';
+import type { CommittedLog } from '../base/ports.ts';
+import { firstOf, retryIfOvertaken } from '../base/stream-group.ts';
+import { type EventIndex, FORMS, type IndexView, type Span } from '../event-index/index.ts';
+import { type Descendant, DescendantSearch } from './descendant-search.ts';
+import type { ScannedLog } from './log-scan.ts';
 
 /** The root and the limits of a search for descendants. */
 export interface Ancestor {

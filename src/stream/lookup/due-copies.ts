@@ -1,4 +1,4 @@
-import type { Filter } from '../../codecs/index.js';
+import type { Filter } from '../../codecs/index.ts';
 import {
   ANY_NAMESPACE,
   DUE_ROOT,
@@ -9,7 +9,7 @@ import {
   isDueNamespace,
   type NamespaceFilter,
   originalOf,
-} from '../../event/index.js';
+} from '../../event/index.ts';
 
 /**
  * An event at its position in a consumer group's order. For a scheduled event that is due, the id is that of its copy,

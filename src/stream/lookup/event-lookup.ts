@@ -1,6 +1,6 @@
-import { runSliced, type TimeSlices } from '../../async/index.js';
-import { type Counter, type LogIndex, logIndex } from '../../base/index.js';
-import { type BodyReader, eventIn, eventOfRow, type LogRecord, openingStoredBatch } from '../../codecs/index.js';
+import { runSliced, type TimeSlices } from '../../async/index.ts';
+import { type Counter, type LogIndex, logIndex } from '../../base/index.ts';
+import { type BodyReader, eventIn, eventOfRow, type LogRecord, openingStoredBatch } from '../../codecs/index.ts';
 import {
   ERASED_NAMESPACE,
   type Event,
@@ -8,10 +8,10 @@ import {
   offsetOfCounter,
   readBatch,
   type StoredBatch,
-} from '../../event/index.js';
-import { firstOf, type StreamGroup } from '../base/stream-group.js';
-import type { EventIndex } from '../event-index/index.js';
-import { withAdded } from '../event-index/index.js';
+} from '../../event/index.ts';
+import { firstOf, type StreamGroup } from '../base/stream-group.ts';
+import type { EventIndex } from '../event-index/index.ts';
+import { withAdded } from '../event-index/index.ts';
 
 export interface LocatedEvent {
   readonly id: EventId;

@@ -1,12 +1,12 @@
-import { runSliced, type TimeSlices } from '../../async/index.js';
-import { type LogIndex, logIndex } from '../../base/index.js';
-import type { Event } from '../../event/index.js';
-import type { Ancestry, CounterRange } from '../../state-machines/stream/index.js';
-import type { LogMatches } from '../base/ports.js';
-import { firstOf, indexKeptFrom, isOvertaken, type StreamGroup } from '../base/stream-group.js';
-import { type EventIndex, Search } from '../event-index/index.js';
-import type { GroupFilter } from './due-copies.js';
-import { selected } from './selected.js';
+import { runSliced, type TimeSlices } from '../../async/index.ts';
+import { type LogIndex, logIndex } from '../../base/index.ts';
+import type { Event } from '../../event/index.ts';
+import type { Ancestry, CounterRange } from '../../state-machines/stream/index.ts';
+import type { LogMatches } from '../base/ports.ts';
+import { firstOf, indexKeptFrom, isOvertaken, type StreamGroup } from '../base/stream-group.ts';
+import { type EventIndex, Search } from '../event-index/index.ts';
+import type { GroupFilter } from './due-copies.ts';
+import { selected } from './selected.ts';
 
 export interface ScannedLog {
   readonly group: StreamGroup;

@@ -1,12 +1,12 @@
 import TinyQueue from 'tinyqueue';
-import type { TimeSlices } from '../../async/index.js';
-import { counter, LIMITS, type LogIndex, logIndex } from '../../base/index.js';
-import type { NamespaceFilter } from '../../event/index.js';
-import type { LogBegin } from '../../state-machines/stream/index.js';
-import type { NamespaceCount, NamespaceCursor } from '../base/ports.js';
-import type { EventIndex, Span } from '../event-index/index.js';
-import { NamespaceSearch } from './namespace-search.js';
-import { RecordTally, type TallyOptions } from './namespace-tally.js';
+import type { TimeSlices } from '../../async/index.ts';
+import { counter, LIMITS, type LogIndex, logIndex } from '../../base/index.ts';
+import type { NamespaceFilter } from '../../event/index.ts';
+import type { LogBegin } from '../../state-machines/stream/index.ts';
+import type { NamespaceCount, NamespaceCursor } from '../base/ports.ts';
+import type { EventIndex, Span } from '../event-index/index.ts';
+import { NamespaceSearch } from './namespace-search.ts';
+import { RecordTally, type TallyOptions } from './namespace-tally.ts';
 
 export interface ListedLog {
   /** The start of the stream as readers see it. */

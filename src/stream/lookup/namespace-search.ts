@@ -1,10 +1,10 @@
-import { runSliced, type TimeSlices } from '../../async/index.js';
-import { LIMITS, logIndex, type Work } from '../../base/index.js';
-import { batchesOf } from '../../codecs/index.js';
-import type { NamespaceFilter } from '../../event/index.js';
-import type { LogMatches, NamespaceCount } from '../base/ports.js';
-import { type EventIndex, Search, type Span } from '../event-index/index.js';
-import { type TallyOptions, TallyWindow } from './namespace-tally.js';
+import { runSliced, type TimeSlices } from '../../async/index.ts';
+import { LIMITS, logIndex, type Work } from '../../base/index.ts';
+import { batchesOf } from '../../codecs/index.ts';
+import type { NamespaceFilter } from '../../event/index.ts';
+import type { LogMatches, NamespaceCount } from '../base/ports.ts';
+import { type EventIndex, Search, type Span } from '../event-index/index.ts';
+import { type TallyOptions, TallyWindow } from './namespace-tally.ts';
 
 /** Reading this much of the log costs about as much as skipping one name. */
 const BYTES_PER_NAME = 1024;

@@ -1,10 +1,10 @@
 import TinyQueue from 'tinyqueue';
-import { runSliced, type TimeSlices } from '../../async/index.js';
-import { advanced, type Counter, counter, LIMITS, logIndex, type Work } from '../../base/index.js';
-import { batchesOf, openingStoredBatch } from '../../codecs/index.js';
-import type { EventId, NamespaceFilter, StoredBatch } from '../../event/index.js';
-import { type CommittedLog, type NamespaceCount, type NamespaceCursor, UNSLICED } from '../base/ports.js';
-import { compareKeys, keyOf, type Span } from '../event-index/index.js';
+import { runSliced, type TimeSlices } from '../../async/index.ts';
+import { advanced, type Counter, counter, LIMITS, logIndex, type Work } from '../../base/index.ts';
+import { batchesOf, openingStoredBatch } from '../../codecs/index.ts';
+import type { EventId, NamespaceFilter, StoredBatch } from '../../event/index.ts';
+import { type CommittedLog, type NamespaceCount, type NamespaceCursor, UNSLICED } from '../base/ports.ts';
+import { compareKeys, keyOf, type Span } from '../event-index/index.ts';
 
 export interface TallyOptions {
   readonly namespaces: NamespaceFilter;

@@ -1,8 +1,8 @@
-import type { Work } from '../../base/index.js';
-import { batchesOf, eventIn, openingStoredBatch, positionsOf, selectingEvents } from '../../codecs/index.js';
-import type { Event } from '../../event/index.js';
-import type { LogMatches } from '../base/ports.js';
-import type { GroupFilter, QueuedEvent } from './due-copies.js';
+import type { Work } from '../../base/index.ts';
+import { batchesOf, eventIn, openingStoredBatch, positionsOf, selectingEvents } from '../../codecs/index.ts';
+import type { Event } from '../../event/index.ts';
+import type { LogMatches } from '../base/ports.ts';
+import type { GroupFilter, QueuedEvent } from './due-copies.ts';
 
 /** Returns the events after a counter that match a filter, in order. */
 export function selected(found: LogMatches, filter: GroupFilter, afterCounter: number): Work<Event[]> {

@@ -1,4 +1,4 @@
-import { finish, ignoreFailure, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.js';
+import { finish, ignoreFailure, LIMITS, type LogIndex, logIndex, type Work } from '../../base/index.ts';
 import {
   batchesOf,
   type Filter,
@@ -8,18 +8,18 @@ import {
   plainSizeOf,
   type Selection,
   selectingEvents,
-} from '../../codecs/index.js';
-import type { StoredBatch } from '../../event/index.js';
-import type { Clock } from '../../raft-group/index.js';
-import type { Projection } from '../../state-machines/stream/index.js';
-import { firstOf, type StreamGroup } from '../base/stream-group.js';
-import type { MatchMemory } from '../context/match-memory.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import { FilterTrie } from './filter-trie.js';
-import { Match, SharedBatch } from './matches.js';
-import { Pacer } from './pacer.js';
-import { BROADCAST_PACING, loadPacing } from './pacing.js';
-import { type MatchedLog, Subscription, type SubscriptionTerms } from './subscription.js';
+} from '../../codecs/index.ts';
+import type { StoredBatch } from '../../event/index.ts';
+import type { Clock } from '../../raft-group/index.ts';
+import type { Projection } from '../../state-machines/stream/index.ts';
+import { firstOf, type StreamGroup } from '../base/stream-group.ts';
+import type { MatchMemory } from '../context/match-memory.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import { FilterTrie } from './filter-trie.ts';
+import { Match, SharedBatch } from './matches.ts';
+import { Pacer } from './pacer.ts';
+import { BROADCAST_PACING, loadPacing } from './pacing.ts';
+import { type MatchedLog, Subscription, type SubscriptionTerms } from './subscription.ts';
 
 interface SharedFilter {
   readonly filter: Filter;

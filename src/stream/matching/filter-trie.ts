@@ -1,4 +1,4 @@
-import { globListsOf, isLiteralGlob, literalGlob, type NamespaceFilter } from '../../event/index.js';
+import { globListsOf, isLiteralGlob, literalGlob, type NamespaceFilter } from '../../event/index.ts';
 
 /** The edge of any one component. */
 const ONE = '*';

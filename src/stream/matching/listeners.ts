@@ -1,5 +1,5 @@
-import { runSliced } from '../../async/index.js';
-import { actorId, counter, type Work } from '../../base/index.js';
+import { runSliced } from '../../async/index.ts';
+import { actorId, counter, type Work } from '../../base/index.ts';
 import {
   eventsIn,
   type Filter,
@@ -7,11 +7,11 @@ import {
   type PackedBody,
   positionsOf,
   selectingEvents,
-} from '../../codecs/index.js';
-import { NO_PRODUCER, type NonDurableEvent, type StoredBatch } from '../../event/index.js';
-import { ValidationQueue } from '../append/validation-queue.js';
-import type { BufferedBatch } from '../context/listener-buffer.js';
-import type { StreamsBudget } from '../context/stream-options.js';
+} from '../../codecs/index.ts';
+import { NO_PRODUCER, type NonDurableEvent, type StoredBatch } from '../../event/index.ts';
+import { ValidationQueue } from '../append/validation-queue.ts';
+import type { BufferedBatch } from '../context/listener-buffer.ts';
+import type { StreamsBudget } from '../context/stream-options.ts';
 
 /** Non-durable events, which the stream's leader delivers to current listeners without storing them. */
 export interface NonDurableBatch {

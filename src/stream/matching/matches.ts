@@ -1,6 +1,6 @@
-import { LIMITS, type LogIndex, logIndex, present } from '../../base/index.js';
-import { type BodyReader, eventIn, type LogRecord, positionsOf, type Selection } from '../../codecs/index.js';
-import { type Event, type StoredBatch, sizeOf } from '../../event/index.js';
+import { LIMITS, type LogIndex, logIndex, present } from '../../base/index.ts';
+import { type BodyReader, eventIn, type LogRecord, positionsOf, type Selection } from '../../codecs/index.ts';
+import { type Event, type StoredBatch, sizeOf } from '../../event/index.ts';
 
 /** A batch that all filters share, so that each of its events is decoded at most once. */
 export class SharedBatch {

@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../raft-group/index.js';
+import type { Clock, Timer } from '../../raft-group/index.ts';
 
 export interface Pacing {
   /** The minimum time from a round that woke this many consumers to the next round. */

@@ -1,6 +1,6 @@
-import type { Clock } from '../../raft-group/index.js';
-import type { StreamGroup } from '../base/stream-group.js';
-import type { Pacing } from './pacer.js';
+import type { Clock } from '../../raft-group/index.ts';
+import type { StreamGroup } from '../base/stream-group.ts';
+import type { Pacing } from './pacer.ts';
 
 /** With fewer consumers in a round, a pause would add more latency than it saves work. */
 const LOAD_CONSUMERS_MIN = 4;

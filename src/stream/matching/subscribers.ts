@@ -1,6 +1,6 @@
-import { FlotillaError } from '../../base/index.js';
-import type { Channel } from '../../state-machines/stream/index.js';
-import type { StreamGroup } from '../base/stream-group.js';
+import { FlotillaError } from '../../base/index.ts';
+import type { Channel } from '../../state-machines/stream/index.ts';
+import type { StreamGroup } from '../base/stream-group.ts';
 
 interface Subscriber {
   readonly channel: Channel;

@@ -1,8 +1,8 @@
-import { type LogIndex, logIndex } from '../../base/index.js';
-import type { Filter } from '../../codecs/index.js';
-import type { MatchMemory } from '../context/match-memory.js';
-import { type Match, MatchStep } from './matches.js';
-import type { Pacer } from './pacer.js';
+import { type LogIndex, logIndex } from '../../base/index.ts';
+import type { Filter } from '../../codecs/index.ts';
+import type { MatchMemory } from '../context/match-memory.ts';
+import { type Match, MatchStep } from './matches.ts';
+import type { Pacer } from './pacer.ts';
 
 export interface SubscriptionTerms {
   /** Filters with the same key must select the same events. */

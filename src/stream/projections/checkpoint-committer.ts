@@ -1,10 +1,10 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import { checkpointProgress, type Projection } from '../../state-machines/stream/index.js';
-import type { DeferredProgress, WriteProgress } from '../base/deferred-progress.js';
-import type { AppendProgress } from '../consumers/base/progress-committer.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import type { CommitMatcher } from '../matching/commit-matcher.js';
-import type { Projections } from './projections.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import { checkpointProgress, type Projection } from '../../state-machines/stream/index.ts';
+import type { DeferredProgress, WriteProgress } from '../base/deferred-progress.ts';
+import type { AppendProgress } from '../consumers/base/progress-committer.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import type { CommitMatcher } from '../matching/commit-matcher.ts';
+import type { Projections } from './projections.ts';
 
 export interface CheckpointCommitterOptions extends Pick<StreamOptions, 'group' | 'clock'> {
   readonly projections: Projections;

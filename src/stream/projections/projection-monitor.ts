@@ -1,7 +1,7 @@
-import { runSliced, withTimeout } from '../../async/index.js';
-import { FlotillaError, LIMITS, type ProjectionState } from '../../base/index.js';
-import { compileStoredFilter } from '../../codecs/index.js';
-import { type Event, formatEventId } from '../../event/index.js';
+import { runSliced, withTimeout } from '../../async/index.ts';
+import { FlotillaError, LIMITS, type ProjectionState } from '../../base/index.ts';
+import { compileStoredFilter } from '../../codecs/index.ts';
+import { type Event, formatEventId } from '../../event/index.ts';
 import {
   acceptsGap,
   type CounterRange,
@@ -10,13 +10,13 @@ import {
   type ProjectionFailure,
   resumableCounter,
   type StoredFilter,
-} from '../../state-machines/stream/index.js';
-import { firstOf } from '../base/stream-group.js';
-import { type CountedLog, scanToCount } from '../consumers/base/tally.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import type { EventIndex } from '../event-index/index.js';
-import type { CheckpointCommitter } from './checkpoint-committer.js';
-import type { Projections } from './projections.js';
+} from '../../state-machines/stream/index.ts';
+import { firstOf } from '../base/stream-group.ts';
+import { type CountedLog, scanToCount } from '../consumers/base/tally.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import type { EventIndex } from '../event-index/index.ts';
+import type { CheckpointCommitter } from './checkpoint-committer.ts';
+import type { Projections } from './projections.ts';
 
 export interface RunningBatch {
   readonly firstId: string;

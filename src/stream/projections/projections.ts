@@ -1,11 +1,11 @@
-import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.js';
+import { FlotillaError, LIMITS, type LogIndex } from '../../base/index.ts';
 import {
   type Projection,
   type ProjectionChange,
   projectionCommand,
   projectionNamed,
-} from '../../state-machines/stream/index.js';
-import type { StreamOptions } from '../context/stream-options.js';
+} from '../../state-machines/stream/index.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
 
 interface Renewal {
   readonly holder: string;

@@ -1,9 +1,9 @@
 /** Handles recurring schedules whose next time was computed while the clocks were ahead. */
-import { FlotillaError } from '../../base/index.js';
-import { trustMs } from '../../raft-group/index.js';
-import type { RecurringSchedule, Timing } from '../../state-machines/stream/index.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import { firstOccurrence } from './occurrences.js';
+import { FlotillaError } from '../../base/index.ts';
+import { trustMs } from '../../raft-group/index.ts';
+import type { RecurringSchedule, Timing } from '../../state-machines/stream/index.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import { firstOccurrence } from './occurrences.ts';
 
 /** How far a schedule's next time may be off, in either direction, before it counts as stopped. */
 export const SCHEDULE_MARGIN_MS = 60_000;

@@ -1,7 +1,7 @@
 /** Handles the cron expressions that other schedulers read differently. Their fields are separated by single spaces. */
-import { invalidArgument } from '../../base/index.js';
-import { excerpt } from '../../event/index.js';
-import type { Timing } from '../../state-machines/stream/index.js';
+import { invalidArgument } from '../../base/index.ts';
+import { excerpt } from '../../event/index.ts';
+import type { Timing } from '../../state-machines/stream/index.ts';
 
 /** The last second, minute, hour, day, month and weekday. */
 const LAST_VALUES = [59, 59, 23, 31, 12, 6];

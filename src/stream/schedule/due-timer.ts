@@ -1,7 +1,7 @@
-import { FlotillaError, LIMITS } from '../../base/index.js';
-import type { Deadline } from '../../raft-group/index.js';
-import { NEVER_MS } from '../../state-machines/stream/index.js';
-import type { StreamOptions } from '../context/stream-options.js';
+import { FlotillaError, LIMITS } from '../../base/index.ts';
+import type { Deadline } from '../../raft-group/index.ts';
+import { NEVER_MS } from '../../state-machines/stream/index.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
 
 type TimerOptions = Pick<StreamOptions, 'group' | 'clock' | 'deadlines' | 'streamObserver' | 'onFatal'>;
 

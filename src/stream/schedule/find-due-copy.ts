@@ -6,9 +6,9 @@ import {
   NAME_END,
   type NamespaceFilter,
   originalOf,
-} from '../../event/index.js';
-import { dueCopiesOf } from '../lookup/due-copies.js';
-import { type ScannedLog, scanLog } from '../lookup/log-scan.js';
+} from '../../event/index.ts';
+import { dueCopiesOf } from '../lookup/due-copies.ts';
+import { type ScannedLog, scanLog } from '../lookup/log-scan.ts';
 
 /**
  * Searches the due copies from before cluster version 8, which have no parent, for that of one event. `original` is

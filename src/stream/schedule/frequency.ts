@@ -1,6 +1,6 @@
-import { ignoreFailure, type RateLimit } from '../../base/index.js';
-import type { Timing } from '../../state-machines/stream/index.js';
-import { parseCron } from './occurrences.js';
+import { ignoreFailure, type RateLimit } from '../../base/index.ts';
+import type { Timing } from '../../state-machines/stream/index.ts';
+import { parseCron } from './occurrences.ts';
 
 /** The runs in the busiest second, minute and hour, and on an average day. */
 type Frequency = Readonly<Record<RateLimit['per'] | 'day', number>>;

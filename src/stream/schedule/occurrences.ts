@@ -1,10 +1,10 @@
 import { createRequire } from 'node:module';
 import type * as Croner from 'croner';
-import { invalidArgument, messageOf } from '../../base/index.js';
-import { TimeZone } from '../../codecs/index.js';
-import { excerpt } from '../../event/index.js';
-import type { Timing } from '../../state-machines/stream/index.js';
-import { requireUnambiguousDays } from './cron-dialects.js';
+import { invalidArgument, messageOf } from '../../base/index.ts';
+import { TimeZone } from '../../codecs/index.ts';
+import { excerpt } from '../../event/index.ts';
+import type { Timing } from '../../state-machines/stream/index.ts';
+import { requireUnambiguousDays } from './cron-dialects.ts';
 
 const SECOND_MS = 1000;
 /** No time zone changes its offset twice within this time, or by more than this. */

@@ -1,8 +1,8 @@
-import type { TimeSlices } from '../../async/index.js';
-import { counter, LIMITS, type LogIndex } from '../../base/index.js';
-import { type Event, type NamespaceFilter, type ScheduleKey, sizeOf } from '../../event/index.js';
-import { END_OF_SCHEDULE } from '../../state-machines/stream/index.js';
-import { firstOf, retryIfOvertaken, type StreamGroup } from '../base/stream-group.js';
+import type { TimeSlices } from '../../async/index.ts';
+import { counter, LIMITS, type LogIndex } from '../../base/index.ts';
+import { type Event, type NamespaceFilter, type ScheduleKey, sizeOf } from '../../event/index.ts';
+import { END_OF_SCHEDULE } from '../../state-machines/stream/index.ts';
+import { firstOf, retryIfOvertaken, type StreamGroup } from '../base/stream-group.ts';
 import {
   type EventIndex,
   type IndexView,
@@ -10,8 +10,8 @@ import {
   type ScheduleQuery,
   scanSchedule,
   schedulePage,
-} from '../event-index/index.js';
-import type { EventLookup, LastBatch } from '../lookup/event-lookup.js';
+} from '../event-index/index.ts';
+import type { EventLookup, LastBatch } from '../lookup/event-lookup.ts';
 
 export interface ScheduleSource {
   readonly group: StreamGroup;

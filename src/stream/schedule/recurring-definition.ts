@@ -1,8 +1,8 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.js';
-import { newEventFromJson, untimedEventToJson } from '../../codecs/index.js';
-import type { NewEvent } from '../../event/index.js';
-import type { RecurringEvent, RecurringSchedule, Timing } from '../../state-machines/stream/index.js';
-import { timingRefusalOf, withClosedSteps } from './cron-dialects.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
+import { newEventFromJson, untimedEventToJson } from '../../codecs/index.ts';
+import type { NewEvent } from '../../event/index.ts';
+import type { RecurringEvent, RecurringSchedule, Timing } from '../../state-machines/stream/index.ts';
+import { timingRefusalOf, withClosedSteps } from './cron-dialects.ts';
 
 export interface RecurringDefinition {
   readonly cron?: string | undefined;

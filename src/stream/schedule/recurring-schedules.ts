@@ -1,9 +1,9 @@
 import { isDeepStrictEqual } from 'node:util';
-import { Semaphore } from '../../async/index.js';
-import { FlotillaError, LIMITS, type LogIndex, RECURRING_PAUSES, type RecurringPause } from '../../base/index.js';
-import { packBody } from '../../codecs/index.js';
-import type { NewEvent } from '../../event/index.js';
-import type { Proposed } from '../../state-machines/index.js';
+import { Semaphore } from '../../async/index.ts';
+import { FlotillaError, LIMITS, type LogIndex, RECURRING_PAUSES, type RecurringPause } from '../../base/index.ts';
+import { packBody } from '../../codecs/index.ts';
+import type { NewEvent } from '../../event/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
 import {
   encodeScheduleUpdate,
   NEVER_MS,
@@ -12,13 +12,13 @@ import {
   type RecurringRun,
   type RecurringSchedule,
   recurringCommand,
-} from '../../state-machines/stream/index.js';
-import type { DotGuard } from '../append/dot-guard.js';
-import type { EventChecks } from '../append/event-checks.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import { SCHEDULE_MARGIN_MS, ScheduleCorrector } from './clock-corrections.js';
-import { DueTimer } from './due-timer.js';
-import { firstOccurrence, occurrencesAround } from './occurrences.js';
+} from '../../state-machines/stream/index.ts';
+import type { DotGuard } from '../append/dot-guard.ts';
+import type { EventChecks } from '../append/event-checks.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import { SCHEDULE_MARGIN_MS, ScheduleCorrector } from './clock-corrections.ts';
+import { DueTimer } from './due-timer.ts';
+import { firstOccurrence, occurrencesAround } from './occurrences.ts';
 import {
   parseRecurringEvent,
   type RecurringDefinition,
@@ -26,8 +26,8 @@ import {
   requireUnambiguous,
   storedEventOf,
   timingOf,
-} from './recurring-definition.js';
-import type { AppendUpdate } from './scheduler.js';
+} from './recurring-definition.ts';
+import type { AppendUpdate } from './scheduler.ts';
 
 /** Names a schedule for a caller, who may have access to only some of them. */
 export interface RecurringTarget {

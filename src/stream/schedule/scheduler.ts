@@ -1,9 +1,9 @@
-import { Semaphore, type TimeSlices } from '../../async/index.js';
-import { LIMITS, type LogIndex } from '../../base/index.js';
-import { type PackedBody, packBody } from '../../codecs/index.js';
-import type { Event, ScheduleKey } from '../../event/index.js';
-import { dueCopy, isDueNamespace } from '../../event/index.js';
-import type { Proposed } from '../../state-machines/index.js';
+import { Semaphore, type TimeSlices } from '../../async/index.ts';
+import { LIMITS, type LogIndex } from '../../base/index.ts';
+import { type PackedBody, packBody } from '../../codecs/index.ts';
+import type { Event, ScheduleKey } from '../../event/index.ts';
+import { dueCopy, isDueNamespace } from '../../event/index.ts';
+import type { Proposed } from '../../state-machines/index.ts';
 import {
   END_OF_SCHEDULE,
   type EncodedScheduleUpdate,
@@ -12,13 +12,13 @@ import {
   NEVER_MS,
   NO_EVENTS,
   type ScheduleUpdate,
-} from '../../state-machines/stream/index.js';
-import type { RetentionHold } from '../context/observers.js';
-import type { StreamOptions } from '../context/stream-options.js';
-import { childrenOf } from '../lookup/descendants.js';
-import { DueTimer } from './due-timer.js';
-import { findUnlinkedCopy } from './find-due-copy.js';
-import { PendingEvents, type PendingPage, type PendingSelection, type ScheduleSource } from './pending-events.js';
+} from '../../state-machines/stream/index.ts';
+import type { RetentionHold } from '../context/observers.ts';
+import type { StreamOptions } from '../context/stream-options.ts';
+import { childrenOf } from '../lookup/descendants.ts';
+import { DueTimer } from './due-timer.ts';
+import { findUnlinkedCopy } from './find-due-copy.ts';
+import { PendingEvents, type PendingPage, type PendingSelection, type ScheduleSource } from './pending-events.ts';
 
 type SchedulerOptions = Pick<
   StreamOptions,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { AdaptiveTimeout } from '../../../src/client/connection/adaptive-timeout.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { AdaptiveTimeout } from '../../../src/client/connection/adaptive-timeout.ts';
 
 const USUAL_MS = LIMITS.clientOverdueMs;
 

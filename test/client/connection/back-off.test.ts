@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { BackOff } from '../../../src/client/connection/back-off.js';
-import { mockedTime } from '../../support/fakes/mocked-time.js';
+import { BackOff } from '../../../src/client/connection/back-off.ts';
+import { mockedTime } from '../../support/fakes/mocked-time.ts';
 
 const REMOTE = { security: { headers: {} } };
 

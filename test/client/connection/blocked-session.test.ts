@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ClientSession } from '../../../src/client/connection/session/client-session.js';
-import { decodeMessage, packBody, proto } from '../../../src/codecs/index.js';
-import { Outbox } from '../../../src/grpc-transport/index.js';
-import { clientOf, cluster } from '../../support/fakes/fake-cluster.js';
+import { ClientSession } from '../../../src/client/connection/session/client-session.ts';
+import { decodeMessage, packBody, proto } from '../../../src/codecs/index.ts';
+import { Outbox } from '../../../src/grpc-transport/index.ts';
+import { clientOf, cluster } from '../../support/fakes/fake-cluster.ts';
 
 test('a call that is queued on a blocked session times out, and the session gets no more calls', async (context) => {
   const { log, nodes } = await cluster(1);

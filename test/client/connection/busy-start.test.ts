@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { blockEventLoop, gate, startWorker } from '../../cluster/workers/jobs.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+import { blockEventLoop, gate, startWorker } from '../../cluster/workers/jobs.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
 
 const OPTIONS = { connectTimeoutMs: 1500 };
 

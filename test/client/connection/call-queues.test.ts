@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { consecutive, FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { CallQueues } from '../../../src/client/connection/call-queues.js';
-import { gate } from '../../cluster/workers/jobs.js';
+import { consecutive, FlotillaError, LIMITS } from '../../../src/base/index.ts';
+import { CallQueues } from '../../../src/client/connection/call-queues.ts';
+import { gate } from '../../cluster/workers/jobs.ts';
 
 const TERMS = { key: 'cancel', timeoutMs: 1000, signal: undefined };
 const SLOTS = LIMITS.clientUnaryCalls;

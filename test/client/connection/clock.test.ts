@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { ClientClock } from '../../../src/client/connection/clock.js';
-import { ManualClock } from '../../support/fakes/manual-clock.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { ClientClock } from '../../../src/client/connection/clock.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 
 const HOUR_MS = 3_600_000;
 /** What a block of any length adds to the running time. */

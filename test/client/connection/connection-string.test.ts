@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { contextOf } from '../../../src/client/client-options.js';
-import { type ClientOptions, FlotillaClient, type FlotillaError } from '../../../src/client/index.js';
-import { formatConnectionString, parseConnectionString, streamForKey } from '../../../src/operations/index.js';
+import { contextOf } from '../../../src/client/client-options.ts';
+import { type ClientOptions, FlotillaClient, type FlotillaError } from '../../../src/client/index.ts';
+import { formatConnectionString, parseConnectionString, streamForKey } from '../../../src/operations/index.ts';
 
 /** It has no recognizable form, so masking cannot hide it. */
 const SECRET = 'hunter2';

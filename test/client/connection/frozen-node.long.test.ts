@@ -4,11 +4,11 @@ import { randomBytes } from 'node:crypto';
 import { setMaxListeners } from 'node:events';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { type GrpcProxy, startGrpcProxy } from '../../support/faults/grpc-proxy.js';
-import { LinkProxy } from '../../support/faults/link-proxy.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { DEADLINE_MS, until } from '../../support/until.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { type GrpcProxy, startGrpcProxy } from '../../support/faults/grpc-proxy.ts';
+import { LinkProxy } from '../../support/faults/link-proxy.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { DEADLINE_MS, until } from '../../support/until.ts';
 
 const TIMEOUT_MS = 20_000;
 

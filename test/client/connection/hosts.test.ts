@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError, LIMITS, parseHost } from '../../../src/base/index.js';
-import { Hosts } from '../../../src/client/connection/hosts.js';
+import { FlotillaError, LIMITS, parseHost } from '../../../src/base/index.ts';
+import { Hosts } from '../../../src/client/connection/hosts.ts';
 
 test('a host is HOST, HOST:PORT, [IPV6] or [IPV6]:PORT', () => {
   assert.equal(parseHost('localhost'), 'localhost:3000');

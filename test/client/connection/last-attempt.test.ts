@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError } from '../../../src/base/index.js';
-import { ClientClock } from '../../../src/client/connection/clock.js';
-import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { ClientClock } from '../../../src/client/connection/clock.ts';
+import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.ts';
 
 const TIMEOUT_MS = 8000;
 const LEFT_MS = 5;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Event } from '../../../src/client/index.js';
-import { packBody } from '../../../src/codecs/index.js';
-import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
+import type { Event } from '../../../src/client/index.ts';
+import { packBody } from '../../../src/codecs/index.ts';
+import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.ts';
 
 async function start({ events = 3, bytes = 1 } = {}) {
   const { log, nodes } = await cluster(1);

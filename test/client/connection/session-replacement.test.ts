@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, LIMITS, present, VERSION_8 } from '../../../src/base/index.js';
-import { ClientClock } from '../../../src/client/connection/clock.js';
-import { ConnectionPool } from '../../../src/client/connection/connection-pool.js';
-import { Hosts } from '../../../src/client/connection/hosts.js';
-import { proto } from '../../../src/codecs/index.js';
-import { type CarriedHandlers, sessionHandlers } from '../../../src/grpc/session/server-session.js';
-import { ClusterPin, TokenSource } from '../../../src/grpc-transport/index.js';
-import { RpcServer } from '../../../src/grpc-transport/server.js';
-import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
-import { LinkProxy } from '../../support/faults/link-proxy.js';
+import { FlotillaError, LIMITS, present, VERSION_8 } from '../../../src/base/index.ts';
+import { ClientClock } from '../../../src/client/connection/clock.ts';
+import { ConnectionPool } from '../../../src/client/connection/connection-pool.ts';
+import { Hosts } from '../../../src/client/connection/hosts.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { type CarriedHandlers, sessionHandlers } from '../../../src/grpc/session/server-session.ts';
+import { ClusterPin, TokenSource } from '../../../src/grpc-transport/index.ts';
+import { RpcServer } from '../../../src/grpc-transport/server.ts';
+import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.ts';
+import { LinkProxy } from '../../support/faults/link-proxy.ts';
 
 const GET = { stream: '', id: '', incarnation: '' };
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError, present } from '../../../src/base/index.js';
-import type { ClientOptions, ReadOptions } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { clientOf, cluster } from '../../support/fakes/fake-cluster.js';
-import { textsOf } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
+import { FlotillaError, present } from '../../../src/base/index.ts';
+import type { ClientOptions, ReadOptions } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { clientOf, cluster } from '../../support/fakes/fake-cluster.ts';
+import { textsOf } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
 
 /** A client whose node lists one other replica. `round` makes enough concurrent reads to spread them. */
 async function start(options: ClientOptions = {}, isLeader = true) {

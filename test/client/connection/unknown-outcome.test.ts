@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, VERSION_8 } from '../../../src/base/index.js';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { RpcServer } from '../../../src/grpc-transport/server.js';
+import { FlotillaError, VERSION_8 } from '../../../src/base/index.ts';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { RpcServer } from '../../../src/grpc-transport/server.ts';
 
 /** A consumer group on a node that fails the first change with `code`, and later ones with NOT_FOUND. */
 async function failingGroup(context: TestContext, code: 'OUTCOME_UNKNOWN' | 'NO_LEADER') {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { VERSION_7, VERSION_8 } from '../../../src/base/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { startFixture } from '../../grpc-transport/rpc-fixture.js';
-import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
+import { VERSION_7, VERSION_8 } from '../../../src/base/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { startFixture } from '../../grpc-transport/rpc-fixture.ts';
+import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.ts';
 
 const EVENT = { namespace: '/a' };
 const REFUSED = { code: 'UPGRADE_NEEDED', message: /release before 0\.7\.0.*upgrade every node/ };

@@ -1,11 +1,11 @@
 /** Tests that the methods of a delivery honor their abort signal. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter } from '../../../src/base/index.js';
-import { Delivery as DeliveryOf } from '../../../src/client/consumers/delivery.js';
-import type { CallOptions, Delivery } from '../../../src/client/index.js';
-import { UNTYPED_FORM } from '../../../src/client/produce/event-form.js';
-import { plainEvent } from '../../../src/client/read/event.js';
+import { actorId, counter } from '../../../src/base/index.ts';
+import { Delivery as DeliveryOf } from '../../../src/client/consumers/delivery.ts';
+import type { CallOptions, Delivery } from '../../../src/client/index.ts';
+import { UNTYPED_FORM } from '../../../src/client/produce/event-form.ts';
+import { plainEvent } from '../../../src/client/read/event.ts';
 
 /** Creates a delivery whose leader never responds. */
 function delivered(sent: string[]): Delivery {

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, VERSION_8 } from '../../../src/base/index.js';
-import { MEMBER_REFRESH_MS } from '../../../src/client/connection/member-discovery.js';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
-import type { Handlers } from '../../../src/grpc-transport/index.js';
-import { RpcServer } from '../../../src/grpc-transport/server.js';
-import { freePorts } from '../../support/processes/free-ports.js';
-import { until } from '../../support/until.js';
+import { FlotillaError, VERSION_8 } from '../../../src/base/index.ts';
+import { MEMBER_REFRESH_MS } from '../../../src/client/connection/member-discovery.ts';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { sessionHandlers } from '../../../src/grpc/session/server-session.ts';
+import type { Handlers } from '../../../src/grpc-transport/index.ts';
+import { RpcServer } from '../../../src/grpc-transport/server.ts';
+import { freePorts } from '../../support/processes/free-ports.ts';
+import { until } from '../../support/until.ts';
 
 const GROUP: proto.Group = {
   ...proto.Group.decode(new Uint8Array(0)),

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { type AppendOptions, termsOf } from '../../../src/client/produce/append-options.js';
+import { FlotillaError, LIMITS } from '../../../src/base/index.ts';
+import { type AppendOptions, termsOf } from '../../../src/client/produce/append-options.ts';
 
 const empty = { namespace: '/a', id: null };
 

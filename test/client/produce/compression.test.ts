@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
-import type { FakeNode } from '../../support/fakes/fake-node.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.ts';
+import type { FakeNode } from '../../support/fakes/fake-node.ts';
 
 const EVENT = { namespace: '/a', data: 'text '.repeat(2000) };
 

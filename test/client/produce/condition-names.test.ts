@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { conditionsOf } from '../../../src/client/produce/append-options.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { conditionsOf } from '../../../src/client/produce/append-options.ts';
 
 test('an invalid condition is named as the caller wrote it', () => {
   const cases: readonly (readonly [options: object, name: string])[] = [

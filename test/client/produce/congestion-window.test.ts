@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../../src/base/index.js';
-import { CongestionWindow } from '../../../src/client/produce/congestion-window.js';
-import { AppendWindow } from '../../../src/service/produce/append-window.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { CongestionWindow } from '../../../src/client/produce/congestion-window.ts';
+import { AppendWindow } from '../../../src/service/produce/append-window.ts';
 
 test('shrinks the window to one batch while responses are stalled', () => {
   const congestionWindow = new CongestionWindow(16, 30_000);

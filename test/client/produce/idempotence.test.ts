@@ -1,8 +1,8 @@
 /** Tests the client's implicit, unnamed producer: its stamps and its handling of responses. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
-import type { Verdict } from '../../support/fakes/fake-node.js';
+import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.ts';
+import type { Verdict } from '../../support/fakes/fake-node.ts';
 
 test('a producer registers with its first batch, and a retry includes the time since the first attempt', async () => {
   const { nodes } = await cluster(1);

@@ -6,12 +6,12 @@ import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { context as activeContext, propagation, trace } from '@opentelemetry/api';
 import { NodeTracerProvider } from '@opentelemetry/sdk-trace-node';
-import { type ErrorCode, FlotillaError } from '../../../src/base/index.js';
-import { FlotillaClient, type Producer } from '../../../src/client/index.js';
-import { failureToProto, proto } from '../../../src/codecs/index.js';
-import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
-import type { Handlers } from '../../../src/grpc-transport/index.js';
-import { listMembers, startFixture } from '../../grpc-transport/rpc-fixture.js';
+import { type ErrorCode, FlotillaError } from '../../../src/base/index.ts';
+import { FlotillaClient, type Producer } from '../../../src/client/index.ts';
+import { failureToProto, proto } from '../../../src/codecs/index.ts';
+import { sessionHandlers } from '../../../src/grpc/session/server-session.ts';
+import type { Handlers } from '../../../src/grpc-transport/index.ts';
+import { listMembers, startFixture } from '../../grpc-transport/rpc-fixture.ts';
 
 const INCARNATION = '7'.repeat(32);
 const RETRYABLE_CODES: ReadonlySet<string> = new Set(['OUTCOME_UNKNOWN', 'NO_LEADER', 'TOO_MANY_REQUESTS']);

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { LIMITS } from '../../../src/base/index.js';
-import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
-import type { FakeNode, Verdict } from '../../support/fakes/fake-node.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.ts';
+import type { FakeNode, Verdict } from '../../support/fakes/fake-node.ts';
 
 const NO_LEADER = { failure: { code: 'NO_LEADER' } } as const;
 

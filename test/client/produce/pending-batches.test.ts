@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { PendingCall } from '../../../src/client/produce/batch.js';
-import { PendingBatches } from '../../../src/client/produce/pending-batches.js';
+import { FlotillaError, LIMITS } from '../../../src/base/index.ts';
+import { PendingCall } from '../../../src/client/produce/batch.ts';
+import { PendingBatches } from '../../../src/client/produce/pending-batches.ts';
 
 const RESPONSE_MS = 100;
 

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { FlotillaClient, type Receipt } from '../../../src/client/index.js';
-import { openBody } from '../../../src/codecs/index.js';
-import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
-import type { Verdict } from '../../support/fakes/fake-node.js';
-import { until } from '../../support/until.js';
+import { FlotillaError, LIMITS } from '../../../src/base/index.ts';
+import { FlotillaClient, type Receipt } from '../../../src/client/index.ts';
+import { openBody } from '../../../src/codecs/index.ts';
+import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.ts';
+import type { Verdict } from '../../support/fakes/fake-node.ts';
+import { until } from '../../support/until.ts';
 
 test('produce resolves with a receipt that contains the id, the log position and the incarnation', async () => {
   const { nodes, log } = await cluster(1);

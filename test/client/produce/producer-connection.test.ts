@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, LIMITS, present } from '../../../src/base/index.js';
-import { ClientClock } from '../../../src/client/connection/clock.js';
-import { Hosts } from '../../../src/client/connection/hosts.js';
-import { NodeRecords } from '../../../src/client/connection/node-records.js';
-import type { ProduceLink } from '../../../src/client/produce/produce-link.js';
-import { ProducerConnection } from '../../../src/client/produce/producer-connection.js';
+import { FlotillaError, LIMITS, present } from '../../../src/base/index.ts';
+import { ClientClock } from '../../../src/client/connection/clock.ts';
+import { Hosts } from '../../../src/client/connection/hosts.ts';
+import { NodeRecords } from '../../../src/client/connection/node-records.ts';
+import type { ProduceLink } from '../../../src/client/produce/produce-link.ts';
+import { ProducerConnection } from '../../../src/client/produce/producer-connection.ts';
 
 const REFUSED = new FlotillaError('SHUTTING_DOWN', 'the node is stopping');
 

@@ -4,9 +4,9 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.js';
-import type { Verdict } from '../../support/fakes/fake-node.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { clientOf, cluster, code, only } from '../../support/fakes/fake-cluster.ts';
+import type { Verdict } from '../../support/fakes/fake-node.ts';
 
 test('aborting a sent call reports OUTCOME_UNKNOWN, and other calls still get their receipts', async () => {
   const { nodes, log } = await cluster(1);

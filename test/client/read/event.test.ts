@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter } from '../../../src/base/index.js';
-import { type Event, plainEvent } from '../../../src/client/read/event.js';
+import { actorId, counter } from '../../../src/base/index.ts';
+import { type Event, plainEvent } from '../../../src/client/read/event.ts';
 
 const eventOf = (data: string): Event =>
   plainEvent({

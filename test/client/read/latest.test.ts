@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { contextOf } from '../../../src/client/client-options.js';
-import { EventRead } from '../../../src/client/read/event-read.js';
+import { contextOf } from '../../../src/client/client-options.ts';
+import { EventRead } from '../../../src/client/read/event-read.ts';
 
 test('a `latest` tail starts over if interrupted before catching up, and otherwise resumes', () => {
   const read = new EventRead(contextOf({}), { latest: true, tail: true });

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { FlotillaClient } from '../../../src/client/index.js';
-import type { LogPart } from '../../../src/client/read/log-read.js';
-import { encodeCheckpoint, proto } from '../../../src/codecs/index.js';
-import type { Handlers, ServerStream } from '../../../src/grpc-transport/index.js';
-import { RpcServer } from '../../../src/grpc-transport/server.js';
-import { listMembers } from '../../grpc-transport/rpc-fixture.js';
-import { StreamLog } from '../../offline/backup-fixture.js';
+import { FlotillaError, LIMITS } from '../../../src/base/index.ts';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import type { LogPart } from '../../../src/client/read/log-read.ts';
+import { encodeCheckpoint, proto } from '../../../src/codecs/index.ts';
+import type { Handlers, ServerStream } from '../../../src/grpc-transport/index.ts';
+import { RpcServer } from '../../../src/grpc-transport/server.ts';
+import { listMembers } from '../../grpc-transport/rpc-fixture.ts';
+import { StreamLog } from '../../offline/backup-fixture.ts';
 
 type Sink = ServerStream<proto.ReadLogResponse>;
 /** A faulty handler that replaces the normal response to one call. */

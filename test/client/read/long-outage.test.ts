@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../../src/base/index.js';
-import { packBody } from '../../../src/codecs/index.js';
-import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.js';
-import { until } from '../../support/until.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { packBody } from '../../../src/codecs/index.ts';
+import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.ts';
+import { until } from '../../support/until.ts';
 
 const EVENT = packBody([{ namespace: '/a', data: Buffer.from('1') }]);
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { contextOf } from '../../../src/client/client-options.js';
-import { EventRead } from '../../../src/client/read/event-read.js';
-import { until } from '../../support/until.js';
-import { captureCodedWarnings } from '../../support/warnings.js';
+import { contextOf } from '../../../src/client/client-options.ts';
+import { EventRead } from '../../../src/client/read/event-read.ts';
+import { until } from '../../support/until.ts';
+import { captureCodedWarnings } from '../../support/warnings.ts';
 
 test('a non-durable event has no id, does not advance the position, and reports the drop count', () => {
   const dropped: number[] = [];

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
-import { FlotillaError } from '../../../src/base/index.js';
-import type { Event, ReadOptions, ReadStarted } from '../../../src/client/index.js';
-import { packBody } from '../../../src/codecs/index.js';
-import { parseEventId } from '../../../src/event/index.js';
-import { clientOf, cluster, code } from '../../support/fakes/fake-cluster.js';
-import { FakeLog } from '../../support/fakes/fake-log.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import type { Event, ReadOptions, ReadStarted } from '../../../src/client/index.ts';
+import { packBody } from '../../../src/codecs/index.ts';
+import { parseEventId } from '../../../src/event/index.ts';
+import { clientOf, cluster, code } from '../../support/fakes/fake-cluster.ts';
+import { FakeLog } from '../../support/fakes/fake-log.ts';
 
 /** Creates a log with one batch per size. The events hold 1, 2, 3, ... and alternate between /odd and /even. */
 function filledLog(...sizes: number[]): FakeLog {

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents, FlotillaClient } from '../../../src/client/index.js';
-import { escapeParameter, unescapeParameter } from '../../../src/event/index.js';
-import { fc } from '../../support/fast-check.js';
-import { idAt } from '../../support/ids.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { shop as bare } from './shop.js';
+import { defineEvents, FlotillaClient } from '../../../src/client/index.ts';
+import { escapeParameter, unescapeParameter } from '../../../src/event/index.ts';
+import { fc } from '../../support/fast-check.ts';
+import { idAt } from '../../support/ids.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { shop as bare } from './shop.ts';
 
 const PLACED = '/orders/{id}/placed';
 const PAID = '/orders/{id}/paid';

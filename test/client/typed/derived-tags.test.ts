@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { returnsLiteral } from '../../../src/client/typed/derived-tags.js';
+import { returnsLiteral } from '../../../src/client/typed/derived-tags.ts';
 
 test('only an object literal with plain keys proves which tags a function derives', () => {
   const sources = {

@@ -3,8 +3,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents, type EventInput } from '../../../src/client/index.js';
-import { createTestCluster } from '../../../src/testing/index.js';
+import { defineEvents, type EventInput } from '../../../src/client/index.ts';
+import { createTestCluster } from '../../../src/testing/index.ts';
 
 const json = <Value>(value: Value): Value => JSON.parse(JSON.stringify(value));
 const COPIES = [json, structuredClone, (value: object) => ({ ...value })] as ((value: object) => object)[];

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents, type EventInput } from '../../../src/client/index.js';
-import { newEventFromJson } from '../../../src/codecs/index.js';
-import { anyMetadata, anyTags } from '../../support/event-attributes.js';
-import { fc } from '../../support/fast-check.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { scaled } from '../../support/scale.js';
-import { until } from '../../support/until.js';
+import { defineEvents, type EventInput } from '../../../src/client/index.ts';
+import { newEventFromJson } from '../../../src/codecs/index.ts';
+import { anyMetadata, anyTags } from '../../support/event-attributes.ts';
+import { fc } from '../../support/fast-check.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { scaled } from '../../support/scale.ts';
+import { until } from '../../support/until.ts';
 
 const PRICED = '/items/{id}/priced';
 const namespace = '/items/1/priced';

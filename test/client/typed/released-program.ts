@@ -1,6 +1,6 @@
 /** A program that is compiled but never run. It derives types from functions, as programs for earlier releases do. */
 import { z } from 'zod';
-import { type CreatedEvent, defineEvents, type FlotillaClient } from '../../../src/client/index.js';
+import { type CreatedEvent, defineEvents, type FlotillaClient } from '../../../src/client/index.ts';
 
 const schemas = {
   '/orders/{id}/placed': z.object({ total: z.number() }),

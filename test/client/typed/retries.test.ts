@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents, type EventInput, FlotillaError } from '../../../src/client/index.js';
-import { newEventFromCloudEvent } from '../../../src/codecs/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
+import { defineEvents, type EventInput, FlotillaError } from '../../../src/client/index.ts';
+import { newEventFromCloudEvent } from '../../../src/codecs/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
 
 const REUSED = { code: 'SEQUENCE_REUSED' };
 

@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents } from '../../../src/client/index.js';
-import { conditionsIn } from '../../../src/http/events/append.js';
-import { createTestCluster } from '../../../src/testing/index.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { conditionsIn } from '../../../src/http/events/append.ts';
+import { createTestCluster } from '../../../src/testing/index.ts';
 
 const REGISTERED = '/users/{id}/registered';
 const data = z.object({ email: z.string() });

@@ -3,8 +3,8 @@
  * and fails if a line that expects an error compiles, or if any other line does not.
  */
 import * as v from 'valibot';
-import { defineEvents, type EventOf, type FlotillaClient, type InputOf } from '../../../src/client/index.js';
-import { shop } from './shop.js';
+import { defineEvents, type EventOf, type FlotillaClient, type InputOf } from '../../../src/client/index.ts';
+import { shop } from './shop.ts';
 
 /** True if the two types are identical. */
 type Same<One, Other> = (<T>() => T extends One ? 1 : 2) extends <T>() => T extends Other ? 1 : 2 ? true : false;

@@ -1,6 +1,6 @@
 /** Example event definitions for a shop, using a third-party schema library. */
 import * as v from 'valibot';
-import { defineEvents } from '../../../src/client/index.js';
+import { defineEvents } from '../../../src/client/index.ts';
 
 export const shop = defineEvents({
   '/orders/{id}/placed': v.object({ customer: v.string(), total: v.number() }),

@@ -1,6 +1,6 @@
 /** Common slips with Zod definitions. Each comment holds text from the first 300 characters of the compiler's error. */
 import { z } from 'zod';
-import { type ClientOf, defineEvents, type FlotillaClient } from '../../../src/client/index.js';
+import { type ClientOf, defineEvents, type FlotillaClient } from '../../../src/client/index.ts';
 
 const line = z.object({ sku: z.string(), quantity: z.number().int(), cents: z.number() });
 const customer = z.object({ customer: z.string(), currency: z.enum(['EUR', 'USD']) });

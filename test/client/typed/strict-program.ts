@@ -12,7 +12,7 @@ import {
   type StateOf,
   type TagValues,
   type TypedClient,
-} from '../../../src/client/index.js';
+} from '../../../src/client/index.ts';
 
 type Same<One, Other> = (<T>() => T extends One ? 1 : 2) extends <T>() => T extends Other ? 1 : 2 ? true : false;
 const same = <_ extends true>(): void => undefined;

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { test } from 'node:test';
 import ts from 'typescript';
-import { plainProgram, typedProgram } from './definitions-program.js';
+import { plainProgram, typedProgram } from './definitions-program.ts';
 
 const PATH = resolve('test/client/typed/strict-program.ts');
 const OPTIONS = { strict: true, skipLibCheck: true, module: ts.ModuleKind.NodeNext, types: ['node'], noEmit: true };
@@ -24,7 +24,7 @@ function check(text: string) {
 
 /** Compiles a program against the published declarations. Returns each error, with the text of its comment. */
 function expectedErrorsIn(path: string) {
-  const lines = readFileSync(path, 'utf8').replace('src/client/index.js', 'dist/client.cjs').split('\n');
+  const lines = readFileSync(path, 'utf8').replace('src/client/index.ts', 'dist/client.cjs').split('\n');
   const expected = lines.flatMap((line, at) => {
     const part = /@ts-expect-error (.*)/.exec(line)?.[1];
     return part === undefined ? [] : [{ line: at + 1, part }];
@@ -54,7 +54,7 @@ test('each misuse of the typed API causes one short compiler error that explains
 });
 
 test("the compiler's work grows in proportion to the number of definitions", () => {
-  const [small, large] = [100, 300].map((count) => check(typedProgram(count, '../../../src/client/index.js')));
+  const [small, large] = [100, 300].map((count) => check(typedProgram(count, '../../../src/client/index.ts')));
   assert.deepEqual([small?.errors, large?.errors, check(plainProgram(10)).errors], [[], [], []]);
   assert.ok(small && large && large.instantiations < 4 * small.instantiations, JSON.stringify([small, large]));
 });

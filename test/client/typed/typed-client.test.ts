@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as v from 'valibot';
-import { defineEvents, type FlotillaError } from '../../../src/client/index.js';
-import { clientOf, cluster } from '../../support/fakes/fake-cluster.js';
-import { shop } from './shop.js';
+import { defineEvents, type FlotillaError } from '../../../src/client/index.ts';
+import { clientOf, cluster } from '../../support/fakes/fake-cluster.ts';
+import { shop } from './shop.ts';
 
 const rejection = (code: string, message: RegExp) => (error: FlotillaError) => {
   assert.equal(error.code, code);

@@ -1,12 +1,12 @@
 /** Tests that any node serves leader-only operations, using plain gRPC instead of the client. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { packBody, proto } from '../../../src/codecs/index.js';
-import { RpcClient } from '../../../src/grpc-transport/index.js';
-import { PlainConsumer } from '../../support/clients/plain-consumer.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { packBody, proto } from '../../../src/codecs/index.ts';
+import { RpcClient } from '../../../src/grpc-transport/index.ts';
+import { PlainConsumer } from '../../support/clients/plain-consumer.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const EVENTS = 1500;
 const LARGE_EVENTS = 400;

@@ -5,12 +5,12 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { present } from '../../../src/base/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { RawCaller, type RawOutcome } from '../../support/clients/raw-call.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { append, newEvent } from '../../support/processes/cluster-node.js';
-import { type BadRequest, badRequests, encode } from './bad-requests.js';
+import { present } from '../../../src/base/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { RawCaller, type RawOutcome } from '../../support/clients/raw-call.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { append, newEvent } from '../../support/processes/cluster-node.ts';
+import { type BadRequest, badRequests, encode } from './bad-requests.ts';
 
 test(
   'bad requests get a status, a code and the field name, append nothing and log no errors',

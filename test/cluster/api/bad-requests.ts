@@ -1,6 +1,6 @@
-import { packBody, proto } from '../../../src/codecs/index.js';
-import { readRequest } from '../../support/fakes/read-request.js';
-import { newEvent } from '../../support/processes/cluster-node.js';
+import { packBody, proto } from '../../../src/codecs/index.ts';
+import { readRequest } from '../../support/fakes/read-request.ts';
+import { newEvent } from '../../support/processes/cluster-node.ts';
 
 const NOT_FOUND = { status: 'NOT_FOUND', code: 'NOT_FOUND' };
 

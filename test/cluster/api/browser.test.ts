@@ -6,11 +6,11 @@ import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
-import { blocksOf } from '../../support/docs.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { CommandProcess } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import { blocksOf } from '../../support/docs.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { CommandProcess } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 const OPTIONS = [
   ...['--headless', '--disable-gpu', '--disable-quic', '--no-first-run', '--disable-sync', '--disable-dev-shm-usage'],

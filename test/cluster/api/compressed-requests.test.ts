@@ -4,10 +4,10 @@ import { once } from 'node:events';
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
-import { LIMITS } from '../../../src/base/index.js';
-import { encodeMessage, proto } from '../../../src/codecs/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { newEvent } from '../../support/processes/cluster-node.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { encodeMessage, proto } from '../../../src/codecs/index.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { newEvent } from '../../support/processes/cluster-node.ts';
 
 const MIB = 1024 * 1024;
 /**

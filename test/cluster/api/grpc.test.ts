@@ -7,9 +7,9 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client, credentials } from '@grpc/grpc-js';
 import * as v from 'valibot';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { CommandProcess, type CommandResult, ROOT } from '../../support/processes/command-process.js';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { CommandProcess, type CommandResult, ROOT } from '../../support/processes/command-process.ts';
 
 const BUF = join(ROOT, 'node_modules', '.bin', 'buf');
 

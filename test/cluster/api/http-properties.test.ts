@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Ajv2020, type ValidateFunction } from 'ajv/dist/2020.js';
-import { ERRORS, isErrorCode } from '../../../src/base/index.js';
-import { NOTHING, PROBLEM } from '../../../src/http/openapi/response-schemas.js';
-import type { Schema } from '../../../src/http/openapi/schema.js';
-import type { Operation } from '../../../src/http/routes/route.js';
-import type { Problem } from '../../../src/http/server/problem.js';
-import { documentedRoutes } from '../../support/clients/http-operations.js';
-import { fc } from '../../support/fast-check.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { scaled } from '../../support/scale.js';
+import { ERRORS, isErrorCode } from '../../../src/base/index.ts';
+import { NOTHING, PROBLEM } from '../../../src/http/openapi/response-schemas.ts';
+import type { Schema } from '../../../src/http/openapi/schema.ts';
+import type { Operation } from '../../../src/http/routes/route.ts';
+import type { Problem } from '../../../src/http/server/problem.ts';
+import { documentedRoutes } from '../../support/clients/http-operations.ts';
+import { fc } from '../../support/fast-check.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { scaled } from '../../support/scale.ts';
 
 const REQUESTS = scaled(1200, 4000);
 const CONCURRENCY = 8;

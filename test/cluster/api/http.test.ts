@@ -5,9 +5,9 @@ import { writeFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { promisify } from 'node:util';
 import * as v from 'valibot';
-import { type Block, blocksOf } from '../../support/docs.js';
-import { Cluster, TURN_MAX_MS, withReadyCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
+import { type Block, blocksOf } from '../../support/docs.ts';
+import { Cluster, TURN_MAX_MS, withReadyCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
 
 /** The expected output of each shell block in the guides. */
 const PRINTED: readonly (readonly RegExp[])[] = [

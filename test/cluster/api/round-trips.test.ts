@@ -5,13 +5,13 @@ import { on, once } from 'node:events';
 import { test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { WebSocket } from 'ws';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { type EventJson, eventFromProto, eventToJson } from '../../../src/codecs/index.js';
-import { Receiver, verified } from '../../support/clients/receiver.js';
-import { readRequest } from '../../support/fakes/read-request.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { append, type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { type EventJson, eventFromProto, eventToJson } from '../../../src/codecs/index.ts';
+import { Receiver, verified } from '../../support/clients/receiver.ts';
+import { readRequest } from '../../support/fakes/read-request.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { append, type ClusterNode, newEvent } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 interface Content extends Pick<EventJson, 'namespace' | 'parentId' | 'type' | 'contentType' | 'metadata'> {
   readonly data: Buffer;

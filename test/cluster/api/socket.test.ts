@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
-import { blocksOf } from '../../support/docs.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { blocksOf } from '../../support/docs.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const EVENTS = 300;
 

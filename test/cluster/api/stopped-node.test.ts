@@ -9,9 +9,9 @@ import {
   everyCall,
   methodsMissingFrom,
   outcomesOf,
-} from '../../support/clients/every-call.js';
-import { LinkProxy } from '../../support/faults/link-proxy.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+} from '../../support/clients/every-call.ts';
+import { LinkProxy } from '../../support/faults/link-proxy.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
 
 const TIMEOUT_MS = 2000;
 const LIMIT_MS = 3 * TIMEOUT_MS;

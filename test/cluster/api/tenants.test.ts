@@ -4,13 +4,13 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents, type FlotillaClient, type Receipt } from '../../../src/client/index.js';
-import { launchChromium } from '../../support/browser/chromium.js';
-import { type Block, blocksOf } from '../../support/docs.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { freePort } from '../../support/processes/free-ports.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
+import { defineEvents, type FlotillaClient, type Receipt } from '../../../src/client/index.ts';
+import { launchChromium } from '../../support/browser/chromium.ts';
+import { type Block, blocksOf } from '../../support/docs.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { freePort } from '../../support/processes/free-ports.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
 
 interface Program {
   book(session: { tenant: string; user: string }, id: number, room: string): Promise<Receipt>;

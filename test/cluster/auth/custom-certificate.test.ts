@@ -5,12 +5,12 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { connect } from 'node:tls';
-import { NODE_NAME } from '../../../src/grpc-transport/index.js';
-import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { getOverTls } from '../../support/processes/secure-cluster.js';
-import { until } from '../../support/until.js';
+import { NODE_NAME } from '../../../src/grpc-transport/index.ts';
+import { CertificateAuthority, ClusterKey } from '../../../src/security/index.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { getOverTls } from '../../support/processes/secure-cluster.ts';
+import { until } from '../../support/until.ts';
 
 test("clients get the operator's certificate, and peers get the cluster's", async (context) => {
   const folder = mkdtempSync(join(tmpdir(), 'flotilla-certificate-'));

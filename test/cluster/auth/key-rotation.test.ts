@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { readThrough } from '../../support/processes/cluster-node.js';
-import { getOverTls, type TestKey } from '../../support/processes/secure-cluster.js';
-import { until } from '../../support/until.js';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { readThrough } from '../../support/processes/cluster-node.ts';
+import { getOverTls, type TestKey } from '../../support/processes/secure-cluster.ts';
+import { until } from '../../support/until.ts';
 
 test('the cluster key can be rotated while producers are writing', async (context) => {
   const cluster = await Cluster.plan({ isSecure: true });

@@ -3,9 +3,9 @@ import { execFile } from 'node:child_process';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import type { Permission } from '../../../src/client/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import type { Permission } from '../../../src/client/index.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const CLIENT_BUNDLE = fileURLToPath(new URL('../../../dist/client.cjs', import.meta.url));
 

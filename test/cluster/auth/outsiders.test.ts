@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { seededRandom } from '../../../src/base/index.js';
-import type { proto } from '../../../src/codecs/index.js';
-import { channelSecurity } from '../../../src/grpc-transport/index.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { Outsider } from '../../support/faults/outsider.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { channelWith } from '../../support/processes/secure-cluster.js';
+import { seededRandom } from '../../../src/base/index.ts';
+import type { proto } from '../../../src/codecs/index.ts';
+import { channelSecurity } from '../../../src/grpc-transport/index.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { Outsider } from '../../support/faults/outsider.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { channelWith } from '../../support/processes/secure-cluster.ts';
 
 const ROUNDS = Number(process.env['OUTSIDER_ROUNDS'] ?? 200);
 

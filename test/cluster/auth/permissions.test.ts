@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { ACTIONS, ACTIONS_AND_ROLES } from '../../../src/base/index.js';
-import type { Grant, TokenOptions } from '../../../src/client/index.js';
-import { requestSchemas } from '../../../src/codecs/index.js';
-import { channelSecurity } from '../../../src/grpc-transport/index.js';
-import { OPERATIONS, type Operation } from '../../../src/operations/index.js';
-import { ClusterKey, TokenKeys } from '../../../src/security/index.js';
-import { type HttpOperation, httpOperations } from '../../support/clients/http-operations.js';
-import { RawCaller } from '../../support/clients/raw-call.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { getOverTls } from '../../support/processes/secure-cluster.js';
+import { ACTIONS, ACTIONS_AND_ROLES } from '../../../src/base/index.ts';
+import type { Grant, TokenOptions } from '../../../src/client/index.ts';
+import { requestSchemas } from '../../../src/codecs/index.ts';
+import { channelSecurity } from '../../../src/grpc-transport/index.ts';
+import { OPERATIONS, type Operation } from '../../../src/operations/index.ts';
+import { ClusterKey, TokenKeys } from '../../../src/security/index.ts';
+import { type HttpOperation, httpOperations } from '../../support/clients/http-operations.ts';
+import { RawCaller } from '../../support/clients/raw-call.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { getOverTls } from '../../support/processes/secure-cluster.ts';
 
 const RPCS = Object.values<Operation>(OPERATIONS).filter(({ rpc }) => rpc !== undefined);
 

@@ -4,11 +4,11 @@ import { writeFileSync } from 'node:fs';
 import type { IncomingMessage } from 'node:http';
 import { get } from 'node:https';
 import { test } from 'node:test';
-import { ACTIONS, type Action } from '../../../src/base/index.js';
-import type { ClientOptions, FlotillaClient, Grant } from '../../../src/client/index.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { getOverTls } from '../../support/processes/secure-cluster.js';
-import { until } from '../../support/until.js';
+import { ACTIONS, type Action } from '../../../src/base/index.ts';
+import type { ClientOptions, FlotillaClient, Grant } from '../../../src/client/index.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { getOverTls } from '../../support/processes/secure-cluster.ts';
+import { until } from '../../support/until.ts';
 
 const PASSWORD = 'a long password';
 

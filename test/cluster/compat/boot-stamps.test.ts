@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { importBuilt } from '../../../scripts/compat/cli-flags.js';
-import { actorId, groupId, term } from '../../../src/base/index.js';
-import * as currentCluster from '../../../src/cluster/index.js';
-import { systemClock } from '../../../src/raft-group/index.js';
-import { readIdentity } from '../../../src/storage/directory/index.js';
-import * as currentStorage from '../../../src/storage/index.js';
-import { CLUSTER, copyOf, INCARNATION, membershipOf, RecordChain, scratchDirectory } from '../../storage/fixture.js';
-import { LAST_RELEASE, releaseBuild } from './release-build.js';
+import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
+import { actorId, groupId, term } from '../../../src/base/index.ts';
+import * as currentCluster from '../../../src/cluster/index.ts';
+import { systemClock } from '../../../src/raft-group/index.ts';
+import { readIdentity } from '../../../src/storage/directory/index.ts';
+import * as currentStorage from '../../../src/storage/index.ts';
+import { CLUSTER, copyOf, INCARNATION, membershipOf, RecordChain, scratchDirectory } from '../../storage/fixture.ts';
+import { LAST_RELEASE, releaseBuild } from './release-build.ts';
 
 type Release = typeof currentStorage & Pick<typeof currentCluster, 'MACHINES'>;
 

@@ -1,7 +1,7 @@
 import { test } from 'node:test';
-import { checkReadersOutlastBuild } from '../../features/operations/held-builds.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { LAST_RELEASE, releasedClientModule } from './release-build.js';
+import { checkReadersOutlastBuild } from '../../features/operations/held-builds.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { LAST_RELEASE, releasedClientModule } from './release-build.ts';
 
 test(
   'the reads, tails, projections and workers of the last release wait for a build that outlasts their timeout',

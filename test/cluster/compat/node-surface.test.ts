@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { nodeSurface } from '../../../scripts/compat/node-surface.js';
-import { missingFrom, ROOT, releases, unexplained } from '../../../scripts/compat/records.js';
+import { nodeSurface } from '../../../scripts/compat/node-surface.ts';
+import { missingFrom, ROOT, releases, unexplained } from '../../../scripts/compat/records.ts';
 
 test('the HTTP routes, metrics and JSON keys of the last release still exist', async () => {
   const lists = Object.entries(await nodeSurface(ROOT));

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { endlessCalls, everyCall, outcomesOf } from '../../support/clients/every-call.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { commandOf } from '../../support/processes/command-process.js';
-import { DEADLINE_MS } from '../../support/until.js';
-import { releaseBuild } from './release-build.js';
+import { endlessCalls, everyCall, outcomesOf } from '../../support/clients/every-call.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { commandOf } from '../../support/processes/command-process.ts';
+import { DEADLINE_MS } from '../../support/until.ts';
+import { releaseBuild } from './release-build.ts';
 
 /** The first has sessions, and the second has neither sessions nor versions in its member list. */
 const RELEASES = { '0.6.0': '5289e1b', '0.1.0b': 'ad8c9e0' };

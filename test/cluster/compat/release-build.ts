@@ -4,10 +4,10 @@ import { copyFile, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:f
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
-import { importBuilt } from '../../../scripts/compat/cli-flags.js';
-import type * as client from '../../../src/client/index.js';
+import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
+import type * as client from '../../../src/client/index.ts';
 import { scriptOf } from '../../bundle-command.mjs';
-import { ROOT } from '../../support/processes/command-process.js';
+import { ROOT } from '../../support/processes/command-process.ts';
 
 export const LAST_RELEASE = 'ef64fd6';
 
@@ -68,7 +68,7 @@ async function addCommand(root: string): Promise<void> {
     platform: 'node',
   });
   await mkdir(bin, { recursive: true });
-  await writeFile(join(bin, 'command.cjs'), await scriptOf(root));
+  await writeFile(join(bin, 'command.cjs'), await scriptOf(root, 'dist/cli/main.js'));
   await copyFile(join(ROOT, 'test/support/processes/run-bundle.cjs'), join(bin, 'run-bundle.cjs'));
   await writeFile(join(bin, 'main.js'), MAIN);
 }

@@ -6,16 +6,16 @@ import * as http from 'node:http';
 import * as https from 'node:https';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
-import { NODE_NAME } from '../../../src/grpc-transport/index.js';
-import { restoreInto } from '../../../src/offline/index.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { COMMAND, CommandProcess } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
-import { start, versionActive } from '../upgrade/releases.js';
-import { LAST_RELEASE, releaseBuild, releasedClient } from './release-build.js';
+import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
+import { NODE_NAME } from '../../../src/grpc-transport/index.ts';
+import { restoreInto } from '../../../src/offline/index.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { COMMAND, CommandProcess } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
+import { start, versionActive } from '../upgrade/releases.ts';
+import { LAST_RELEASE, releaseBuild, releasedClient } from './release-build.ts';
 
 const ARGS = [...LOOPBACK_WEBHOOKS, '--segment-bytes', '1MiB'];
 /** A limit that is never reached. */

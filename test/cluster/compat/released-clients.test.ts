@@ -4,17 +4,17 @@ import assert from 'node:assert/strict';
 import { rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { JsonKeys } from '../../../scripts/compat/json-keys.js';
-import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
-import { missingFrom, recordedList } from '../../../scripts/compat/records.js';
-import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
-import { isCompressed, parseEventId } from '../../../src/event/index.js';
-import { batchesFrom } from '../../support/clients/stored-batches.js';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
-import { CommandProcess, flotilla } from '../../support/processes/command-process.js';
-import { start, versionActive } from '../upgrade/releases.js';
-import { useStream } from './calls/streams.js';
-import { LAST_RELEASE, releaseBuild, releasedClient, releasedClientModule } from './release-build.js';
+import { JsonKeys } from '../../../scripts/compat/json-keys.ts';
+import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.ts';
+import { missingFrom, recordedList } from '../../../scripts/compat/records.ts';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
+import { isCompressed, parseEventId } from '../../../src/event/index.ts';
+import { batchesFrom } from '../../support/clients/stored-batches.ts';
+import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import { CommandProcess, flotilla } from '../../support/processes/command-process.ts';
+import { start, versionActive } from '../upgrade/releases.ts';
+import { useStream } from './calls/streams.ts';
+import { LAST_RELEASE, releaseBuild, releasedClient, releasedClientModule } from './release-build.ts';
 
 const EVENT = { namespace: '/a', data: 'text' };
 

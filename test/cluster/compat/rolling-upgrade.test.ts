@@ -4,17 +4,17 @@ import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
-import { listBackupHistories, verifyBackupHistory } from '../../../src/offline/index.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { ROOT } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
-import { relayEveryCall } from './calls/cluster.js';
-import { LAST_RELEASE, releaseBuild, releasedClientModule } from './release-build.js';
+import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
+import { listBackupHistories, verifyBackupHistory } from '../../../src/offline/index.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { ROOT } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
+import { relayEveryCall } from './calls/cluster.ts';
+import { LAST_RELEASE, releaseBuild, releasedClientModule } from './release-build.ts';
 
 /** The highest cluster version of the last release, and the number of relayed calls that it defines. */
 const RELEASED = { version: 8, callCount: 118 };

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { defineEvents, type FlotillaClient } from '../../../src/client/index.js';
-import { load } from '../../features/derived/fixture.js';
-import { consoleFixture } from '../../support/browser/console-fixture.js';
-import { consoleUrl, MARKUP, PHONE, type Tab } from '../../support/browser/tab.js';
-import { Receiver, verified } from '../../support/clients/receiver.js';
-import { getOverTls } from '../../support/processes/secure-cluster.js';
-import { until } from '../../support/until.js';
+import { defineEvents, type FlotillaClient } from '../../../src/client/index.ts';
+import { load } from '../../features/derived/fixture.ts';
+import { consoleFixture } from '../../support/browser/console-fixture.ts';
+import { consoleUrl, MARKUP, PHONE, type Tab } from '../../support/browser/tab.ts';
+import { Receiver, verified } from '../../support/clients/receiver.ts';
+import { getOverTls } from '../../support/processes/secure-cluster.ts';
+import { until } from '../../support/until.ts';
 
 const PASSWORD = `long ${MARKUP}`;
 

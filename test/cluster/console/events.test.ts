@@ -6,10 +6,10 @@ import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { describe, it } from 'node:test';
 import { promisify } from 'node:util';
-import { consoleFixture } from '../../support/browser/console-fixture.js';
-import { consoleUrl, MARKUP } from '../../support/browser/tab.js';
-import { isRemoved } from '../../support/clients/removed-event.js';
-import { until } from '../../support/until.js';
+import { consoleFixture } from '../../support/browser/console-fixture.ts';
+import { consoleUrl, MARKUP } from '../../support/browser/tab.ts';
+import { isRemoved } from '../../support/clients/removed-event.ts';
+import { until } from '../../support/until.ts';
 
 const shell = async (command: string): Promise<string> => (await promisify(exec)(command)).stdout;
 const orders = (newest: number, count: number): string[] =>

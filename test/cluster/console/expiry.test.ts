@@ -2,14 +2,14 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { GuestNode } from '../../../src/node/embedded/index.js';
-import { configOf } from '../../../src/node/embedded/options.js';
-import { HOST } from '../../../src/node/environment.js';
-import { SkippingClock } from '../../../src/testing/skipping-clock.js';
-import { launchChromium } from '../../support/browser/chromium.js';
-import { Tab } from '../../support/browser/tab.js';
-import { freePorts } from '../../support/processes/free-ports.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { GuestNode } from '../../../src/node/embedded/index.ts';
+import { configOf } from '../../../src/node/embedded/options.ts';
+import { HOST } from '../../../src/node/environment.ts';
+import { SkippingClock } from '../../../src/testing/skipping-clock.ts';
+import { launchChromium } from '../../support/browser/chromium.ts';
+import { Tab } from '../../support/browser/tab.ts';
+import { freePorts } from '../../support/processes/free-ports.ts';
 
 const DAY_MS = 86_400_000;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { consoleFixture } from '../../support/browser/console-fixture.js';
-import { MARKUP, PHONE } from '../../support/browser/tab.js';
-import { until } from '../../support/until.js';
-import { startWorker } from '../workers/jobs.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { consoleFixture } from '../../support/browser/console-fixture.ts';
+import { MARKUP, PHONE } from '../../support/browser/tab.ts';
+import { until } from '../../support/until.ts';
+import { startWorker } from '../workers/jobs.ts';
 
 const HOUR_MS = 3_600_000;
 const SMALL_BUTTONS = `[...document.querySelectorAll('button, .button')]

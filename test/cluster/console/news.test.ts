@@ -4,13 +4,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { launchChromium } from '../../support/browser/chromium.js';
-import { MARKUP, Tab } from '../../support/browser/tab.js';
-import { CommandProcess } from '../../support/processes/command-process.js';
-import { freePortRange } from '../../support/processes/free-ports.js';
-import { until } from '../../support/until.js';
-import { assertNoWarnings } from '../../support/warnings.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { launchChromium } from '../../support/browser/chromium.ts';
+import { MARKUP, Tab } from '../../support/browser/tab.ts';
+import { CommandProcess } from '../../support/processes/command-process.ts';
+import { freePortRange } from '../../support/processes/free-ports.ts';
+import { until } from '../../support/until.ts';
+import { assertNoWarnings } from '../../support/warnings.ts';
 
 const EXAMPLE = fileURLToPath(new URL('../../../cluster-examples/news', import.meta.url));
 

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { consoleFixture } from '../../support/browser/console-fixture.js';
-import { consoleUrl } from '../../support/browser/tab.js';
+import { consoleFixture } from '../../support/browser/console-fixture.ts';
+import { consoleUrl } from '../../support/browser/tab.ts';
 
 describe('the console during outages', () => {
   const fixture = consoleFixture({});

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { describe, it } from 'node:test';
-import type { Event } from '../../../src/client/index.js';
-import { shortId } from '../../../web/ui/format.js';
-import { Database, fill, retain, start } from '../../features/derived/fixture.js';
-import { consoleFixture } from '../../support/browser/console-fixture.js';
-import { MARKUP } from '../../support/browser/tab.js';
-import { firstBatchId, ordinalOf } from '../../support/ids.js';
+import type { Event } from '../../../src/client/index.ts';
+import { shortId } from '../../../web/ui/format.ts';
+import { Database, fill, retain, start } from '../../features/derived/fixture.ts';
+import { consoleFixture } from '../../support/browser/console-fixture.ts';
+import { MARKUP } from '../../support/browser/tab.ts';
+import { firstBatchId, ordinalOf } from '../../support/ids.ts';
 
 describe('projections in the console', () => {
   const { cluster, open } = consoleFixture({ nodes: 1, isEmbedded: true });

@@ -1,6 +1,6 @@
 import { describe, it } from 'node:test';
-import { consoleFixture } from '../../support/browser/console-fixture.js';
-import { MARKUP } from '../../support/browser/tab.js';
+import { consoleFixture } from '../../support/browser/console-fixture.ts';
+import { MARKUP } from '../../support/browser/tab.ts';
 
 describe('priorities and fairness in the console', () => {
   const { cluster, open } = consoleFixture({ nodes: 1, isEmbedded: true });

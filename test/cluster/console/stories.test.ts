@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { describe, it } from 'node:test';
 import type { Locator } from 'playwright-core';
-import { consoleFixture } from '../../support/browser/console-fixture.js';
-import { MARKUP, PHONE } from '../../support/browser/tab.js';
-import { idAt } from '../../support/ids.js';
-import { until } from '../../support/until.js';
+import { consoleFixture } from '../../support/browser/console-fixture.ts';
+import { MARKUP, PHONE } from '../../support/browser/tab.ts';
+import { idAt } from '../../support/ids.ts';
+import { until } from '../../support/until.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { randomUUID } from 'node:crypto';
 import { describe, it } from 'node:test';
 import { z } from 'zod';
-import { defineEvents } from '../../../src/client/index.js';
-import { consoleFixture } from '../../support/browser/console-fixture.js';
-import { until } from '../../support/until.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { consoleFixture } from '../../support/browser/console-fixture.ts';
+import { until } from '../../support/until.ts';
 
 const PAID = '/tenants/{tenant}/visits/{id}/paid';
 const events = defineEvents({

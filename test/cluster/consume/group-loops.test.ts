@@ -1,10 +1,10 @@
 /** Tests iterating over a consumer group, where the loop's control flow determines how each event is settled. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ConsumerGroup, FlotillaClient } from '../../../src/client/index.js';
-import { idAt } from '../../support/ids.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
+import type { ConsumerGroup, FlotillaClient } from '../../../src/client/index.ts';
+import { idAt } from '../../support/ids.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
 
 /** Appends `count` events, each in its own namespace, and returns a consumer group for them. */
 async function groupOf(client: FlotillaClient, count: number): Promise<ConsumerGroup> {

@@ -1,11 +1,11 @@
 /** Sends invalid consumer messages over plain gRPC. They must not hide the outcome of earlier settlements. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../../src/base/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { RpcClient } from '../../../src/grpc-transport/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { RpcClient } from '../../../src/grpc-transport/index.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.ts';
 
 type Answers = readonly proto.Answer['outcome'][];
 

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
-import type { ReadOptions } from '../../../src/client/index.js';
-import { shop } from '../../client/typed/shop.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+import type { ReadOptions } from '../../../src/client/index.ts';
+import { shop } from '../../client/typed/shop.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
 
 type Listed = { readonly data: string };
 

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { FlotillaError } from '../../../src/base/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 const EVENTS = 400;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proto } from '../../../src/codecs/index.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { append, newEvent, readThrough } from '../../support/processes/cluster-node.js';
-import { scaled } from '../../support/scale.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { append, newEvent, readThrough } from '../../support/processes/cluster-node.ts';
+import { scaled } from '../../support/scale.ts';
 
 const ROUNDS = scaled(10, 100);
 

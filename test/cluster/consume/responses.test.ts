@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fill, startConsumers } from '../../support/clients/billing-consumers.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { fill, startConsumers } from '../../support/clients/billing-consumers.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'a response is appended exactly once, however often its event is delivered',

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { after, before, test } from 'node:test';
-import type { Event, FlotillaClient } from '../../../src/client/index.js';
-import { Cluster } from '../../support/processes/cluster.js';
+import type { Event, FlotillaClient } from '../../../src/client/index.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { type ClientHttp2Session, connect } from 'node:http2';
 import { test } from 'node:test';
-import { proto } from '../../../src/codecs/index.js';
-import { readRequest } from '../../support/fakes/read-request.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { readRequest } from '../../support/fakes/read-request.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
 import {
   append,
   type ClusterNode,
   type EventClient,
   newEvent,
   readThrough,
-} from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+} from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const KiB = 1024;
 const MiB = 1024 * KiB;

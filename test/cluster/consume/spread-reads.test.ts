@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient, ReadOptions } from '../../../src/client/index.js';
-import { textsOf } from '../../support/in-memory.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient, ReadOptions } from '../../../src/client/index.ts';
+import { textsOf } from '../../support/in-memory.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const IN_FLIGHT = 48;
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { isDeepStrictEqual } from 'node:util';
-import type { FlotillaClient, ReadOptions } from '../../../src/client/index.js';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
-import { append, type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient, ReadOptions } from '../../../src/client/index.ts';
+import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import { append, type ClusterNode, newEvent } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const SCANS = 'flotilla_thread_tasks_total{task="scan"}';
 const BATCH = Array.from({ length: 1500 }, (_, at) =>

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { FlotillaClient, Receipt } from '../../../src/client/index.js';
-import { outputOf } from '../../support/docs.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient, Receipt } from '../../../src/client/index.ts';
+import { outputOf } from '../../support/docs.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 /** Appends enough unrelated events to seal a segment. */
 async function makeNoise(client: FlotillaClient): Promise<void> {

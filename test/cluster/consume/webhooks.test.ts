@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import type { ServerResponse } from 'node:http';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { Receiver, verified } from '../../support/clients/receiver.js';
-import { outputOf } from '../../support/docs.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { Receiver, verified } from '../../support/clients/receiver.ts';
+import { outputOf } from '../../support/docs.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 const ALLOWED = ['--webhook-allow', '127.0.0.1'];
 

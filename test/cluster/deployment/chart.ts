@@ -4,8 +4,8 @@ import { chmodSync, chownSync, mkdirSync, mkdtempSync, readFileSync, rmSync, wri
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
-import { COMMAND, CommandProcess } from '../../support/processes/command-process.js';
-import { EXAMPLES, outputOf } from './programs.js';
+import { COMMAND, CommandProcess } from '../../support/processes/command-process.ts';
+import { EXAMPLES, outputOf } from './programs.ts';
 
 export const CHART = join(EXAMPLES, 'helm');
 /** Switching to the pod's user requires root, and a checkout that other users can read. */

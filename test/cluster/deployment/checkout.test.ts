@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { parse } from 'yaml';
-import { ROOT } from '../../support/processes/command-process.js';
-import { outputOf } from './programs.js';
+import { ROOT } from '../../support/processes/command-process.ts';
+import { outputOf } from './programs.ts';
 
 test('the GitHub workflow passes actionlint and covers Linux, macOS and Windows', async () => {
   const path = join(ROOT, '.github/workflows/test.yml');

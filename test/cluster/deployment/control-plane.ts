@@ -6,11 +6,11 @@ import { Agent, request } from 'node:https';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
-import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
-import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
-import { freePorts } from '../../support/processes/free-ports.js';
-import { until } from '../../support/until.js';
-import { PATH } from './programs.js';
+import { CertificateAuthority, ClusterKey } from '../../../src/security/index.ts';
+import { CommandProcess, ROOT } from '../../support/processes/command-process.ts';
+import { freePorts } from '../../support/processes/free-ports.ts';
+import { until } from '../../support/until.ts';
+import { PATH } from './programs.ts';
 
 const CONTROLLERS = 'statefulset,job,disruption,serviceaccount,resourcequota,garbagecollector';
 /** The controllers use the administrator's token, so this records only the requests of pods. */

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { existsSync, mkdirSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { open } from '../../../src/node/index.js';
-import { blocksOf } from '../../support/docs.js';
-import { CommandProcess, killCommands, ROOT } from '../../support/processes/command-process.js';
-import { freePorts } from '../../support/processes/free-ports.js';
-import { podFolder } from './chart.js';
-import { stdoutOf } from './programs.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { open } from '../../../src/node/index.ts';
+import { blocksOf } from '../../support/docs.ts';
+import { CommandProcess, killCommands, ROOT } from '../../support/processes/command-process.ts';
+import { freePorts } from '../../support/processes/free-ports.ts';
+import { podFolder } from './chart.ts';
+import { stdoutOf } from './programs.ts';
 
 test('an embedded store grows into a secured cluster that outlives its first node', async (context) => {
   const cwd = podFolder();

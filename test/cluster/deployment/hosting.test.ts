@@ -4,23 +4,23 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, test } from 'node:test';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { ClusterKey } from '../../../src/security/index.js';
-import { launchChromium } from '../../support/browser/chromium.js';
-import { Tab } from '../../support/browser/tab.js';
-import { blocksOf } from '../../support/docs.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { ClusterKey } from '../../../src/security/index.ts';
+import { launchChromium } from '../../support/browser/chromium.ts';
+import { Tab } from '../../support/browser/tab.ts';
+import { blocksOf } from '../../support/docs.ts';
 import {
   CommandProcess,
   flotilla,
   killCommands,
   ROOT,
   startFlotilla,
-} from '../../support/processes/command-process.js';
-import { freePorts } from '../../support/processes/free-ports.js';
-import { startNginx } from '../../support/processes/nginx.js';
-import { getOverTls } from '../../support/processes/secure-cluster.js';
-import { until } from '../../support/until.js';
-import { outputOf, stdoutOf } from './programs.js';
+} from '../../support/processes/command-process.ts';
+import { freePorts } from '../../support/processes/free-ports.ts';
+import { startNginx } from '../../support/processes/nginx.ts';
+import { getOverTls } from '../../support/processes/secure-cluster.ts';
+import { until } from '../../support/until.ts';
+import { outputOf, stdoutOf } from './programs.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'flotilla-hosting-'));
 const [grpcPort, platformPort, publicPort] = await freePorts(3);

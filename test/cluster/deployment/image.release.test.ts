@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
+import { CommandProcess, ROOT } from '../../support/processes/command-process.ts';
 
 const BUILD_TIMEOUT_MS = 18 * 60_000;
 

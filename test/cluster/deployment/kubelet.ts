@@ -1,9 +1,9 @@
 /** Stands in for the scheduler, the kubelet and the storage of one namespace. It runs each pod as a local process. */
 import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { getOverTls, TestKey } from '../../support/processes/secure-cluster.js';
-import { addressOf, createPod, podFolder } from './chart.js';
-import type { ControlPlane } from './control-plane.js';
+import { getOverTls, TestKey } from '../../support/processes/secure-cluster.ts';
+import { addressOf, createPod, podFolder } from './chart.ts';
+import type { ControlPlane } from './control-plane.ts';
 
 const POLL_MS = 250;
 

@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { chmodSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, type TestContext, test } from 'node:test';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { VERSION } from '../../../src/node/version.js';
-import { freePort } from '../../support/processes/free-ports.js';
-import { getOverTls } from '../../support/processes/secure-cluster.js';
-import { until } from '../../support/until.js';
-import { LAST_RELEASE, releaseBuild } from '../compat/release-build.js';
-import { addressOf, CHART } from './chart.js';
-import { ControlPlane } from './control-plane.js';
-import { Kubelet } from './kubelet.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { VERSION } from '../../../src/node/version.ts';
+import { freePort } from '../../support/processes/free-ports.ts';
+import { getOverTls } from '../../support/processes/secure-cluster.ts';
+import { until } from '../../support/until.ts';
+import { LAST_RELEASE, releaseBuild } from '../compat/release-build.ts';
+import { addressOf, CHART } from './chart.ts';
+import { ControlPlane } from './control-plane.ts';
+import { Kubelet } from './kubelet.ts';
 
 /** Longer than Helm's own timeout, whose message says more. */
 const COMMAND_TIMEOUT_MS = 360_000;

@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { slug } from 'github-slugger';
 import { parse, stringify } from 'yaml';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
-import { freePort } from '../../support/processes/free-ports.js';
-import { until } from '../../support/until.js';
-import { EXAMPLES, outputOf } from './programs.js';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { CommandProcess, ROOT } from '../../support/processes/command-process.ts';
+import { freePort } from '../../support/processes/free-ports.ts';
+import { until } from '../../support/until.ts';
+import { EXAMPLES, outputOf } from './programs.ts';
 
 const read = (path) => parse(readFileSync(join(EXAMPLES, path), 'utf8'));
 const { rules } = read('monitoring/alerts.yml').groups[0];

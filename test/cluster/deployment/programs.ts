@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { delimiter, join } from 'node:path';
-import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
-import { assertNoWarnings } from '../../support/warnings.js';
+import { CommandProcess, ROOT } from '../../support/processes/command-process.ts';
+import { assertNoWarnings } from '../../support/warnings.ts';
 
 export const EXAMPLES = join(ROOT, 'cluster-examples');
 

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
-import { FlotillaError } from '../../../src/base/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { channelSecurity, RpcClient } from '../../../src/grpc-transport/index.js';
-import type { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { channelSecurity, RpcClient } from '../../../src/grpc-transport/index.ts';
+import type { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 export interface LeaseCalls {
   acquire(instance: string, more?: Partial<proto.AcquireProjectionRequest>): Promise<proto.Projection>;

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { after, before, type TestContext, test } from 'node:test';
-import type { ClientOptions, FlotillaClient, Grant } from '../../../src/client/index.js';
-import { fill, start } from '../../features/derived/fixture.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { leaseCalls } from './lease-calls.js';
+import type { ClientOptions, FlotillaClient, Grant } from '../../../src/client/index.ts';
+import { fill, start } from '../../features/derived/fixture.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { leaseCalls } from './lease-calls.ts';
 
 const CONSUMER: Grant[] = [{ actions: ['consumer'] }];
 const HOUR_MS = 3_600_000;

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { defineEvents, type FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { Database, fill, load } from '../../features/derived/fixture.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { defineEvents, type FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { Database, fill, load } from '../../features/derived/fixture.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 /** A snapshot that is too large to be copied into the index. */
 const LARGE = {

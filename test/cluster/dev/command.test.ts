@@ -4,10 +4,10 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { CommandProcess, flotilla, ROOT, startFlotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
-import { devFixture, READY } from './dev-fixture.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { CommandProcess, flotilla, ROOT, startFlotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
+import { devFixture, READY } from './dev-fixture.ts';
 
 test('npm start honours its flags, variables, ports and directories, and survives a lost node', async (context) => {
   const { dataDir, port, args, nodePids } = await devFixture(context, 3);

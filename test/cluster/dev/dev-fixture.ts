@@ -2,9 +2,9 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { killCommands } from '../../support/processes/command-process.js';
-import { freePortRange } from '../../support/processes/free-ports.js';
-import { until } from '../../support/until.js';
+import { killCommands } from '../../support/processes/command-process.ts';
+import { freePortRange } from '../../support/processes/free-ports.ts';
+import { until } from '../../support/until.ts';
 
 export const READY = /The cluster is ready/;
 

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { stripVTControlCharacters } from 'node:util';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { CommandProcess, QUICK_COMMAND } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
-import { devFixture, READY } from './dev-fixture.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { CommandProcess, QUICK_COMMAND } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
+import { devFixture, READY } from './dev-fixture.ts';
 
 /** In `line`, DEV stands for the command. */
 function inTerminal(args: readonly string[], line = 'exec DEV'): CommandProcess {

@@ -1,8 +1,8 @@
 /** Tests that the client examples in the documentation run as documented. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { outputOf } from '../../support/docs.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+import { outputOf } from '../../support/docs.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
 
 test(
   "the TypeScript guide's examples round-trip a value and pay a typed order once",

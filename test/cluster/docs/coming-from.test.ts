@@ -4,10 +4,10 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { proto } from '../../../src/codecs/index.js';
-import { followPage } from '../../support/docs.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { COMMAND, ROOT } from '../../support/processes/command-process.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { followPage } from '../../support/docs.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { COMMAND, ROOT } from '../../support/processes/command-process.ts';
 
 const PAGE = 'from/README.md';
 

@@ -4,8 +4,8 @@ import { mkdtempSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { COMMAND, CommandProcess, killCommands, ROOT } from '../../support/processes/command-process.js';
-import { freePorts } from '../../support/processes/free-ports.js';
+import { COMMAND, CommandProcess, killCommands, ROOT } from '../../support/processes/command-process.ts';
+import { freePorts } from '../../support/processes/free-ports.ts';
 
 test('the security guide starts three nodes, uses restricted keys and revokes one', async (context) => {
   const cwd = mkdtempSync(join(tmpdir(), 'flotilla-secured-'));

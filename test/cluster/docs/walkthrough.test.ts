@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as v from 'valibot';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
-import { type CommandResult, flotilla, startFlotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import { type CommandResult, flotilla, startFlotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 /** Mixes `localhost` and `127.0.0.1` in the peer addresses. */
 const spell = (port: number, from: number, to: number): string =>

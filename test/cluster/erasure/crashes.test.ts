@@ -11,10 +11,10 @@ import {
   NODE_ARGS,
   Person,
   plantEverywhere,
-} from '../../features/erasure/fixture.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { scaled } from '../../support/scale.js';
-import { until } from '../../support/until.js';
+} from '../../features/erasure/fixture.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { scaled } from '../../support/scale.ts';
+import { until } from '../../support/until.ts';
 
 const CRASH_AT_STEP = fileURLToPath(new URL('../../support/faults/crash-at-step.cjs', import.meta.url));
 

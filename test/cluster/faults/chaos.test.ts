@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { present, type Random, seededRandom } from '../../../src/base/index.js';
-import { ConsistentReader, NewestAcknowledged } from '../../support/clients/consistent-reader.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { scaled } from '../../support/scale.js';
+import { present, type Random, seededRandom } from '../../../src/base/index.ts';
+import { ConsistentReader, NewestAcknowledged } from '../../support/clients/consistent-reader.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { scaled } from '../../support/scale.ts';
 
 /** Set CHAOS_SECONDS to 60 or more to search for new bugs. CHAOS_SEED repeats the faults, but not their timing. */
 const CHAOS_MS = Number(process.env['CHAOS_SECONDS'] ?? scaled(6, 120)) * 1000;

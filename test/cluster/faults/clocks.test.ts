@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import type { StreamInfo } from '../../../src/client/index.js';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { COMMAND } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import type { StreamInfo } from '../../../src/client/index.ts';
+import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { COMMAND } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 const PRELOAD = fileURLToPath(new URL('../../support/faults/shifted-clock.cjs', import.meta.url));
 const MINUTE_MS = 60_000;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { type CommandProcess, startFlotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { type CommandProcess, startFlotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'produce --stdin survives the death of the leader that it is connected to',

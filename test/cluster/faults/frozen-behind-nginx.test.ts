@@ -3,11 +3,11 @@ import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { freePorts } from '../../support/processes/free-ports.js';
-import { startNginx } from '../../support/processes/nginx.js';
-import { DEADLINE_MS, until } from '../../support/until.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { freePorts } from '../../support/processes/free-ports.ts';
+import { startNginx } from '../../support/processes/nginx.ts';
+import { DEADLINE_MS, until } from '../../support/until.ts';
 
 /** Opens each kind of call. The returned function checks that they all continue. */
 async function openCalls(client: FlotillaClient, name: string, stored: string[]): Promise<() => Promise<void>> {

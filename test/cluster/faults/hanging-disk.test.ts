@@ -3,12 +3,12 @@ import { once as firstEvent } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { Client, credentials, status as grpcStatus } from '@grpc/grpc-js';
-import { proto } from '../../../src/codecs/index.js';
-import { SteadyLoads } from '../../support/clients/steady-loads.js';
-import { HeldIo } from '../../support/faults/held-io.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { callCli } from '../../support/processes/in-process-cli.js';
-import { until } from '../../support/until.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { SteadyLoads } from '../../support/clients/steady-loads.ts';
+import { HeldIo } from '../../support/faults/held-io.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { callCli } from '../../support/processes/in-process-cli.ts';
+import { until } from '../../support/until.ts';
 
 const logged = (node, text) =>
   until(`the node logs "${text}"`, () => readFileSync(node.logPath, 'utf8').includes(text));

@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError } from '../../../src/base/index.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import type { DumpedEvent } from '../../support/processes/cluster-node.js';
-import { scaled } from '../../support/scale.js';
-import { until } from '../../support/until.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import type { DumpedEvent } from '../../support/processes/cluster-node.ts';
+import { scaled } from '../../support/scale.ts';
+import { until } from '../../support/until.ts';
 
 const FAULTS = Number(process.env['LEADER_FAULTS'] ?? scaled(3, 30));
 const PERIOD_MS = 100;

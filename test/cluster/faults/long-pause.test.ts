@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { append, newEvent } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { append, newEvent } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 /** Long enough for the peers to close all connections with a paused node, both inbound and outbound. */
 const PAUSE_MS = 15_000;

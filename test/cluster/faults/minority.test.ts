@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { describe, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ERRORS, FlotillaError } from '../../../src/base/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
+import { ERRORS, FlotillaError } from '../../../src/base/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
 import {
   append,
   type ClusterNode,
   type EventClient,
   newEvent,
   readThrough,
-} from '../../support/processes/cluster-node.js';
+} from '../../support/processes/cluster-node.ts';
 
 /** Writes sent more than this long after the loss of quorum must be rejected. */
 const GRACE_MS = 2000;

@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { backupFindings, untilBackedUp } from '../../features/backup/fixture.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import { HeldIo } from '../../support/faults/held-io.js';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import { backupFindings, untilBackedUp } from '../../features/backup/fixture.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { HeldIo } from '../../support/faults/held-io.ts';
+import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 const logged = (node: ClusterNode, text: string) =>
   until(`the node logs "${text}"`, () => readFileSync(node.logPath, 'utf8').includes(text));

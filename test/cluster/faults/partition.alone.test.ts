@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { proto } from '../../../src/codecs/index.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 /**
  * The duration of a one-way partition, which spans several election timeouts. The tests hold for any duration. Use

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { proto } from '../../../src/codecs/index.js';
-import { ConsistentReader, NewestAcknowledged } from '../../support/clients/consistent-reader.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { ConsistentReader, NewestAcknowledged } from '../../support/clients/consistent-reader.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 /** Longer than the election timeout, so that a second leader is elected. Use PAUSE_SECONDS=5 for a release. */
 const PAUSE_MS = Number(process.env['PAUSE_SECONDS'] ?? 2.5) * 1000;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proto } from '../../../src/codecs/index.js';
-import { counterOf } from '../../support/clients/ledger.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import type { DumpedEvent } from '../../support/processes/cluster-node.js';
-import { scaled } from '../../support/scale.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { counterOf } from '../../support/clients/ledger.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import type { DumpedEvent } from '../../support/processes/cluster-node.ts';
+import { scaled } from '../../support/scale.ts';
 
 const ROUNDS = scaled(3, 20);
 const WORKERS = 16;

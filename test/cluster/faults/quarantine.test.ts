@@ -3,12 +3,12 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { proto } from '../../../src/codecs/index.js';
-import { filesBelow, flipBit, flipRecordBit } from '../../support/faults/bit-flips.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { filesBelow, flipBit, flipRecordBit } from '../../support/faults/bit-flips.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 /** Raft group ids, in the order of creation. */
 const GROUPS = { cluster: 0, default: 1, a: 2, b: 3, c: 4 };

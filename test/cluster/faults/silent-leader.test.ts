@@ -1,8 +1,8 @@
 /** Tests that an unresponsive leader delays clients little more than a dead one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { gapsDuring, LEADER_OUTAGES } from '../../support/faults/leader-outages.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+import { gapsDuring, LEADER_OUTAGES } from '../../support/faults/leader-outages.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
 
 // The leader stays unavailable until every call has succeeded without it. `npm run faults -- leader` measures the gaps.
 for (const [what, outage] of Object.entries(LEADER_OUTAGES))

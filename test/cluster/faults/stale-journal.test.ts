@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { existsSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { consecutive } from '../../../src/base/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { consecutive } from '../../../src/base/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const STREAMS = consecutive(1, 8).map((n) => `s${n}`);
 

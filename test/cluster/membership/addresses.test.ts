@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { freePorts } from '../../support/processes/free-ports.js';
-import { until } from '../../support/until.js';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { freePorts } from '../../support/processes/free-ports.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'members restart on new ports one by one under load without loss, and clients discover the new addresses',

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { cpSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { afterwards, copyOf, scratchDirectory } from '../../storage/fixture.js';
-import { type Cluster, withEmbeddedCluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { ClusterNode } from '../../support/processes/cluster-node.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { freePorts } from '../../support/processes/free-ports.js';
-import { until } from '../../support/until.js';
+import { afterwards, copyOf, scratchDirectory } from '../../storage/fixture.ts';
+import { type Cluster, withEmbeddedCluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { freePorts } from '../../support/processes/free-ports.ts';
+import { until } from '../../support/until.ts';
 
 const pathOf = (dataDir: string, { actor }: ClusterNode): string => join(dataDir, `node-${actor}`);
 const hasResynced = (cluster: Cluster, node: ClusterNode): boolean =>

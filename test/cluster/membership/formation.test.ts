@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync } from 'node:fs';
 import { describe, test } from 'node:test';
-import { proto } from '../../../src/codecs/index.js';
-import { type Cluster, withCluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { append, type ClusterNode, newEvent, readThrough } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { type Cluster, withCluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { append, type ClusterNode, newEvent, readThrough } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 describe('forming a cluster', { concurrency: 2 }, () => {
   test(

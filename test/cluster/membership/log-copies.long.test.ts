@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { type TestContext, test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { PeerLinks } from '../../../src/peer/index.js';
-import type { LogPart } from '../../../src/raft-group/index.js';
-import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { filesHolding, newMarker } from '../../support/stored-markers.js';
-import { until } from '../../support/until.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { PeerLinks } from '../../../src/peer/index.ts';
+import type { LogPart } from '../../../src/raft-group/index.ts';
+import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { filesHolding, newMarker } from '../../support/stored-markers.ts';
+import { until } from '../../support/until.ts';
 
 Object.assign(LIMITS, { logCopyBacklogBytes: 1024 * 1024, logCopyRoundSegments: 2 });
 

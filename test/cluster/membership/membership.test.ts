@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { type Cluster, withCluster, withReadyCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { flotilla, startFlotilla } from '../../support/processes/command-process.js';
-import { freePort } from '../../support/processes/free-ports.js';
-import { until } from '../../support/until.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { type Cluster, withCluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { flotilla, startFlotilla } from '../../support/processes/command-process.ts';
+import { freePort } from '../../support/processes/free-ports.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'growing from one to five nodes, shrinking to three and replacing every node under load loses no event',

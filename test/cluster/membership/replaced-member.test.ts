@@ -5,12 +5,12 @@ import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 /** Removes actor 4, wipes its directory, restarts it as a new node and waits until it is a voter. */
 async function replaceFour(cluster: Cluster): Promise<void> {

@@ -1,12 +1,12 @@
 /** Tests long-absent and drained members in clusters of real nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proto } from '../../../src/codecs/index.js';
-import { waitForBalancedReplicas } from '../../support/clients/balanced-replicas.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { waitForBalancedReplicas } from '../../support/clients/balanced-replicas.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const STREAMS = 8;
 /** The number of streams that have producers. */

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const VERSIONED_NODE = fileURLToPath(new URL('../../support/processes/versioned-node.mjs', import.meta.url));
 

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { assertAfterGap } from '../../support/clients/after-gap.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { assertAfterGap } from '../../support/clients/after-gap.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 interface Summary {
   readonly confirmed: boolean;

@@ -18,10 +18,10 @@ import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { append, newEvent } from '../../support/processes/cluster-node.js';
-import { COMMAND, type CommandOptions, type CommandResult, flotilla } from '../../support/processes/command-process.js';
-import { freePort, freePorts } from '../../support/processes/free-ports.js';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { append, newEvent } from '../../support/processes/cluster-node.ts';
+import { COMMAND, type CommandOptions, type CommandResult, flotilla } from '../../support/processes/command-process.ts';
+import { freePort, freePorts } from '../../support/processes/free-ports.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'flotilla-bad-commands-'));
 // Another user must be able to read the directory.

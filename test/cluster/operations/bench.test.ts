@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { startFlotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { startFlotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'flotilla bench runs each workload and removes its stream',

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { chmodSync, mkdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { ACTIONS } from '../../../src/base/index.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { flotilla } from '../../support/processes/command-process.js';
+import { ACTIONS } from '../../../src/base/index.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
 
 test('a contexts file selects the cluster that commands connect to', async (context) => {
   const cluster = await Cluster.plan({ nodes: 1, isSecure: true });

@@ -5,12 +5,12 @@ import { createServer, get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
-import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
-import { withCluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { flotilla, QUICK_COMMAND, ROOT } from '../../support/processes/command-process.js';
-import { freePort } from '../../support/processes/free-ports.js';
-import { until } from '../../support/until.js';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
+import { CertificateAuthority, ClusterKey } from '../../../src/security/index.ts';
+import { withCluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { flotilla, QUICK_COMMAND, ROOT } from '../../support/processes/command-process.ts';
+import { freePort } from '../../support/processes/free-ports.ts';
+import { until } from '../../support/until.ts';
 
 const support = (path) => join(ROOT, 'test/support', path);
 const DAY_MS = 86_400_000;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { RpcClient } from '../../../src/grpc-transport/index.js';
-import { readRequest } from '../../support/fakes/read-request.js';
-import { type Cluster, TURN_MAX_MS, withReadyCluster } from '../../support/processes/cluster.js';
-import { append, type ClusterNode, newEvent, readThrough } from '../../support/processes/cluster-node.js';
-import { scaled } from '../../support/scale.js';
-import { until } from '../../support/until.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { RpcClient } from '../../../src/grpc-transport/index.ts';
+import { readRequest } from '../../support/fakes/read-request.ts';
+import { type Cluster, TURN_MAX_MS, withReadyCluster } from '../../support/processes/cluster.ts';
+import { append, type ClusterNode, newEvent, readThrough } from '../../support/processes/cluster-node.ts';
+import { scaled } from '../../support/scale.ts';
+import { until } from '../../support/until.ts';
 
 const SMALL_EVENTS = 40_000;
 const BATCH_EVENTS = 4000;

@@ -6,13 +6,13 @@ import { dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
-import { open } from '../../../src/node/index.js';
-import { restoreFrom } from '../../../src/offline/index.js';
-import { untilBackedUp } from '../../features/backup/fixture.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { open } from '../../../src/node/index.ts';
+import { restoreFrom } from '../../../src/offline/index.ts';
+import { untilBackedUp } from '../../features/backup/fixture.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const EVENT = { namespace: '/orders/1' };
 /** Several upload intervals, webhook restarts and checks for a confirmed move. */

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { consecutive } from '../../../src/base/index.js';
-import { repairNode, type Survivor } from '../../../src/offline/index.js';
-import { filesIn, flipNear, linesOf, textOf } from '../../offline/rescue-fixture.js';
-import { assertAfterGap } from '../../support/clients/after-gap.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import { consecutive } from '../../../src/base/index.ts';
+import { repairNode, type Survivor } from '../../../src/offline/index.ts';
+import { filesIn, flipNear, linesOf, textOf } from '../../offline/rescue-fixture.ts';
+import { assertAfterGap } from '../../support/clients/after-gap.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 const folderOf = (cluster: Cluster, actor: number): string => join(cluster.dataDir, `node-${actor}`);
 

@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { cpSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { assertAfterGap } from '../../support/clients/after-gap.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { readRequest } from '../../support/fakes/read-request.js';
-import { type Cluster, withCluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { assertAfterGap } from '../../support/clients/after-gap.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { readRequest } from '../../support/fakes/read-request.ts';
+import { type Cluster, withCluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 const folderOf = (cluster: Cluster, actor: number): string => join(cluster.dataDir, `node-${actor}`);
 

@@ -5,18 +5,18 @@ import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { REVENUE_PROJECTION } from '../../../bench/aged/shop.js';
-import { buildProjection } from '../../../bench/aged/store.js';
-import { type AgedHistory, startOnAgedStore } from '../../../scripts/faults/mixed/aged-history.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { generateBackupKey } from '../../../src/object-store/index.js';
-import { momentBetween, outputOf, textsOf, untilUploaded } from '../../offline/restore-fixture.js';
-import { afterwards, scratchDirectory } from '../../storage/fixture.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import { runCli } from '../../support/processes/cli.js';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
-import { startS3 } from '../../support/s3-servers.js';
-import { DEADLINE_MS, until } from '../../support/until.js';
+import { REVENUE_PROJECTION } from '../../../bench/aged/shop.ts';
+import { buildProjection } from '../../../bench/aged/store.ts';
+import { type AgedHistory, startOnAgedStore } from '../../../scripts/faults/mixed/aged-history.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { generateBackupKey } from '../../../src/object-store/index.ts';
+import { momentBetween, outputOf, textsOf, untilUploaded } from '../../offline/restore-fixture.ts';
+import { afterwards, scratchDirectory } from '../../storage/fixture.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { runCli } from '../../support/processes/cli.ts';
+import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import { startS3 } from '../../support/s3-servers.ts';
+import { DEADLINE_MS, until } from '../../support/until.ts';
 
 const SECTIONS = ['restore', 'staging'].flatMap((page) =>
   readFileSync(`docs/operations/${page}.md`, 'utf8').split(/^## /m),

@@ -3,13 +3,13 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { BackupFolder } from '../../../src/backup/directory/backup-folder.js';
-import type { LogCopy } from '../../../src/client/admin/restore-log.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { encodeCheckpoint } from '../../../src/codecs/index.js';
-import { assertAfterGap } from '../../support/clients/after-gap.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { BackupFolder } from '../../../src/backup/directory/backup-folder.ts';
+import type { LogCopy } from '../../../src/client/admin/restore-log.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { encodeCheckpoint } from '../../../src/codecs/index.ts';
+import { assertAfterGap } from '../../support/clients/after-gap.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 /** Returns all events as JSON strings, for comparison. */
 async function eventsIn(client: FlotillaClient): Promise<string[]> {

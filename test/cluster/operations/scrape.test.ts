@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { withCluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { append, type ClusterNode, newEvent, readThrough } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { withCluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { append, type ClusterNode, newEvent, readThrough } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const EVENTS = 50;
 

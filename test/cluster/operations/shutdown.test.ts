@@ -3,12 +3,12 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { withCluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { CommandProcess, killCommands, ROOT } from '../../support/processes/command-process.js';
-import { freePortRange } from '../../support/processes/free-ports.js';
-import { scaled } from '../../support/scale.js';
-import { until } from '../../support/until.js';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { withCluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { CommandProcess, killCommands, ROOT } from '../../support/processes/command-process.ts';
+import { freePortRange } from '../../support/processes/free-ports.ts';
+import { scaled } from '../../support/scale.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'on SIGTERM under load, the leader transfers leadership and exits 0, leaving no unknown outcome',

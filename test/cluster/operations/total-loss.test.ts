@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { readFileSync, rmSync } from 'node:fs';
 import { test } from 'node:test';
-import { untilBackedUp } from '../../features/backup/fixture.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { freePort } from '../../support/processes/free-ports.js';
-import { S3_SERVERS, startS3 } from '../../support/s3-servers.js';
-import { until } from '../../support/until.js';
+import { untilBackedUp } from '../../features/backup/fixture.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { freePort } from '../../support/processes/free-ports.ts';
+import { S3_SERVERS, startS3 } from '../../support/s3-servers.ts';
+import { until } from '../../support/until.ts';
 
 async function succeeds(args: string[], env = {}): Promise<string> {
   const { code, stdout, stderr } = await flotilla(args, { env });

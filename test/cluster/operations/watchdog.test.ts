@@ -5,11 +5,11 @@ import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import * as v from 'valibot';
-import { scratchDirectory } from '../../storage/fixture.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { COMMAND, CommandProcess } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import { scratchDirectory } from '../../storage/fixture.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { COMMAND, CommandProcess } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 const BLOCK_THREAD = fileURLToPath(new URL('../../support/faults/block-main-thread.cjs', import.meta.url));
 const TIMEOUT_MS = 2_000;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
 
 const NAMES = 200;
 const RIVALS = 4;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient, ReadOptions } from '../../../src/client/index.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient, ReadOptions } from '../../../src/client/index.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 interface Subscriber {
   readonly heard: string[];

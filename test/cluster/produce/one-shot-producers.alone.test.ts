@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const ONE_SHOTS = 70_000;
 /** The number of producers that share one gRPC stream. The node identifies a producer only by its stamp. */

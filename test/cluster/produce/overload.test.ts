@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlotillaError } from '../../../src/base/index.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { parseEventId } from '../../../src/event/index.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { ROOT } from '../../support/processes/command-process.js';
-import { scaled } from '../../support/scale.js';
+import type { FlotillaError } from '../../../src/base/index.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { parseEventId } from '../../../src/event/index.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { ROOT } from '../../support/processes/command-process.ts';
+import { scaled } from '../../support/scale.ts';
 
 const TIMEOUT_MS = scaled(10_000, 30_000);
 const LOAD_MS = scaled(14_000, 75_000);

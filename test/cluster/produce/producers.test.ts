@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import type { FlotillaClient, Producer } from '../../../src/client/index.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { outputOf } from '../../support/docs.js';
-import { ResponseDropper } from '../../support/faults/response-dropper.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { newEvent } from '../../support/processes/cluster-node.js';
-import { startFlotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient, Producer } from '../../../src/client/index.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { outputOf } from '../../support/docs.ts';
+import { ResponseDropper } from '../../support/faults/response-dropper.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { newEvent } from '../../support/processes/cluster-node.ts';
+import { startFlotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 const WORKERS = 4;
 /** The number of leader kills. Set PRODUCER_KILLS=10 for a longer run. */

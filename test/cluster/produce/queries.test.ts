@@ -4,12 +4,11 @@ import { once } from 'node:events';
 import { createInterface } from 'node:readline';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import type { Event } from '../../../src/client/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { programArguments } from '../../support/processes/program.js';
-import { scaled } from '../../support/scale.js';
-import { until } from '../../support/until.js';
-import type { Attempt, Item } from './query-writers.js';
+import type { Event } from '../../../src/client/index.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { scaled } from '../../support/scale.ts';
+import { until } from '../../support/until.ts';
+import type { Attempt, Item } from './query-writers.ts';
 
 const WRITERS_PROGRAM = fileURLToPath(new URL('./query-writers.ts', import.meta.url));
 const PROCESSES = 4;
@@ -59,11 +58,7 @@ test(
     const attempts: Attempt[] = [];
     const hosts = cluster.nodes.map(({ address }) => address).join();
     const children = Array.from({ length: PROCESSES }, (_, at) => {
-      const args = [
-        ...programArguments(WRITERS_PROGRAM),
-        hosts,
-        ...[SEED + at * WRITERS_EACH, WRITERS_EACH, READ_EVENTS].map(String),
-      ];
+      const args = [WRITERS_PROGRAM, hosts, ...[SEED + at * WRITERS_EACH, WRITERS_EACH, READ_EVENTS].map(String)];
       const child = spawn(process.execPath, args, { stdio: ['pipe', 'pipe', 'inherit'] });
       context.after(() => child.kill('SIGKILL'));
       createInterface({ input: child.stdout }).on('line', (line) => attempts.push(JSON.parse(line)));

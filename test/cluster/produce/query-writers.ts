@@ -2,8 +2,8 @@
  * A process with several writers. Each reads a random query, and appends an event on the condition that the query has
  * no new events. The process prints every attempt as a JSON line, and ends when its stdin does.
  */
-import { seededRandom } from '../../../src/base/index.js';
-import { FlotillaClient, FlotillaError } from '../../../src/client/index.js';
+import { seededRandom } from '../../../src/base/index.ts';
+import { FlotillaClient, FlotillaError } from '../../../src/client/index.ts';
 
 export interface Item {
   readonly glob?: string | undefined;

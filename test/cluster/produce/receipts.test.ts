@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { withCluster } from '../../support/processes/cluster.js';
-import { COMMAND } from '../../support/processes/command-process.js';
-import { scaled } from '../../support/scale.js';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { COMMAND } from '../../support/processes/command-process.ts';
+import { scaled } from '../../support/scale.ts';
 
 const PRELOAD = fileURLToPath(new URL('../../support/faults/held-syncs.cjs', import.meta.url));
 const HELD_MS = 300;

@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { FlotillaError } from '../../../src/client/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { flotilla } from '../../support/processes/command-process.js';
+import { FlotillaError } from '../../../src/client/index.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'flotilla-schemas-'));
 after(() => rmSync(folder, { recursive: true, force: true }));

@@ -1,8 +1,8 @@
 /** Tests a stream with an exclusive writer on real nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const DENIED = {
   code: 'PERMISSION_DENIED',

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withReadyCluster } from '../../support/processes/cluster.js';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
 
 test(
   'with two replicas down, deleting a stream succeeds with five replicas but is in doubt with four',

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { scaled } from '../../support/scale.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { scaled } from '../../support/scale.ts';
+import { until } from '../../support/until.ts';
 
 const STREAMS = Number(process.env['STREAMS'] ?? scaled(15, 40));
 

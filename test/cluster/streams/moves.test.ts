@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proto } from '../../../src/codecs/index.js';
-import { waitForBalancedReplicas } from '../../support/clients/balanced-replicas.js';
-import { RecordedProducers } from '../../support/clients/recorded-producers.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { readThrough } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { waitForBalancedReplicas } from '../../support/clients/balanced-replicas.ts';
+import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { readThrough } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'streams move to joining nodes and off a leaving one without loss, under load and node kills',

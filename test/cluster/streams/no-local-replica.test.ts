@@ -1,14 +1,14 @@
 /** Tests that a node without a replica of a stream serves every call for it, using plain gRPC to that node only. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import type { ErrorCode } from '../../../src/base/index.js';
-import { packBody, proto } from '../../../src/codecs/index.js';
-import { RpcClient } from '../../../src/grpc-transport/index.js';
-import { PlainConsumer } from '../../support/clients/plain-consumer.js';
-import { readRequest } from '../../support/fakes/read-request.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import type { ErrorCode } from '../../../src/base/index.ts';
+import { packBody, proto } from '../../../src/codecs/index.ts';
+import { RpcClient } from '../../../src/grpc-transport/index.ts';
+import { PlainConsumer } from '../../support/clients/plain-consumer.ts';
+import { readRequest } from '../../support/fakes/read-request.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const STREAM = 'orders';
 

@@ -1,12 +1,12 @@
 /** Tests stream placement on real nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { waitForBalancedReplicas } from '../../support/clients/balanced-replicas.js';
-import { FIRST_ACTOR } from '../../support/ids.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { waitForBalancedReplicas } from '../../support/clients/balanced-replicas.ts';
+import { FIRST_ACTOR } from '../../support/ids.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'if replica counts are equal, a new stream goes to the member that stores the fewest bytes',

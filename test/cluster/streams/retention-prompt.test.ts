@@ -1,14 +1,14 @@
 /** Tests the dry run and the confirmation of `stream set`, with and without a terminal. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { firstBatchId } from '../../support/ids.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { firstBatchId } from '../../support/ids.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 import {
   CommandProcess,
   type CommandResult,
   flotilla,
   QUICK_COMMAND,
-} from '../../support/processes/command-process.js';
+} from '../../support/processes/command-process.ts';
 
 const EVENTS = Array.from({ length: 10 }, () => ({ namespace: '/a' }));
 

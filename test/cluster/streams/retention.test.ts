@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { FlotillaError } from '../../../src/base/index.js';
-import type { StreamInfo } from '../../../src/client/index.js';
-import { parseEventId } from '../../../src/event/index.js';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
-import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import type { StreamInfo } from '../../../src/client/index.ts';
+import { parseEventId } from '../../../src/event/index.ts';
+import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import { type ClusterNode, readThrough } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const KEPT = 300;
 const EVENT = { namespace: '/kept', data: Buffer.alloc(2000, 'x') };

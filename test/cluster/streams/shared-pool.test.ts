@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const EVENT = { namespace: '/a' };
 

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { RpcClient } from '../../../src/grpc-transport/index.js';
-import { withCluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { COMMAND, CommandProcess, type CommandResult } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { RpcClient } from '../../../src/grpc-transport/index.ts';
+import { withCluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { COMMAND, CommandProcess, type CommandResult } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 async function textsIn(client: FlotillaClient): Promise<string[]> {
   const texts: string[] = [];

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { importBuilt } from '../../../scripts/compat/cli-flags.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { open } from '../../../src/node/index.js';
-import { textsOf } from '../../support/in-memory.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { releaseBuild, releasedClient } from '../compat/release-build.js';
-import { versionActive } from './releases.js';
+import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { open } from '../../../src/node/index.ts';
+import { textsOf } from '../../support/in-memory.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { releaseBuild, releasedClient } from '../compat/release-build.ts';
+import { versionActive } from './releases.ts';
 
 const pay = (client: FlotillaClient, key: string) =>
   client.append([{ namespace: '/payments', data: key }], { idempotencyKey: key });

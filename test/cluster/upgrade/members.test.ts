@@ -3,14 +3,14 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { present } from '../../../src/base/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
-import { append, type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
-import { Unpacked } from '../../upgrade/fixtures.js';
-import { releaseBuild } from '../compat/release-build.js';
-import { becomesVoter, killAll, launch, start, withOldClient } from './releases.js';
+import { present } from '../../../src/base/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import { append, type ClusterNode, newEvent } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
+import { Unpacked } from '../../upgrade/fixtures.ts';
+import { releaseBuild } from '../compat/release-build.ts';
+import { becomesVoter, killAll, launch, start, withOldClient } from './releases.ts';
 
 /** Forms a cluster from the first three nodes. The others join when they are started. */
 async function found(cluster: Cluster): Promise<void> {

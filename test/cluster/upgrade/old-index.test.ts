@@ -3,17 +3,17 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { importBuilt } from '../../../scripts/compat/cli-flags.js';
-import { seededRandom } from '../../../src/base/index.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { open } from '../../../src/node/index.js';
-import { scratchDirectory } from '../../storage/fixture.js';
-import { scaled } from '../../support/scale.js';
-import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { referenceFilter } from '../../support/selection/reference-filter.js';
-import { filesHolding, newMarker } from '../../support/stored-markers.js';
-import { until } from '../../support/until.js';
-import { releaseBuild } from '../compat/release-build.js';
+import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
+import { seededRandom } from '../../../src/base/index.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { open } from '../../../src/node/index.ts';
+import { scratchDirectory } from '../../storage/fixture.ts';
+import { scaled } from '../../support/scale.ts';
+import { RandomInputs } from '../../support/selection/random-inputs.ts';
+import { referenceFilter } from '../../support/selection/reference-filter.ts';
+import { filesHolding, newMarker } from '../../support/stored-markers.ts';
+import { until } from '../../support/until.ts';
+import { releaseBuild } from '../compat/release-build.ts';
 
 /** Appends events, adds tags to some, and erases others. */
 async function change(client: FlotillaClient, draws: RandomInputs, records: number): Promise<void> {

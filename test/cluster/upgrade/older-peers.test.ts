@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { withCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { releasedClient } from '../compat/release-build.js';
-import { assertRefused, killAll, launch, start } from './releases.js';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { releasedClient } from '../compat/release-build.ts';
+import { assertRefused, killAll, launch, start } from './releases.ts';
 
 /** Release 0.6.0. */
 const OLDER = '5289e1b';

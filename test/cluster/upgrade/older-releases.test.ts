@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
-import { guardedFor } from '../../../src/storage/disk/index.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { releasedClient } from '../compat/release-build.js';
-import { assertRefused, killAll, launch, start, versionActive, withOldClient } from './releases.js';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
+import { guardedFor } from '../../../src/storage/disk/index.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { releasedClient } from '../compat/release-build.ts';
+import { assertRefused, killAll, launch, start, versionActive, withOldClient } from './releases.ts';
 
 const EVENT = { namespace: '/a', data: 'x' };
 const FORMAT = guardedFor({ format: 1 }, SUPPORTED_VERSIONS.highest).format;

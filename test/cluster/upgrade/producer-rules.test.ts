@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { importBuilt } from '../../../scripts/compat/cli-flags.js';
-import { actorId, term } from '../../../src/base/index.js';
-import { EMPTY_LOG_TAIL, sealRecord, sha256Hex, tailAfter } from '../../../src/codecs/index.js';
-import type { RecordKind } from '../../../src/state-machines/index.js';
+import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
+import { actorId, term } from '../../../src/base/index.ts';
+import { EMPTY_LOG_TAIL, sealRecord, sha256Hex, tailAfter } from '../../../src/codecs/index.ts';
+import type { RecordKind } from '../../../src/state-machines/index.ts';
 import {
   appendCommand,
   type KnownBatch,
@@ -12,8 +12,8 @@ import {
   type ProducerState,
   STREAM_KIND,
   StreamMachine,
-} from '../../../src/state-machines/stream/index.js';
-import { releaseBuild } from '../compat/release-build.js';
+} from '../../../src/state-machines/stream/index.ts';
+import { releaseBuild } from '../compat/release-build.ts';
 
 interface OldMachine extends Pick<StreamMachine, 'apply' | 'encode'> {
   producer(id: number): (ProducerState & { readonly batches: readonly KnownBatch[] }) | undefined;

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import type { Cluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { commandOf, ROOT } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
-import { filesIn } from '../../upgrade/fixtures.js';
-import { releaseBuild, releasedClient } from '../compat/release-build.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import type { Cluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { commandOf, ROOT } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
+import { filesIn } from '../../upgrade/fixtures.ts';
+import { releaseBuild, releasedClient } from '../compat/release-build.ts';
 
 export type Release =
   'a8c31cb' | 'ad8c9e0' | '9d5ed7a' | '1e824f7' | 'd3fca2f' | '68dee4a' | '5289e1b' | 'ef64fd6' | 'current';

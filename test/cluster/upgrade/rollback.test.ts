@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { VERSION_8, VERSION_9 } from '../../../src/base/index.js';
-import { backUp, restoreInto } from '../../../src/offline/index.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { CommandProcess } from '../../support/processes/command-process.js';
-import { LAST_RELEASE, releaseBuild } from '../compat/release-build.js';
-import { killAll, start, versionActive } from './releases.js';
+import { VERSION_8, VERSION_9 } from '../../../src/base/index.ts';
+import { backUp, restoreInto } from '../../../src/offline/index.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { CommandProcess } from '../../support/processes/command-process.ts';
+import { LAST_RELEASE, releaseBuild } from '../compat/release-build.ts';
+import { killAll, start, versionActive } from './releases.ts';
 
 const EVENT = { namespace: '/a', data: 'x' };
 

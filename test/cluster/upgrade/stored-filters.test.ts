@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withCluster } from '../../support/processes/cluster.js';
-import { releasedClient } from '../compat/release-build.js';
-import { killAll, start } from './releases.js';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { releasedClient } from '../compat/release-build.ts';
+import { killAll, start } from './releases.ts';
 
 const where = 'data.title = war or peace';
 

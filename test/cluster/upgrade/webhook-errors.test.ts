@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { importBuilt } from '../../../scripts/compat/cli-flags.js';
-import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
-import { open } from '../../../src/node/index.js';
-import { backUp, restoreInto } from '../../../src/offline/index.js';
-import { assertGone, assertStored, mentions, Person, populate } from '../../features/erasure/fixture.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { releaseBuild } from '../compat/release-build.js';
-import { versionActive } from './releases.js';
+import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
+import { open } from '../../../src/node/index.ts';
+import { backUp, restoreInto } from '../../../src/offline/index.ts';
+import { assertGone, assertStored, mentions, Person, populate } from '../../features/erasure/fixture.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { releaseBuild } from '../compat/release-build.ts';
+import { versionActive } from './releases.ts';
 
 test(
   'after the upgrade, an erasure removes the targets of redirects that 0.4.0 stored',

@@ -3,20 +3,19 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { type TestContext, test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { LIMITS } from '../../../src/base/index.js';
-import type { Delivery, FlotillaClient } from '../../../src/client/index.js';
-import { type Cluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { programArguments } from '../../support/processes/program.js';
-import { until } from '../../support/until.js';
-import { aborted, appendJobs, blockEventLoop, gate, parkedReasons, reaches, startWorker } from './jobs.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import type { Delivery, FlotillaClient } from '../../../src/client/index.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { aborted, appendJobs, blockEventLoop, gate, parkedReasons, reaches, startWorker } from './jobs.ts';
 
-const FIXTURE = programArguments(fileURLToPath(new URL('worker-fixture.ts', import.meta.url)));
+const FIXTURE = fileURLToPath(new URL('worker-fixture.ts', import.meta.url));
 
 /** Under another timeout than the default, a lease ends with its session. */
 const SESSION_LEASES = { ackTimeoutMs: 60_000 };
 
 function spawnWorker(context: TestContext, cluster: Cluster, stream: string): ChildProcess {
-  const child = spawn(process.execPath, [...FIXTURE, cluster.node(1).address, stream], { stdio: 'ignore' });
+  const child = spawn(process.execPath, [FIXTURE, cluster.node(1).address, stream], { stdio: 'ignore' });
   context.after(() => child.kill('SIGKILL'));
   return child;
 }

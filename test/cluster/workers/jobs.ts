@@ -1,6 +1,6 @@
 import { once } from 'node:events';
-import type { ConsumerGroup, Delivery, FlotillaClient, GroupInfo, RunOptions } from '../../../src/client/index.js';
-import { until } from '../../support/until.js';
+import type { ConsumerGroup, Delivery, FlotillaClient, GroupInfo, RunOptions } from '../../../src/client/index.ts';
+import { until } from '../../support/until.ts';
 
 /** Appends events that each have their own namespace. */
 export async function appendJobs(client: FlotillaClient, count: number, prefix = '/jobs'): Promise<void> {

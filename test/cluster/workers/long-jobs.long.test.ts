@@ -1,11 +1,11 @@
 /** Runs ten long jobs on three real processes, with default settings. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import type { ClientOptions, Delivery } from '../../../src/client/index.js';
-import { HeldIo } from '../../support/faults/held-io.js';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { aborted, appendJobs, gate, reaches, startWorker } from './jobs.js';
+import type { ClientOptions, Delivery } from '../../../src/client/index.ts';
+import { HeldIo } from '../../support/faults/held-io.ts';
+import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { aborted, appendJobs, gate, reaches, startWorker } from './jobs.ts';
 
 const LONG = { maxRunMs: 20 * 60_000 };
 

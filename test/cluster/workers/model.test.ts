@@ -2,15 +2,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { present, type Random, seededRandom } from '../../../src/base/index.js';
-import type { Job } from '../../../src/client/consumers/job.js';
-import type { ConsumerGroup, Delivery } from '../../../src/client/index.js';
-import { FIRST_ACTOR, GAP } from '../../support/ids.js';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
-import { EmbeddedNode, loadServer } from '../../support/processes/embedded-node.js';
-import { scaled } from '../../support/scale.js';
-import { until } from '../../support/until.js';
-import { aborted, reaches } from './jobs.js';
+import { present, type Random, seededRandom } from '../../../src/base/index.ts';
+import type { Job } from '../../../src/client/consumers/job.ts';
+import type { ConsumerGroup, Delivery } from '../../../src/client/index.ts';
+import { FIRST_ACTOR, GAP } from '../../support/ids.ts';
+import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import { EmbeddedNode, loadServer } from '../../support/processes/embedded-node.ts';
+import { scaled } from '../../support/scale.ts';
+import { until } from '../../support/until.ts';
+import { aborted, reaches } from './jobs.ts';
 
 const FAULTS = ['throws', 'hangs', 'crashes'] as const;
 const ROUNDS = 6;

@@ -4,15 +4,14 @@ import { spawn } from 'node:child_process';
 import { describe, test } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import type { Delivery } from '../../../src/client/index.js';
-import { withCluster, withReadyCluster } from '../../support/processes/cluster.js';
-import { programArguments } from '../../support/processes/program.js';
-import { until } from '../../support/until.js';
-import { releasedClient } from '../compat/release-build.js';
-import { start, versionActive } from '../upgrade/releases.js';
-import { appendJobs, blockEventLoop, gate, reaches, startWorker } from './jobs.js';
+import type { Delivery } from '../../../src/client/index.ts';
+import { withCluster, withReadyCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { releasedClient } from '../compat/release-build.ts';
+import { start, versionActive } from '../upgrade/releases.ts';
+import { appendJobs, blockEventLoop, gate, reaches, startWorker } from './jobs.ts';
 
-const FIXTURE = programArguments(fileURLToPath(new URL('worker-fixture.ts', import.meta.url)));
+const FIXTURE = fileURLToPath(new URL('worker-fixture.ts', import.meta.url));
 
 describe('a job runs once', { concurrency: 2 }, () => {
   test(
@@ -62,7 +61,7 @@ describe('a job runs once', { concurrency: 2 }, () => {
     withReadyCluster({}, async (cluster, context) => {
       const client = cluster.client();
       await appendJobs(client, 5000);
-      const child = spawn(process.execPath, [...FIXTURE, cluster.node(1).address, 'default'], { stdio: 'ignore' });
+      const child = spawn(process.execPath, [FIXTURE, cluster.node(1).address, 'default'], { stdio: 'ignore' });
       context.after(() => child.kill('SIGKILL'));
       const group = client.group('g');
       await until('the worker has run for a while', async () => (await group.create()).acknowledged > 3000);

@@ -4,10 +4,10 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
-import { reaches } from './jobs.js';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { CommandProcess, ROOT } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
+import { reaches } from './jobs.ts';
 
 function startWorker(context: TestContext, env: Record<string, string>): CommandProcess {
   const script = join(ROOT, 'cluster-examples/python-worker/worker.py');

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { LAST_RELEASE, releasedClient } from '../compat/release-build.js';
-import { aborted, appendJobs, parkedReasons, reaches, startWorker } from './jobs.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { LAST_RELEASE, releasedClient } from '../compat/release-build.ts';
+import { aborted, appendJobs, parkedReasons, reaches, startWorker } from './jobs.ts';
 
 async function retriesAndParks(client: FlotillaClient): Promise<void> {
   await appendJobs(client, 40);

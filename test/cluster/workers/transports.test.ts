@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
-import { withReadyCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { appendJobs, parkedReasons, reaches } from './jobs.js';
+import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { appendJobs, parkedReasons, reaches } from './jobs.ts';
 
 interface Message {
   readonly op?: string;

@@ -1,8 +1,8 @@
 /** A worker process for the group `g`. It exits on `/crash`, and blocks on `/block` for the time in the event. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { preventExitDeadlock } from '../../../src/platform/index.js';
-import { blockEventLoop } from './jobs.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { preventExitDeadlock } from '../../../src/platform/index.ts';
+import { blockEventLoop } from './jobs.ts';
 
 preventExitDeadlock();
 

@@ -1,7 +1,7 @@
 /** Generates command lines whose options come from flags, from variables, or from both. */
-import type { Random } from '../../../src/base/index.js';
-import { pick } from '../../../src/sim/draws.js';
-import { history, literal, several } from './draws.js';
+import type { Random } from '../../../src/base/index.ts';
+import { pick } from '../../../src/sim/draws.ts';
+import { history, literal, several } from './draws.ts';
 
 /** The values of each option. `true` stands for a flag without a value. */
 type Options = Readonly<Record<string, readonly string[]>>;

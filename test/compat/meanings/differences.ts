@@ -1,8 +1,8 @@
 import { isDeepStrictEqual } from 'node:util';
-import { present } from '../../../src/base/index.js';
-import { literal } from './draws.js';
-import type { Outcome } from './outcomes.js';
-import type { Program } from './programs.js';
+import { present } from '../../../src/base/index.ts';
+import { literal } from './draws.ts';
+import type { Outcome } from './outcomes.ts';
+import type { Program } from './programs.ts';
 
 /** One observation of a program on which a release and a later build disagree. */
 export interface Difference<Of = Program> {

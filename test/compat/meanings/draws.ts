@@ -1,7 +1,7 @@
 /** Random choices that the generators share. */
 import { inspect } from 'node:util';
-import { type Random, seededRandom } from '../../../src/base/index.js';
-import { between, pick } from '../../../src/sim/draws.js';
+import { type Random, seededRandom } from '../../../src/base/index.ts';
+import { between, pick } from '../../../src/sim/draws.ts';
 
 export function keyOf<Key extends string>(random: Random, choices: Readonly<Record<Key, unknown>>): Key {
   return pick(random, Object.keys(choices) as Key[]);

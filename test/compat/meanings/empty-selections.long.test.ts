@@ -1,9 +1,9 @@
 /** Passes every form of empty selection to every call that takes one, which random programs would take long to do. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LAST_RELEASE } from '../../cluster/compat/release-build.js';
-import { literal } from './draws.js';
-import { type Outcome, outcomesOf } from './outcomes.js';
+import { LAST_RELEASE } from '../../cluster/compat/release-build.ts';
+import { literal } from './draws.ts';
+import { type Outcome, outcomesOf } from './outcomes.ts';
 
 const termsWith = (glob: string, subtree: string): object[] => [
   {},

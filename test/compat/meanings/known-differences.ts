@@ -2,9 +2,9 @@
  * The accepted differences between the last release and the current code. An entry names the programs and observations
  * that it covers, and demands the new result or the refusal that justifies it.
  */
-import type { Difference } from './differences.js';
-import { HISTORY_EVENTS } from './draws.js';
-import type { Program } from './programs.js';
+import type { Difference } from './differences.ts';
+import { HISTORY_EVENTS } from './draws.ts';
+import type { Program } from './programs.ts';
 
 interface Known<Of> {
   readonly reason: string;

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LAST_RELEASE } from '../../cluster/compat/release-build.js';
-import { scaled } from '../../support/scale.js';
-import { differencesOf, reportOf } from './differences.js';
-import { reasonFor } from './known-differences.js';
-import { outcomesOf } from './outcomes.js';
-import { programOf } from './programs.js';
+import { LAST_RELEASE } from '../../cluster/compat/release-build.ts';
+import { scaled } from '../../support/scale.ts';
+import { differencesOf, reportOf } from './differences.ts';
+import { reasonFor } from './known-differences.ts';
+import { outcomesOf } from './outcomes.ts';
+import { programOf } from './programs.ts';
 
 const { MEANINGS_SEED: seed, MEANINGS_PROGRAMS: count } = process.env;
 const length = Number(count ?? scaled(300, 3000));

@@ -5,11 +5,10 @@ import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { releaseBuild } from '../../cluster/compat/release-build.js';
-import { freePort } from '../../support/processes/free-ports.js';
-import { programArguments } from '../../support/processes/program.js';
-import { scratchRoot } from '../../support/scratch-root.js';
-import type { Program } from './programs.js';
+import { releaseBuild } from '../../cluster/compat/release-build.ts';
+import { freePort } from '../../support/processes/free-ports.ts';
+import { scratchRoot } from '../../support/scratch-root.ts';
+import type { Program } from './programs.ts';
 
 const RUNNER = fileURLToPath(new URL('run-programs.ts', import.meta.url));
 
@@ -26,7 +25,7 @@ export async function outcomesOf(programs: readonly Pick<Program, 'source'>[], r
   const cwd = await mkdtemp(join(scratchRoot(), 'meanings-'));
   try {
     await writeFile(join(cwd, 'sources.json'), JSON.stringify(programs.map(({ source }) => source)));
-    const args = [...programArguments(RUNNER), String(await freePort()), ...modules];
+    const args = [RUNNER, String(await freePort()), ...modules];
     // The commands must not see the developer's variables or contexts.
     const env = { XDG_CONFIG_HOME: cwd };
     // In so short a run, the optimizing compiler costs more CPU time than it saves.

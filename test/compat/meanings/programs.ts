@@ -1,8 +1,8 @@
-import { seededRandom } from '../../../src/base/index.js';
-import { type CommandProgram, commandProgram } from './command-programs.js';
-import { type RuleProgram, ruleProgram } from './rule-programs.js';
-import { type SelectorProgram, selectorProgram } from './selector-programs.js';
-import { type WriteProgram, writeProgram } from './write-programs.js';
+import { seededRandom } from '../../../src/base/index.ts';
+import { type CommandProgram, commandProgram } from './command-programs.ts';
+import { type RuleProgram, ruleProgram } from './rule-programs.ts';
+import { type SelectorProgram, selectorProgram } from './selector-programs.ts';
+import { type WriteProgram, writeProgram } from './write-programs.ts';
 
 /** JavaScript source for `run-programs.ts`, and the choices that produced it. */
 export type Program = (WriteProgram | RuleProgram | SelectorProgram | CommandProgram) & { readonly seed: number };

@@ -1,7 +1,7 @@
 /** Generates programs whose commands append an event only while an aggregate is below a limit. */
-import type { Random } from '../../../src/base/index.js';
-import { between, pick } from '../../../src/sim/draws.js';
-import { literal, several } from './draws.js';
+import type { Random } from '../../../src/base/index.ts';
+import { between, pick } from '../../../src/sim/draws.ts';
+import { literal, several } from './draws.ts';
 
 const NAMES = ['tenant', 'course', 'student'];
 

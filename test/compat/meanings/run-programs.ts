@@ -8,11 +8,11 @@ import { join } from 'node:path';
 import { compileFunction } from 'node:vm';
 import * as v from 'valibot';
 import { WebSocket } from 'ws';
-import type * as commandLine from '../../../cli/command-line.js';
-import type * as clients from '../../../src/client/index.js';
-import type * as clientWarnings from '../../../src/client/options/warnings.js';
-import type * as nodes from '../../../src/node/index.js';
-import type { Outcome } from './outcomes.js';
+import type * as commandLine from '../../../cli/command-line.ts';
+import type * as clients from '../../../src/client/index.ts';
+import type * as clientWarnings from '../../../src/client/options/warnings.ts';
+import type * as nodes from '../../../src/node/index.ts';
+import type { Outcome } from './outcomes.ts';
 
 const [httpPort, modules = '../../..'] = process.argv.slice(2);
 const { open }: typeof nodes = await import(`${modules}/src/node/index.js`);

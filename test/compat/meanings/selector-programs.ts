@@ -1,7 +1,7 @@
 /** Generates programs that pass a selector, whose terms may be empty or undefined, to a call that takes one. */
-import type { Random } from '../../../src/base/index.js';
-import { pick } from '../../../src/sim/draws.js';
-import { history, keyOf, literal, several } from './draws.js';
+import type { Random } from '../../../src/base/index.ts';
+import { pick } from '../../../src/sim/draws.ts';
+import { history, keyOf, literal, several } from './draws.ts';
 
 const TERMS = {
   glob: [['/orders/**'], ['/orders/*'], ['/users/*', '/orders'], ['/*/1']],

@@ -1,7 +1,7 @@
 /** Generates programs that define events, create one, copy and edit it, and append the result. */
-import type { Random } from '../../../src/base/index.js';
-import { between, pick } from '../../../src/sim/draws.js';
-import { keyOf, several } from './draws.js';
+import type { Random } from '../../../src/base/index.ts';
+import { between, pick } from '../../../src/sim/draws.ts';
+import { keyOf, several } from './draws.ts';
 
 /** Each source of tags has its own values, so that a stored tag shows where it came from. */
 const TAGS = {

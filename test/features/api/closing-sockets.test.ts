@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 async function connect({ port }: { readonly port: number }): Promise<WebSocket> {
   const socket = new WebSocket(`ws://127.0.0.1:${port + 1000}/v1/streams/default/socket`);

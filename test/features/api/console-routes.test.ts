@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'a node serves the console with a strict policy and logs its URL',

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents } from '../../../src/client/index.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const BATCH = 'application/cloudevents-batch+json';
 const events = defineEvents({

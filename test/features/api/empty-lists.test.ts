@@ -3,8 +3,8 @@ import { once } from 'node:events';
 import { test } from 'node:test';
 import * as v from 'valibot';
 import { WebSocket } from 'ws';
-import { defineEvents } from '../../../src/client/index.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 
 const EMPTY = { code: 'INVALID_ARGUMENT', message: /must not be empty/ };
 const NO_VALUE = { code: 'INVALID_ARGUMENT', message: /has no value; omit the key/ };

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents } from '../../../src/client/index.js';
-import { startWorker } from '../../cluster/workers/jobs.js';
-import { Cluster } from '../../support/processes/cluster.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { startWorker } from '../../cluster/workers/jobs.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
 
 const cluster: Cluster = await Cluster.plan({ isEmbedded: true, nodes: 2 });
 after(() => cluster.close());

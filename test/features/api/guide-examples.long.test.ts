@@ -1,10 +1,10 @@
 /** Runs the short examples of the guides, and checks what the text around them claims. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { backUp, restoreInto } from '../../../src/offline/index.js';
-import { scratchDirectory } from '../../storage/fixture.js';
-import { linesOf, outputOf } from '../../support/docs.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { backUp, restoreInto } from '../../../src/offline/index.ts';
+import { scratchDirectory } from '../../storage/fixture.ts';
+import { linesOf, outputOf } from '../../support/docs.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 
 const orders = (count: number) =>
   Array.from({ length: count }, (_, id) => ({ namespace: `/orders/${id}`, type: 'placed', data: { total: id * 20 } }));

@@ -6,9 +6,9 @@ import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { gzipSync } from 'node:zlib';
 import { WebSocket } from 'ws';
-import { firstBatchId } from '../../support/ids.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { firstBatchId } from '../../support/ids.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, args: ['--cors-origin', 'https://shop.example'] });
 after(() => cluster.close());

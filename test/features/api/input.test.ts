@@ -6,11 +6,11 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
-import type { Event } from '../../../src/client/index.js';
-import { type CliOptions, runCli, startCli } from '../../support/processes/cli.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
+import type { Event } from '../../../src/client/index.ts';
+import { type CliOptions, runCli, startCli } from '../../support/processes/cli.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
 
 after(() => cluster.close());
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1 });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { proto } from '../../../src/codecs/index.js';
-import { RawCaller } from '../../support/clients/raw-call.js';
-import { Cluster } from '../../support/processes/cluster.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { RawCaller } from '../../support/clients/raw-call.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
 
 test('a client that does not retry gets a response to each of 1,000 concurrent traces', async (context) => {
   // A trace waits for a majority, so many are open at the same time.

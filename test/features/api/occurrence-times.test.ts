@@ -3,12 +3,12 @@ import { on, once } from 'node:events';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
-import type { Event, ReadOptions } from '../../../src/client/index.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import { textsOf } from '../../support/in-memory.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { append, newEvent } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import type { Event, ReadOptions } from '../../../src/client/index.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { textsOf } from '../../support/in-memory.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { append, newEvent } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const TIMES = ['2024-01-01', '1969-07-20', '1970-01-01', '2023-01-01', '1970-01-20'].map(
   (day) => `${day}T00:00:00.000Z`,

@@ -10,11 +10,11 @@ import {
   type ReadableSpan,
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-node';
-import { LIMITS } from '../../../src/base/index.js';
-import type { CheckpointStore, Delivery, FlotillaClient } from '../../../src/client/index.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import { sharedCluster } from '../../support/processes/shared-cluster.js';
-import { until } from '../../support/until.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import type { CheckpointStore, Delivery, FlotillaClient } from '../../../src/client/index.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { sharedCluster } from '../../support/processes/shared-cluster.ts';
+import { until } from '../../support/until.ts';
 
 const withClient = sharedCluster({ isEmbedded: true, nodes: 1, args: ['--webhook-allow', '127.0.0.1'] });
 const exporter = new InMemorySpanExporter();

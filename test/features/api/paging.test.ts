@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.js';
-import type { PageOptions } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { RpcClient } from '../../../src/grpc-transport/index.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.ts';
+import type { PageOptions } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { RpcClient } from '../../../src/grpc-transport/index.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 
 type Named = readonly { readonly name: string }[];
 

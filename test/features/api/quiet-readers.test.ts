@@ -5,9 +5,9 @@ import { get } from 'node:http';
 import { after, type TestContext, test } from 'node:test';
 import { createParser, type EventSourceMessage } from 'eventsource-parser';
 import { WebSocket } from 'ws';
-import { isRemoved } from '../../support/clients/removed-event.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { isRemoved } from '../../support/clients/removed-event.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1 });
 after(() => cluster.close());

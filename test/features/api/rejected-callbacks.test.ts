@@ -2,14 +2,14 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { defineEvents } from '../../../src/client/index.js';
-import { backUp, restoreFrom, verifyBackup, verifyBackupHistory, verifyNode } from '../../../src/offline/index.js';
-import { scratchDirectory } from '../../storage/fixture.js';
-import { FIRST_ACTOR } from '../../support/ids.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
-import { captureCodedWarnings } from '../../support/warnings.js';
-import { backupFixture } from '../backup/fixture.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { backUp, restoreFrom, verifyBackup, verifyBackupHistory, verifyNode } from '../../../src/offline/index.ts';
+import { scratchDirectory } from '../../storage/fixture.ts';
+import { FIRST_ACTOR } from '../../support/ids.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
+import { captureCodedWarnings } from '../../support/warnings.ts';
+import { backupFixture } from '../backup/fixture.ts';
 
 const rejecting = (message: string) => () => Promise.reject(new Error(message));
 

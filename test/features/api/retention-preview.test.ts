@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { idAt } from '../../support/ids.js';
-import { withTestCluster } from '../../support/in-memory.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { idAt } from '../../support/ids.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
 
 const MINUTE = 60_000;
 const DRY = { dryRun: true } as const;

@@ -3,13 +3,13 @@ import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
-import { proto } from '../../../src/codecs/index.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import { readRequest } from '../../support/fakes/read-request.js';
-import { firstBatchId } from '../../support/ids.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { readRequest } from '../../support/fakes/read-request.ts';
+import { firstBatchId } from '../../support/ids.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 type Shown = { readonly namespace: string; readonly tags?: readonly string[] | undefined };
 

@@ -1,12 +1,12 @@
 /** Tests that a warning needs evidence, and that its first advice is safe to follow. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { defineEvents, FlotillaError } from '../../../src/client/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
-import { captureCodedWarnings } from '../../support/warnings.js';
-import { drain } from '../consume/release-fixture.js';
-import { start } from '../derived/fixture.js';
+import { defineEvents, FlotillaError } from '../../../src/client/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
+import { captureCodedWarnings } from '../../support/warnings.ts';
+import { drain } from '../consume/release-fixture.ts';
+import { start } from '../derived/fixture.ts';
 
 const ignore = (): void => undefined;
 

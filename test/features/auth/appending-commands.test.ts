@@ -3,10 +3,10 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { after, test } from 'node:test';
 import { z } from 'zod';
-import { ACTIONS } from '../../../src/base/index.js';
-import { defineEvents, type Grant } from '../../../src/client/index.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { ACTIONS } from '../../../src/base/index.ts';
+import { defineEvents, type Grant } from '../../../src/client/index.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const args = ['--status-log', 'audit'];
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true, args });

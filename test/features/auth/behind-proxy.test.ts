@@ -10,10 +10,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
-import { open } from '../../../src/node/index.js';
-import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
-import { freePort } from '../../support/processes/free-ports.js';
-import { until } from '../../support/until.js';
+import { open } from '../../../src/node/index.ts';
+import { CertificateAuthority, ClusterKey } from '../../../src/security/index.ts';
+import { freePort } from '../../support/processes/free-ports.ts';
+import { until } from '../../support/until.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'flotilla-proxied-'));
 const key = ClusterKey.generate();

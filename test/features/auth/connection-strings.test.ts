@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { contextOf } from '../../../src/client/client-options.js';
-import { ConnectionPool } from '../../../src/client/connection/connection-pool.js';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { fingerprintsOf, type Identity, RpcClient } from '../../../src/grpc-transport/index.js';
-import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
-import { foreignChains, startTlsSink } from '../../support/fakes/tls-sink.js';
-import { LinkProxy } from '../../support/faults/link-proxy.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { getOverTls } from '../../support/processes/secure-cluster.js';
-import { until } from '../../support/until.js';
+import { contextOf } from '../../../src/client/client-options.ts';
+import { ConnectionPool } from '../../../src/client/connection/connection-pool.ts';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { fingerprintsOf, type Identity, RpcClient } from '../../../src/grpc-transport/index.ts';
+import { CertificateAuthority, ClusterKey } from '../../../src/security/index.ts';
+import { foreignChains, startTlsSink } from '../../support/fakes/tls-sink.ts';
+import { LinkProxy } from '../../support/faults/link-proxy.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { getOverTls } from '../../support/processes/secure-cluster.ts';
+import { until } from '../../support/until.ts';
 
 test('only a server with a valid certificate from the pinned CA receives any data', async () => {
   const authority = new CertificateAuthority(ClusterKey.generate().authorityKey);

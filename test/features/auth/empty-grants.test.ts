@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
-import type { Grant } from '../../../src/client/index.js';
-import { HttpApis } from '../../support/clients/http-api.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import type { Grant } from '../../../src/client/index.ts';
+import { HttpApis } from '../../support/clients/http-api.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 
 const INVALID = { code: 'INVALID_ARGUMENT' };
 const actions = ['read'] as const;

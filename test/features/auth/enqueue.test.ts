@@ -1,7 +1,7 @@
 /** Enqueueing needs only `append`, in every interface, and reveals nothing outside the caller's namespaces. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { Cluster } from '../../support/processes/cluster.js';
+import { Cluster } from '../../support/processes/cluster.ts';
 
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true });
 after(() => cluster.close());

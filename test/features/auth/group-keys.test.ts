@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import type { FlotillaClient, Grant } from '../../../src/client/index.js';
-import { NODE_NAME } from '../../../src/grpc-transport/index.js';
-import { FUTURE_ID, firstBatchId } from '../../support/ids.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { getOverTls } from '../../support/processes/secure-cluster.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient, Grant } from '../../../src/client/index.ts';
+import { NODE_NAME } from '../../../src/grpc-transport/index.ts';
+import { FUTURE_ID, firstBatchId } from '../../support/ids.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { getOverTls } from '../../support/processes/secure-cluster.ts';
+import { until } from '../../support/until.ts';
 
 const DENIED = { code: 'PERMISSION_DENIED' };
 const namesOf = (items: readonly { name: string }[]): string[] => items.map(({ name }) => name);

@@ -1,10 +1,10 @@
 /** A caller limited to /a/** must not be able to distinguish two streams that differ only in other namespaces. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { EventInput, FlotillaClient } from '../../../src/client/index.js';
-import { FUTURE_ID, firstBatchId } from '../../support/ids.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { getOverTls } from '../../support/processes/secure-cluster.js';
+import type { EventInput, FlotillaClient } from '../../../src/client/index.ts';
+import { FUTURE_ID, firstBatchId } from '../../support/ids.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { getOverTls } from '../../support/processes/secure-cluster.ts';
 
 const LIMITED = { actions: ['read', 'consume', 'append'], namespaces: ['/a/**'] } as const;
 

@@ -1,12 +1,12 @@
 /** Tests what the holder of a restricted API key can and cannot do. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Action, FlotillaError } from '../../../src/base/index.js';
-import type { Grant } from '../../../src/client/index.js';
-import { failureToProto, proto } from '../../../src/codecs/index.js';
-import { channelSecurity, RpcClient } from '../../../src/grpc-transport/index.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { newEvent } from '../../support/processes/cluster-node.js';
+import { type Action, FlotillaError } from '../../../src/base/index.ts';
+import type { Grant } from '../../../src/client/index.ts';
+import { failureToProto, proto } from '../../../src/codecs/index.ts';
+import { channelSecurity, RpcClient } from '../../../src/grpc-transport/index.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { newEvent } from '../../support/processes/cluster-node.ts';
 
 test('a restricted API key stays within its permissions', async (context) => {
   const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true });

@@ -1,10 +1,10 @@
 /** Tags cross namespaces, so a query must not let a caller that is limited to /a/** learn about other events. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { AppendOptions, FilterOptions } from '../../../src/client/index.js';
-import { firstBatchId } from '../../support/ids.js';
-import { textsOf } from '../../support/in-memory.js';
-import { type Fixture, securedNode, start } from '../derived/fixture.js';
+import type { AppendOptions, FilterOptions } from '../../../src/client/index.ts';
+import { firstBatchId } from '../../support/ids.ts';
+import { textsOf } from '../../support/in-memory.ts';
+import { type Fixture, securedNode, start } from '../derived/fixture.ts';
 
 const withStream = await securedNode();
 const DENIED = { code: 'PERMISSION_DENIED' };

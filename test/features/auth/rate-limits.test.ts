@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { request } from 'node:https';
 import { test } from 'node:test';
-import { ACTIONS } from '../../../src/base/index.js';
-import type { ClientOptions, FlotillaClient, Grant } from '../../../src/client/index.js';
-import { Cluster } from '../../support/processes/cluster.js';
+import { ACTIONS } from '../../../src/base/index.ts';
+import type { ClientOptions, FlotillaClient, Grant } from '../../../src/client/index.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
 
 const EVERYTHING: Grant = { actions: ACTIONS };
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import type { ClientOptions, FlotillaClient } from '../../../src/client/index.js';
-import { NODE_NAME } from '../../../src/grpc-transport/index.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { getOverTls } from '../../support/processes/secure-cluster.js';
+import type { ClientOptions, FlotillaClient } from '../../../src/client/index.ts';
+import { NODE_NAME } from '../../../src/grpc-transport/index.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { getOverTls } from '../../support/processes/secure-cluster.ts';
 
 const TARGET = 'http://127.0.0.1:9/hook';
 const MANAGER = [{ actions: ['manage'] }] as const;

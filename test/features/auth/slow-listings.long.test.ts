@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { Cluster } from '../../support/processes/cluster.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
 
 test('a key that pauses in listings which exceed the buffers does not block other callers', async (context) => {
   const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true });

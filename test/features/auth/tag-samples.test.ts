@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { fetchTagSamples } from '../../../src/client/typed/migration/tag-samples.js';
-import { securedNode } from '../derived/fixture.js';
-import { importUsers, UNTAGGED } from '../migration/fixture.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { fetchTagSamples } from '../../../src/client/typed/migration/tag-samples.ts';
+import { securedNode } from '../derived/fixture.ts';
+import { importUsers, UNTAGGED } from '../migration/fixture.ts';
 
 const withStream = await securedNode();
 

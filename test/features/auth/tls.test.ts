@@ -6,12 +6,12 @@ import { type AddressInfo, createServer, connect as dial } from 'node:net';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { type ConnectionOptions, connect } from 'node:tls';
-import { proto } from '../../../src/codecs/index.js';
-import { NODE_NAME, RpcClient } from '../../../src/grpc-transport/index.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { append, newEvent } from '../../support/processes/cluster-node.js';
-import { CommandProcess, ROOT } from '../../support/processes/command-process.js';
-import { channelWith } from '../../support/processes/secure-cluster.js';
+import { proto } from '../../../src/codecs/index.ts';
+import { NODE_NAME, RpcClient } from '../../../src/grpc-transport/index.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { append, newEvent } from '../../support/processes/cluster-node.ts';
+import { CommandProcess, ROOT } from '../../support/processes/command-process.ts';
+import { channelWith } from '../../support/processes/secure-cluster.ts';
 
 async function handshake(options: ConnectionOptions): Promise<void> {
   const socket = connect({ host: '127.0.0.1', ...options });

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ClientOptions, FlotillaClient, Grant } from '../../../src/client/index.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import type { ClientOptions, FlotillaClient, Grant } from '../../../src/client/index.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 type Connect = (options: ClientOptions) => FlotillaClient;
 

@@ -1,7 +1,7 @@
 import type { TestContext } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { DirectoryStore } from '../../../src/object-store/directory-store.js';
-import { type ObjectStore, sortedByKey, unavailable } from '../../../src/object-store/store.js';
+import { DirectoryStore } from '../../../src/object-store/directory-store.ts';
+import { type ObjectStore, sortedByKey, unavailable } from '../../../src/object-store/store.ts';
 
 type Objects = Map<string, Buffer>;
 

@@ -2,15 +2,15 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, writeFileSync 
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
 import { pathToFileURL } from 'node:url';
-import { decodeObject } from '../../../src/backup/bucket/object-format.js';
-import { chooseHistory } from '../../../src/backup/index.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { type OpenOptions, open, type Store } from '../../../src/node/index.js';
-import { openObjectStore } from '../../../src/object-store/index.js';
-import { FIRST_ACTOR } from '../../support/ids.js';
-import { scratchRoot } from '../../support/scratch-root.js';
-import { until } from '../../support/until.js';
-import '../../support/varied-ids.js';
+import { decodeObject } from '../../../src/backup/bucket/object-format.ts';
+import { chooseHistory } from '../../../src/backup/index.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { type OpenOptions, open, type Store } from '../../../src/node/index.ts';
+import { openObjectStore } from '../../../src/object-store/index.ts';
+import { FIRST_ACTOR } from '../../support/ids.ts';
+import { scratchRoot } from '../../support/scratch-root.ts';
+import { until } from '../../support/until.ts';
+import '../../support/varied-ids.ts';
 
 /** A directory that serves as a bucket, and embedded stores that upload to it. */
 export function backupFixture(context: TestContext) {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { backUp } from '../../../src/offline/index.js';
-import { scratchDirectory } from '../../storage/fixture.js';
-import { withTestCluster } from '../../support/in-memory.js';
+import { backUp } from '../../../src/offline/index.ts';
+import { scratchDirectory } from '../../storage/fixture.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
 
 test(
   'backUp copies the stream that it names, whichever stream its client is for',

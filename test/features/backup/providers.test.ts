@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { eraseInBackup, restoreFrom } from '../../../src/offline/index.js';
-import { textsOf, write } from '../../offline/restore-fixture.js';
-import { FIRST_ACTOR } from '../../support/ids.js';
-import { MemoryObjects } from '../../support/memory-objects.js';
-import { serveObjects } from '../../support/served-objects.js';
-import { until } from '../../support/until.js';
-import { backupFindings, backupFixture, untilBackedUp } from './fixture.js';
+import { eraseInBackup, restoreFrom } from '../../../src/offline/index.ts';
+import { textsOf, write } from '../../offline/restore-fixture.ts';
+import { FIRST_ACTOR } from '../../support/ids.ts';
+import { MemoryObjects } from '../../support/memory-objects.ts';
+import { serveObjects } from '../../support/served-objects.ts';
+import { until } from '../../support/until.ts';
+import { backupFindings, backupFixture, untilBackedUp } from './fixture.ts';
 
 test('a node and an offline erasure warn of a bucket that keeps deleted versions', async (context) => {
   const fixture = backupFixture(context);

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { existsSync, writeFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { open } from '../../../src/node/index.js';
-import { generateBackupKey } from '../../../src/object-store/index.js';
-import { backUp } from '../../../src/offline/index.js';
-import { FIRST_ACTOR, ordinalOf } from '../../support/ids.js';
-import { freePort } from '../../support/processes/free-ports.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { backupFindings, backupFixture, untilBackedUp } from './fixture.js';
+import { open } from '../../../src/node/index.ts';
+import { generateBackupKey } from '../../../src/object-store/index.ts';
+import { backUp } from '../../../src/offline/index.ts';
+import { FIRST_ACTOR, ordinalOf } from '../../support/ids.ts';
+import { freePort } from '../../support/processes/free-ports.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { backupFindings, backupFixture, untilBackedUp } from './fixture.ts';
 
 const EVENT = { namespace: '/orders/1' };
 

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Delivery, FlotillaClient } from '../../../src/client/index.js';
-import { aborted, appendJobs, blockEventLoop, gate, reaches, startWorker } from '../../cluster/workers/jobs.js';
-import { textsOf, withTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
+import type { Delivery, FlotillaClient } from '../../../src/client/index.ts';
+import { aborted, appendJobs, blockEventLoop, gate, reaches, startWorker } from '../../cluster/workers/jobs.ts';
+import { textsOf, withTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
 
 const MINUTE_MS = 60_000;
 const JOBS = { glob: '/jobs/*' };

@@ -1,9 +1,9 @@
 /** Tests that each `orderBy` takes effect or is refused. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { defineEvents } from '../../../src/client/index.js';
-import { until } from '../../support/until.js';
-import { drain, setUp } from './release-fixture.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { until } from '../../support/until.ts';
+import { drain, setUp } from './release-fixture.ts';
 
 const PAID = '/accounts/{account}/orders/{order}/paid';
 type OrderBy = string | { tag: 'order' | 'account' };

@@ -3,11 +3,11 @@
  */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { ConsumerGroup, type Event, type FlotillaClient, type GroupOptions } from '../../../src/client/index.js';
-import { UNTYPED_FORM } from '../../../src/client/produce/event-form.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
+import { ConsumerGroup, type Event, type FlotillaClient, type GroupOptions } from '../../../src/client/index.ts';
+import { UNTYPED_FORM } from '../../../src/client/produce/event-form.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
 
 async function newClient(context: TestContext): Promise<FlotillaClient> {
   const cluster = await startTestCluster();

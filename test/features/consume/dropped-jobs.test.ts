@@ -1,10 +1,10 @@
 /** A dropped job is cancelled, whereas a replayed one can finish. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { reaches, startWorker } from '../../cluster/workers/jobs.js';
-import { withTestCluster } from '../../support/in-memory.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { reaches, startWorker } from '../../cluster/workers/jobs.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
 
 /** Parks one job for each namespace, and returns their ids. */
 async function park(client: FlotillaClient, namespaces: readonly string[]) {

@@ -1,10 +1,10 @@
 /** A scheduled event is delivered through a copy with another name. Filters must select it by the original's name. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import { textsOf, withTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { textsOf, withTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
 
 const DELAY_MS = 60_000;
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, finish, logIndex, term } from '../../../src/base/index.js';
-import type { ConsumerGroup, Delivery, FlotillaClient } from '../../../src/client/index.js';
-import { RecentKeys } from '../../../src/state-machines/stream/recent-keys.js';
-import { UniqueJobs } from '../../../src/stream/consumers/unique-jobs.js';
-import { Search } from '../../../src/stream/event-index/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
+import { actorId, counter, finish, logIndex, term } from '../../../src/base/index.ts';
+import type { ConsumerGroup, Delivery, FlotillaClient } from '../../../src/client/index.ts';
+import { RecentKeys } from '../../../src/state-machines/stream/recent-keys.ts';
+import { UniqueJobs } from '../../../src/stream/consumers/unique-jobs.ts';
+import { Search } from '../../../src/stream/event-index/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
 
 const DOCUMENTS = { subtree: '/documents' } as const;
 const JOB = { namespace: '/documents/7' };

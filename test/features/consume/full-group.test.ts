@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GroupShare } from '../../../src/stream/consumers/base/group-share.js';
-import { OpenEvent } from '../../../src/stream/consumers/base/open-event.js';
-import { reaches, startWorker } from '../../cluster/workers/jobs.js';
-import { sharedCluster } from '../../support/processes/shared-cluster.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
+import { GroupShare } from '../../../src/stream/consumers/base/group-share.ts';
+import { OpenEvent } from '../../../src/stream/consumers/base/open-event.ts';
+import { reaches, startWorker } from '../../cluster/workers/jobs.ts';
+import { sharedCluster } from '../../support/processes/shared-cluster.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
 
 const withStream = sharedCluster({ isEmbedded: true, nodes: 1 });
 

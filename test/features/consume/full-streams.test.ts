@@ -4,11 +4,11 @@ import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { appendJobs, reaches, startWorker } from '../../cluster/workers/jobs.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { appendJobs, reaches, startWorker } from '../../cluster/workers/jobs.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const FULL = { code: 'LIMIT_REACHED', reason: 'STREAM_FULL' };
 const NOTE = { namespace: '/notes' };

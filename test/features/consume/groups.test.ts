@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { fill, startConsumers } from '../../support/clients/billing-consumers.js';
-import { outputOf } from '../../support/docs.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
+import { fill, startConsumers } from '../../support/clients/billing-consumers.ts';
+import { outputOf } from '../../support/docs.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'an event that always fails is parked without blocking others, and the group can be reset and deleted',

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { present } from '../../../src/base/index.js';
-import type { Delivery, FlotillaClient } from '../../../src/client/index.js';
-import { startTestCluster, textsOf } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
+import { present } from '../../../src/base/index.ts';
+import type { Delivery, FlotillaClient } from '../../../src/client/index.ts';
+import { startTestCluster, textsOf } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
 
 const JOBS = { glob: '/jobs/*', start: 'beginning', backoffMs: 1 } as const;
 

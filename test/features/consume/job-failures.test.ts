@@ -6,11 +6,11 @@ import type { AddressInfo } from 'node:net';
 import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
-import { type ConsumerGroup, defineEvents } from '../../../src/client/index.js';
-import { appendJobs, reaches, startWorker } from '../../cluster/workers/jobs.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { type ConsumerGroup, defineEvents } from '../../../src/client/index.ts';
+import { appendJobs, reaches, startWorker } from '../../cluster/workers/jobs.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const FAST = { subtree: '/jobs', backoffMs: 1, backoffMaxMs: 1 };
 

@@ -1,12 +1,12 @@
 /** Runs the examples of docs/guides/from-bullmq.md, and checks what the page promises for each. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ignoreFailure } from '../../../src/base/index.js';
-import type { Delivery, Event, FlotillaClient } from '../../../src/client/index.js';
-import type { TestCluster } from '../../../src/testing/index.js';
-import { codeOf, linesOf } from '../../support/docs.js';
-import { textsOf, withTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
+import { ignoreFailure } from '../../../src/base/index.ts';
+import type { Delivery, Event, FlotillaClient } from '../../../src/client/index.ts';
+import type { TestCluster } from '../../../src/testing/index.ts';
+import { codeOf, linesOf } from '../../support/docs.ts';
+import { textsOf, withTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
 
 const MINUTE_MS = 60_000;
 const DAY_MS = 86_400_000;

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ignoreFailure, seededRandom } from '../../../src/base/index.js';
-import type { Delivery } from '../../../src/client/index.js';
-import { startWorker } from '../../cluster/workers/jobs.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { scaled } from '../../support/scale.js';
-import { until } from '../../support/until.js';
+import { ignoreFailure, seededRandom } from '../../../src/base/index.ts';
+import type { Delivery } from '../../../src/client/index.ts';
+import { startWorker } from '../../cluster/workers/jobs.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { scaled } from '../../support/scale.ts';
+import { until } from '../../support/until.ts';
 
 const STEPS = 240;
 const MAX_EVENTS = 30;

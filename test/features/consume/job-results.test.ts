@@ -2,13 +2,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { ClientSession } from '../../../src/client/connection/session/client-session.js';
-import { type ConsumerGroup, type Delivery, defineEvents, type Event } from '../../../src/client/index.js';
-import { JobWaiters } from '../../../src/stream/consumers/outcomes/job-waiters.js';
-import { startWorker } from '../../cluster/workers/jobs.js';
-import { FUTURE_ID } from '../../support/ids.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
+import { ClientSession } from '../../../src/client/connection/session/client-session.ts';
+import { type ConsumerGroup, type Delivery, defineEvents, type Event } from '../../../src/client/index.ts';
+import { JobWaiters } from '../../../src/stream/consumers/outcomes/job-waiters.ts';
+import { startWorker } from '../../cluster/workers/jobs.ts';
+import { FUTURE_ID } from '../../support/ids.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
 
 const HOUR_MS = 3_600_000;
 const JOBS = { glob: '/jobs/*', order: 'none' } as const;

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { on, once } from 'node:events';
 import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
-import { startTestCluster } from '../../support/in-memory.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const HOUR_MS = 3_600_000;
 const SLOW = { backoffMs: HOUR_MS, backoffMaxMs: HOUR_MS };

@@ -1,11 +1,11 @@
 /** Tests `keepUnfinished` and the report of lost parked events through the client, the CLI, HTTP and `doctor`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { captureCodedWarnings } from '../../support/warnings.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { captureCodedWarnings } from '../../support/warnings.ts';
 
 const HOUR = 3_600_000;
 const KEEP = { keepUnfinished: true, maxBytes: 2 ** 30 } as const;

@@ -1,10 +1,10 @@
 /** Tests that retention waits for the jobs of consumer groups under default settings. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Delivery, FlotillaClient } from '../../../src/client/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import type { Delivery, FlotillaClient } from '../../../src/client/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const HOUR = 3_600_000;
 const MiB = 2 ** 20;

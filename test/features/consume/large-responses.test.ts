@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { present } from '../../../src/base/index.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { present } from '../../../src/base/index.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 
 test(
   "a client's consumers can together respond with more than the request budget of a connection",

@@ -1,10 +1,10 @@
 /** Tests `rateLimit`, `postpone()` and `holdOnPark` through the client. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { ConsumerGroup, Delivery, GroupOptions } from '../../../src/client/index.js';
-import type { TestCluster } from '../../../src/testing/index.js';
-import { idAt } from '../../support/ids.js';
-import { startTestCluster } from '../../support/in-memory.js';
+import type { ConsumerGroup, Delivery, GroupOptions } from '../../../src/client/index.ts';
+import type { TestCluster } from '../../../src/testing/index.ts';
+import { idAt } from '../../support/ids.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
 
 const HOUR_MS = 3_600_000;
 

@@ -1,12 +1,12 @@
 /** Jobs that wait for days: retention, diagnostics, and rate limits with long periods. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import type { ConsumerGroup, Delivery, GroupOptions } from '../../../src/client/index.js';
-import type { TestCluster } from '../../../src/testing/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
-import { captureCodedWarnings } from '../../support/warnings.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import type { ConsumerGroup, Delivery, GroupOptions } from '../../../src/client/index.ts';
+import type { TestCluster } from '../../../src/testing/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
+import { captureCodedWarnings } from '../../support/warnings.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

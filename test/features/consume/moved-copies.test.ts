@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import type { FlotillaClient, GroupOptions } from '../../../src/client/index.js';
-import { appendJobs, reaches, startWorker } from '../../cluster/workers/jobs.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient, GroupOptions } from '../../../src/client/index.ts';
+import { appendJobs, reaches, startWorker } from '../../cluster/workers/jobs.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const ONE_NODE = { nodes: 1, args: ['--webhook-allow', '127.0.0.1'] };
 

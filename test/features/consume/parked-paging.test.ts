@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../../src/base/index.js';
-import { Stream } from '../../../src/stream/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { Stream } from '../../../src/stream/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
 
 const NAMESPACES = ['/jobs/1', '/jobs/2', '/jobs/3', '/jobs/4'];
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Event, EventInput, FilterOptions } from '../../../src/client/index.js';
-import { firstBatchId, idAt, ordinalOf } from '../../support/ids.js';
-import { textsOf, withTestCluster } from '../../support/in-memory.js';
-import { start } from '../derived/fixture.js';
+import type { Event, EventInput, FilterOptions } from '../../../src/client/index.ts';
+import { firstBatchId, idAt, ordinalOf } from '../../support/ids.ts';
+import { textsOf, withTestCluster } from '../../support/in-memory.ts';
+import { start } from '../derived/fixture.ts';
 
 const EVENTS: readonly EventInput[] = [
   { data: 'a', namespace: '/courses/1', type: 'defined', tags: ['course:1'] },

@@ -1,8 +1,8 @@
 /** Tests which `priorities` and `fairness` are stored, and which are refused. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { defineEvents, type FlotillaClient, type GroupOptions } from '../../../src/client/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
+import { defineEvents, type FlotillaClient, type GroupOptions } from '../../../src/client/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
 
 const EXPORTS = {
   subtree: '/exports',

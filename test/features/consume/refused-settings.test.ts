@@ -1,9 +1,9 @@
 /** Settings that would be ignored or misread are refused before anything is stored. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GROUP_SETTING_NAMES, SHARED_SETTING_NAMES } from '../../../src/base/index.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { GROUP_SETTING_NAMES, SHARED_SETTING_NAMES } from '../../../src/base/index.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const glob = '/orders/**';
 const LITERAL_KEYS = [

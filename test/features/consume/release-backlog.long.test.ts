@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { defineEvents } from '../../../src/client/index.js';
-import { until } from '../../support/until.js';
-import { drain, setUp } from './release-fixture.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { until } from '../../support/until.ts';
+import { drain, setUp } from './release-fixture.ts';
 
 test('a release with new ordering keys starts despite a large stuck backlog, and clears it', async (context) => {
   const { client, name } = await setUp(context);

@@ -1,9 +1,9 @@
 import type { TestContext } from 'node:test';
-import type { ConsumerGroup, FlotillaClient } from '../../../src/client/index.js';
-import type { TestCluster } from '../../../src/testing/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
+import type { ConsumerGroup, FlotillaClient } from '../../../src/client/index.ts';
+import type { TestCluster } from '../../../src/testing/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
 
 interface Fixture {
   readonly cluster: TestCluster;

@@ -1,15 +1,15 @@
 /** Tests that in any sequence of releases, each rule holds and each job runs, unless the user is told otherwise. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { seededRandom } from '../../../src/base/index.js';
-import { KindSurvey } from '../../../src/client/typed/migration/kind-survey.js';
-import { TagWatch } from '../../../src/client/typed/migration/tag-watch.js';
-import { PassedEvents } from '../../../src/stream/consumers/backlog/passed-events.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { scaled } from '../../support/scale.js';
-import { DEADLINE_MS } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { Application } from './release-model.js';
+import { seededRandom } from '../../../src/base/index.ts';
+import { KindSurvey } from '../../../src/client/typed/migration/kind-survey.ts';
+import { TagWatch } from '../../../src/client/typed/migration/tag-watch.ts';
+import { PassedEvents } from '../../../src/stream/consumers/backlog/passed-events.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { scaled } from '../../support/scale.ts';
+import { DEADLINE_MS } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { Application } from './release-model.ts';
 
 const STEPS = 70;
 const { RELEASE_SEED } = process.env;

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { z } from 'zod';
-import { FlotillaError, type Random } from '../../../src/base/index.js';
-import { defineEvents } from '../../../src/client/index.js';
-import type { TestCluster } from '../../../src/testing/index.js';
-import { until } from '../../support/until.js';
+import { FlotillaError, type Random } from '../../../src/base/index.ts';
+import { defineEvents } from '../../../src/client/index.ts';
+import type { TestCluster } from '../../../src/testing/index.ts';
+import { until } from '../../support/until.ts';
 
 interface Release {
   readonly kinds: number;

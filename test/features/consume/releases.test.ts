@@ -1,9 +1,9 @@
 /** Tests consumer groups when releases are deployed in any order and rolled back. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { defineEvents } from '../../../src/client/index.js';
-import { until } from '../../support/until.js';
-import { drain, setUp } from './release-fixture.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { until } from '../../support/until.ts';
+import { drain, setUp } from './release-fixture.ts';
 
 const FIRST = defineEvents({ '/orders/{id}/placed': {}, '/orders/{id}/shipped': {} });
 const SECOND = FIRST.merge(defineEvents({ '/orders/{id}/paid': {} }));

@@ -1,16 +1,16 @@
 /** Every kind of reader gets the events that the reference filter selects, through the client. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../../src/base/index.js';
-import type { Event, FilterOptions, FlotillaClient } from '../../../src/client/index.js';
-import { type FilterTerms, skipsDots } from '../../../src/codecs/index.js';
-import type { NewEvent, QueryItem } from '../../../src/event/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { scaled } from '../../support/scale.js';
-import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { referenceFilter } from '../../support/selection/reference-filter.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
+import { seededRandom } from '../../../src/base/index.ts';
+import type { Event, FilterOptions, FlotillaClient } from '../../../src/client/index.ts';
+import { type FilterTerms, skipsDots } from '../../../src/codecs/index.ts';
+import type { NewEvent, QueryItem } from '../../../src/event/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { scaled } from '../../support/scale.ts';
+import { RandomInputs } from '../../support/selection/random-inputs.ts';
+import { referenceFilter } from '../../support/selection/reference-filter.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
 
 const FILTERS = 12;
 const DELAY_MAX_MS = 60_000;

@@ -1,9 +1,9 @@
 /** Deploys a new version of cluster-examples/shop beside the running one. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startTestCluster } from '../../support/in-memory.js';
-import { captureCodedWarnings } from '../../support/warnings.js';
-import { addedStep, CHANGED_SHAPES, CUSTOMERS, openShop, versionWith } from './shop-fixture.js';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { captureCodedWarnings } from '../../support/warnings.ts';
+import { addedStep, CHANGED_SHAPES, CUSTOMERS, openShop, versionWith } from './shop-fixture.ts';
 
 test('a new application version with added and changed events runs beside the old one under load', async (context) => {
   const warnings = captureCodedWarnings(context);

@@ -6,8 +6,8 @@ import { basename } from 'node:path';
 import type { TestContext } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { build, type Plugin } from 'esbuild';
-import type { ChangeReceipt, FlotillaClient } from '../../../src/client/index.js';
-import { until } from '../../support/until.js';
+import type { ChangeReceipt, FlotillaClient } from '../../../src/client/index.ts';
+import { until } from '../../support/until.ts';
 
 const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
@@ -87,7 +87,7 @@ export async function versionWith(context: TestContext, edits: readonly Edit[]):
   };
   const outfile = `${ROOT}.setup/shop-${randomUUID()}.mjs`;
   context.after(() => rmSync(outfile, { force: true }));
-  const contents = "export * from './shop.js'; export { Database } from './overview.js'; export * from './events.js';";
+  const contents = "export * from './shop.ts'; export { Database } from './overview.ts'; export * from './events.ts';";
   await build({
     stdin: { contents, resolveDir: `${ROOT}cluster-examples/shop` },
     alias: { 'flotilla/client': `${ROOT}src/client/typed/event-definitions.ts` },

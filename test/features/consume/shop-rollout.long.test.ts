@@ -1,8 +1,8 @@
 /** Restarts the nodes under cluster-examples/shop, and then replaces its instances twice. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { captureCodedWarnings } from '../../support/warnings.js';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { captureCodedWarnings } from '../../support/warnings.ts';
 import {
   addedOrderEvent,
   addedStep,
@@ -11,7 +11,7 @@ import {
   type Edit,
   openShop,
   versionWith,
-} from './shop-fixture.js';
+} from './shop-fixture.ts';
 
 const SHIPPING: readonly Edit[] = [
   ...CHANGED_SHAPES,

@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { captureCodedWarnings } from '../../support/warnings.js';
-import { versionWith } from './shop-fixture.js';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { captureCodedWarnings } from '../../support/warnings.ts';
+import { versionWith } from './shop-fixture.ts';
 
 const GUIDE = readFileSync(new URL('../../../docs/guides/changing-events.md', import.meta.url), 'utf8');
 

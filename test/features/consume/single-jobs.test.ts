@@ -4,14 +4,14 @@ import { on, once } from 'node:events';
 import { after, test } from 'node:test';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
-import { defineEvents, FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { RpcClient } from '../../../src/grpc-transport/index.js';
-import { aborted, gate, reaches, startWorker } from '../../cluster/workers/jobs.js';
-import { FUTURE_ID } from '../../support/ids.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { defineEvents, FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { RpcClient } from '../../../src/grpc-transport/index.ts';
+import { aborted, gate, reaches, startWorker } from '../../cluster/workers/jobs.ts';
+import { FUTURE_ID } from '../../support/ids.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const HOUR_MS = 3_600_000;
 

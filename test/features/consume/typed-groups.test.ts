@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents, type EventSchemas, type TypedClient } from '../../../src/client/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
+import { defineEvents, type EventSchemas, type TypedClient } from '../../../src/client/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
 
 const none = z.undefined();
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { deposit, filled } from '../../stream/event-index/filled-stream.js';
-import { withTestCluster } from '../../support/in-memory.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { deposit, filled } from '../../stream/event-index/filled-stream.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
 
 const ALL = { globs: [], exclude: [], types: [], where: [], ignoreCase: false };
 

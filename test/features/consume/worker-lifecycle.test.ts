@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Delivery } from '../../../src/client/index.js';
-import { aborted, appendJobs, gate, parkedReasons, reaches, startWorker } from '../../cluster/workers/jobs.js';
-import { idAt } from '../../support/ids.js';
-import { sharedCluster } from '../../support/processes/shared-cluster.js';
-import { until } from '../../support/until.js';
+import type { Delivery } from '../../../src/client/index.ts';
+import { aborted, appendJobs, gate, parkedReasons, reaches, startWorker } from '../../cluster/workers/jobs.ts';
+import { idAt } from '../../support/ids.ts';
+import { sharedCluster } from '../../support/processes/shared-cluster.ts';
+import { until } from '../../support/until.ts';
 
 const withStream = sharedCluster({ isEmbedded: true, nodes: 1 });
 

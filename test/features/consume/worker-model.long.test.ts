@@ -1,12 +1,12 @@
 /** Months of a worker's life in virtual time. `test/cluster/workers/model.test.ts` covers crashes of real processes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { present, seededRandom } from '../../../src/base/index.js';
-import type { Delivery } from '../../../src/client/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { scaled } from '../../support/scale.js';
-import { until } from '../../support/until.js';
-import { captureCodedWarnings } from '../../support/warnings.js';
+import { present, seededRandom } from '../../../src/base/index.ts';
+import type { Delivery } from '../../../src/client/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { scaled } from '../../support/scale.ts';
+import { until } from '../../support/until.ts';
+import { captureCodedWarnings } from '../../support/warnings.ts';
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;

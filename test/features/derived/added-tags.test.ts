@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import type { FlotillaClient, ReadOptions } from '../../../src/client/index.js';
-import { FUTURE_ID, ordinalOf } from '../../support/ids.js';
-import { restoredCopy, retain, SNAPSHOT, securedNode } from './fixture.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import type { FlotillaClient, ReadOptions } from '../../../src/client/index.ts';
+import { FUTURE_ID, ordinalOf } from '../../support/ids.ts';
+import { restoredCopy, retain, SNAPSHOT, securedNode } from './fixture.ts';
 
 const withStream = await securedNode();
 const SLOT = { tags: ['slot:9'] };

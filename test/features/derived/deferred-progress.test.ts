@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import type { Event, ProjectionRunOptions } from '../../../src/client/index.js';
-import { Lease } from '../../../src/client/projections/lease.js';
-import { DeferredProgress } from '../../../src/stream/base/deferred-progress.js';
-import { Projections } from '../../../src/stream/projections/projections.js';
-import { ordinalOf } from '../../support/ids.js';
-import { until } from '../../support/until.js';
-import { Database, type Fixture, fill, restoredCopy, securedNode, start } from './fixture.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import type { Event, ProjectionRunOptions } from '../../../src/client/index.ts';
+import { Lease } from '../../../src/client/projections/lease.ts';
+import { DeferredProgress } from '../../../src/stream/base/deferred-progress.ts';
+import { Projections } from '../../../src/stream/projections/projections.ts';
+import { ordinalOf } from '../../support/ids.ts';
+import { until } from '../../support/until.ts';
+import { Database, type Fixture, fill, restoredCopy, securedNode, start } from './fixture.ts';
 
 const withStream = await securedNode();
 

@@ -10,10 +10,10 @@ import type {
   ProjectionHandler,
   ProjectionRunOptions,
   SnapshotOptions,
-} from '../../../src/client/index.js';
-import { ordinalOf } from '../../support/ids.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+} from '../../../src/client/index.ts';
+import { ordinalOf } from '../../support/ids.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 export interface Fixture {
   readonly context: TestContext;

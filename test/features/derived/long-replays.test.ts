@@ -1,13 +1,13 @@
 /** Counts the events that concurrent loads fold when a long aggregate has no usable snapshot. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LongReplays } from '../../../src/client/aggregates/long-replays.js';
-import { SnapshotRead } from '../../../src/client/aggregates/snapshot-read.js';
-import { Snapshots } from '../../../src/client/aggregates/snapshots.js';
-import type { FlotillaClient, SnapshotOptions } from '../../../src/client/index.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { type Fixture, fill, restoredCopy, securedNode } from './fixture.js';
+import { LongReplays } from '../../../src/client/aggregates/long-replays.ts';
+import { SnapshotRead } from '../../../src/client/aggregates/snapshot-read.ts';
+import { Snapshots } from '../../../src/client/aggregates/snapshots.ts';
+import type { FlotillaClient, SnapshotOptions } from '../../../src/client/index.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { type Fixture, fill, restoredCopy, securedNode } from './fixture.ts';
 
 const withStream = await securedNode();
 const EVENTS = 3000;

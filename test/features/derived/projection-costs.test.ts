@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import * as v from 'valibot';
-import { defineEvents } from '../../../src/client/index.js';
-import { RaftGroup } from '../../../src/raft-group/index.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { RaftGroup } from '../../../src/raft-group/index.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const EVENTS = 5000;
 const BATCHES = 50;

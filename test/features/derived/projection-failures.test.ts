@@ -5,11 +5,11 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { Event, ProjectionContext } from '../../../src/client/index.js';
-import { open } from '../../../src/node/index.js';
-import { FUTURE_ID, idAt, ordinalOf } from '../../support/ids.js';
-import { until } from '../../support/until.js';
-import { Database, fill, securedNode, start, type Tables } from './fixture.js';
+import type { Event, ProjectionContext } from '../../../src/client/index.ts';
+import { open } from '../../../src/node/index.ts';
+import { FUTURE_ID, idAt, ordinalOf } from '../../support/ids.ts';
+import { until } from '../../support/until.ts';
+import { Database, fill, securedNode, start, type Tables } from './fixture.ts';
 
 const withStream = await securedNode();
 const ignore = (): void => undefined;

@@ -1,12 +1,12 @@
 /** Tests that a projection reports it whenever its read model is missing events. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { backUp, restoreInto } from '../../../src/offline/index.js';
-import { scratchDirectory } from '../../storage/fixture.js';
-import { ordinalOf } from '../../support/ids.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { Database, fill, retain, securedNode, start } from './fixture.js';
+import { backUp, restoreInto } from '../../../src/offline/index.ts';
+import { scratchDirectory } from '../../storage/fixture.ts';
+import { ordinalOf } from '../../support/ids.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { Database, fill, retain, securedNode, start } from './fixture.ts';
 
 const withStream = await securedNode();
 const ignore = (): void => undefined;

@@ -1,10 +1,10 @@
 /** Tests a projection that is shared by deployments with different filters and event definitions. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type Event, FlotillaError, type ProjectionContext } from '../../../src/client/index.js';
-import { ordinalOf } from '../../support/ids.js';
-import { until } from '../../support/until.js';
-import { Database, fill, securedNode, start, type Tables } from './fixture.js';
+import { type Event, FlotillaError, type ProjectionContext } from '../../../src/client/index.ts';
+import { ordinalOf } from '../../support/ids.ts';
+import { until } from '../../support/until.ts';
+import { Database, fill, securedNode, start, type Tables } from './fixture.ts';
 
 const withStream = await securedNode();
 const ignore = (): void => undefined;

@@ -1,13 +1,13 @@
 /** Tests that under random faults, the read model equals a replay of the log whenever `waitFor()` resolves. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../../src/base/index.js';
-import type { TestCluster } from '../../../src/testing/index.js';
-import { ordinalOf } from '../../support/ids.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { scaled } from '../../support/scale.js';
-import { until } from '../../support/until.js';
-import { LEASE_MS, type Logged, POISON, Subject, type World } from './projection-model.js';
+import { seededRandom } from '../../../src/base/index.ts';
+import type { TestCluster } from '../../../src/testing/index.ts';
+import { ordinalOf } from '../../support/ids.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { scaled } from '../../support/scale.ts';
+import { until } from '../../support/until.ts';
+import { LEASE_MS, type Logged, POISON, Subject, type World } from './projection-model.ts';
 
 const STEPS = 120;
 const { PROJECTION_SEED } = process.env;

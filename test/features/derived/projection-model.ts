@@ -1,16 +1,16 @@
 /** A test model of a projection: its instances, its read model and the rows that the read model must contain. */
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
-import { FlotillaError, type Random } from '../../../src/base/index.js';
+import { FlotillaError, type Random } from '../../../src/base/index.ts';
 import type {
   CheckpointStore,
   Event,
   FlotillaClient,
   Projection,
   ProjectionContext,
-} from '../../../src/client/index.js';
-import { ordinalOf } from '../../support/ids.js';
-import { Database, type Running, start, type Tables } from './fixture.js';
+} from '../../../src/client/index.ts';
+import { ordinalOf } from '../../support/ids.ts';
+import { Database, type Running, start, type Tables } from './fixture.ts';
 
 export const FILTER = { glob: '/orders/*' };
 export const POISON = '/orders/poison';

@@ -1,14 +1,14 @@
 /** Tests inspecting and repairing a projection through HTTP, the CLI, the metrics and the health checks. */
 import assert from 'node:assert/strict';
 import { after, type TestContext, test } from 'node:test';
-import type { Event } from '../../../src/client/index.js';
-import { PROJECTION } from '../../../src/http/openapi/response-schemas.js';
-import { checkValue } from '../../../src/http/openapi/validation.js';
-import { ordinalOf } from '../../support/ids.js';
-import { runCli } from '../../support/processes/cli.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { fill, retain, start } from './fixture.js';
+import type { Event } from '../../../src/client/index.ts';
+import { PROJECTION } from '../../../src/http/openapi/response-schemas.ts';
+import { checkValue } from '../../../src/http/openapi/validation.ts';
+import { ordinalOf } from '../../support/ids.ts';
+import { runCli } from '../../support/processes/cli.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { fill, retain, start } from './fixture.ts';
 
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1 });
 after(() => cluster.close());

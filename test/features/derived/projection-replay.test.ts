@@ -1,16 +1,16 @@
 /** Tests that a projection gets the events that it passed before its filter matched them, and no others again. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter } from '../../../src/base/index.js';
-import { callWithRetry } from '../../../src/client/connection/call-with-retry.js';
-import { defineEvents, type Projection } from '../../../src/client/index.js';
-import { PROJECTION } from '../../../src/client/projections/projection-info.js';
-import { formatEventId } from '../../../src/event/index.js';
-import { Projections } from '../../../src/stream/projections/projections.js';
-import { ordinalOf } from '../../support/ids.js';
-import { until } from '../../support/until.js';
-import { setUp } from '../consume/release-fixture.js';
-import { Database, start, type Tables } from './fixture.js';
+import { actorId, counter } from '../../../src/base/index.ts';
+import { callWithRetry } from '../../../src/client/connection/call-with-retry.ts';
+import { defineEvents, type Projection } from '../../../src/client/index.ts';
+import { PROJECTION } from '../../../src/client/projections/projection-info.ts';
+import { formatEventId } from '../../../src/event/index.ts';
+import { Projections } from '../../../src/stream/projections/projections.ts';
+import { ordinalOf } from '../../support/ids.ts';
+import { until } from '../../support/until.ts';
+import { setUp } from '../consume/release-fixture.ts';
+import { Database, start, type Tables } from './fixture.ts';
 
 const FIRST = defineEvents({ '/orders/{id}/placed': {} });
 const SECOND = FIRST.merge(defineEvents({ '/orders/{id}/paid': {} }));

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import type { Event, ProjectionProgress } from '../../../src/client/index.js';
-import { shop } from '../../client/typed/shop.js';
-import { FUTURE_ID, GAP, idAt, ordinalOf } from '../../support/ids.js';
-import { until } from '../../support/until.js';
-import { Database, fill, restoredCopy, retain, securedNode, start } from './fixture.js';
+import type { Event, ProjectionProgress } from '../../../src/client/index.ts';
+import { shop } from '../../client/typed/shop.ts';
+import { FUTURE_ID, GAP, idAt, ordinalOf } from '../../support/ids.ts';
+import { until } from '../../support/until.ts';
+import { Database, fill, restoredCopy, retain, securedNode, start } from './fixture.ts';
 
 const withStream = await securedNode();
 const ignore = (): void => undefined;

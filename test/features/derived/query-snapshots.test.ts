@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FilterOptions } from '../../../src/client/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { SNAPSHOT } from './fixture.js';
+import type { FilterOptions } from '../../../src/client/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { SNAPSHOT } from './fixture.ts';
 
 test(
   'each query has its own snapshot, regardless of the order of its items',

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { fill, load, securedNode } from './fixture.js';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { fill, load, securedNode } from './fixture.ts';
 
 const withStream = await securedNode();
 const MAX_BYTES = 1024 * 1024;

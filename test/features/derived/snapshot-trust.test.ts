@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents, type FlotillaClient, type Grant } from '../../../src/client/index.js';
-import { fill, load as loadWith, SNAPSHOT, securedNode } from './fixture.js';
+import { defineEvents, type FlotillaClient, type Grant } from '../../../src/client/index.ts';
+import { fill, load as loadWith, SNAPSHOT, securedNode } from './fixture.ts';
 
 const withStream = await securedNode();
 const WRITER: Grant[] = [{ actions: ['read'] }, { actions: ['append'], namespaces: ['/a/**'] }];

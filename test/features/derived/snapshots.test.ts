@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { ordinalOf } from '../../support/ids.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { fill, load, restoredCopy, retain, SNAPSHOT, securedNode } from './fixture.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { ordinalOf } from '../../support/ids.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { fill, load, restoredCopy, retain, SNAPSHOT, securedNode } from './fixture.ts';
 
 const withStream = await securedNode();
 

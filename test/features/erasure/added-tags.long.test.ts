@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
-import { backUp, eraseInBackup, restoreInto, salvageStream } from '../../../src/offline/index.js';
-import { LAST_RELEASE, releasedClient } from '../../cluster/compat/release-build.js';
-import { versionActive } from '../../cluster/upgrade/releases.js';
-import { flipNear } from '../../offline/rescue-fixture.js';
-import { FIRST_ACTOR } from '../../support/ids.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { newMarker } from '../../support/stored-markers.js';
-import { assertGone, assertStored, NODE_ARGS, Person, populate } from './fixture.js';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
+import { backUp, eraseInBackup, restoreInto, salvageStream } from '../../../src/offline/index.ts';
+import { LAST_RELEASE, releasedClient } from '../../cluster/compat/release-build.ts';
+import { versionActive } from '../../cluster/upgrade/releases.ts';
+import { flipNear } from '../../offline/rescue-fixture.ts';
+import { FIRST_ACTOR } from '../../support/ids.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { newMarker } from '../../support/stored-markers.ts';
+import { assertGone, assertStored, NODE_ARGS, Person, populate } from './fixture.ts';
 
 test(
   'an event, its copies and its added tags are erased together, from a node and from a backup',

@@ -1,11 +1,11 @@
 /** Counts what an erasure reads besides its own events. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { SelectedTags } from '../../../src/stream/erasure/selected-tags.js';
-import { ErasureMatcher } from '../../../src/stream/index.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { versionIsActive } from './fixture.js';
+import { SelectedTags } from '../../../src/stream/erasure/selected-tags.ts';
+import { ErasureMatcher } from '../../../src/stream/index.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { versionIsActive } from './fixture.ts';
 
 const CUSTOMERS = 20;
 

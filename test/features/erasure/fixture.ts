@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import type { TestContext } from 'node:test';
-import type { Event, EventInput, FlotillaClient } from '../../../src/client/index.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import type { Cluster } from '../../support/processes/cluster.js';
-import { filesHolding, newMarker } from '../../support/stored-markers.js';
-import { until } from '../../support/until.js';
+import type { Event, EventInput, FlotillaClient } from '../../../src/client/index.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import type { Cluster } from '../../support/processes/cluster.ts';
+import { filesHolding, newMarker } from '../../support/stored-markers.ts';
+import { until } from '../../support/until.ts';
 
 /** A test person whose events contain a different searchable marker in each field. */
 export class Person {

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { CONDITION_TERMS } from '../../../src/client/produce/append-options.js';
-import { FUTURE_ID, firstBatchId, idAt, ordinalOf } from '../../support/ids.js';
-import { until } from '../../support/until.js';
-import { fill, restoredCopy, securedNode } from '../derived/fixture.js';
-import { contents, mentions, Person } from './fixture.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { CONDITION_TERMS } from '../../../src/client/produce/append-options.ts';
+import { FUTURE_ID, firstBatchId, idAt, ordinalOf } from '../../support/ids.ts';
+import { until } from '../../support/until.ts';
+import { fill, restoredCopy, securedNode } from '../derived/fixture.ts';
+import { contents, mentions, Person } from './fixture.ts';
 
 const withStream = await securedNode();
 

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { firstBatchId } from '../../support/ids.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { assertGone, contents, mentions, Person, versionIsActive } from './fixture.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { firstBatchId } from '../../support/ids.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { assertGone, contents, mentions, Person, versionIsActive } from './fixture.ts';
 
 test(
   'HTTP counts, erases, lists and exports, and the logs hold the reason but not the selector',

@@ -2,17 +2,17 @@ import assert from 'node:assert/strict';
 import { cpSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { restoreFrom, restoreInto } from '../../../src/offline/index.js';
-import { reaches, startWorker } from '../../cluster/workers/jobs.js';
-import { FIRST_ACTOR } from '../../support/ids.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { newMarker } from '../../support/stored-markers.js';
-import { until } from '../../support/until.js';
-import { backupFixture, untilBackedUp } from '../backup/fixture.js';
-import { assertGone, assertStored, NODE_ARGS, Person, populate, versionIsActive } from './fixture.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { restoreFrom, restoreInto } from '../../../src/offline/index.ts';
+import { reaches, startWorker } from '../../cluster/workers/jobs.ts';
+import { FIRST_ACTOR } from '../../support/ids.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { newMarker } from '../../support/stored-markers.ts';
+import { until } from '../../support/until.ts';
+import { backupFixture, untilBackedUp } from '../backup/fixture.ts';
+import { assertGone, assertStored, NODE_ARGS, Person, populate, versionIsActive } from './fixture.ts';
 
 async function errorsOf(client: FlotillaClient, id: string): Promise<string[]> {
   return (await client.group('ocr').job(id)).failures.map(({ error }) => error.split('\n')[0]);

@@ -1,19 +1,19 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, CounterSet, FlotillaError, logIndex } from '../../../src/base/index.js';
-import { type LogRecord, tailAfter } from '../../../src/codecs/index.js';
-import { openFolder } from '../../../src/offline/new-cluster-membership.js';
-import { memberFolder } from '../../../src/offline/repair/rebuild/plan.js';
-import { resealed } from '../../../src/offline/repair/salvage/placeholders.js';
-import { ErasureUseCases } from '../../../src/service/erasure/erasures.js';
-import { erasureCommand } from '../../../src/state-machines/stream/index.js';
-import { TableFile } from '../../../src/storage/level/table-check.js';
-import { LogPurge } from '../../../src/storage/log/log-purge.js';
-import { DEFAULT_GROUP } from '../../../src/stream/index.js';
-import { runNode } from '../../offline/rescue-fixture.js';
-import { scratchDirectory } from '../../storage/fixture.js';
-import { flotilla } from '../../support/processes/command-process.js';
-import { versionIsActive } from './fixture.js';
+import { actorId, CounterSet, FlotillaError, logIndex } from '../../../src/base/index.ts';
+import { type LogRecord, tailAfter } from '../../../src/codecs/index.ts';
+import { openFolder } from '../../../src/offline/new-cluster-membership.ts';
+import { memberFolder } from '../../../src/offline/repair/rebuild/plan.ts';
+import { resealed } from '../../../src/offline/repair/salvage/placeholders.ts';
+import { ErasureUseCases } from '../../../src/service/erasure/erasures.ts';
+import { erasureCommand } from '../../../src/state-machines/stream/index.ts';
+import { TableFile } from '../../../src/storage/level/table-check.ts';
+import { LogPurge } from '../../../src/storage/log/log-purge.ts';
+import { DEFAULT_GROUP } from '../../../src/stream/index.ts';
+import { runNode } from '../../offline/rescue-fixture.ts';
+import { scratchDirectory } from '../../storage/fixture.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
+import { versionIsActive } from './fixture.ts';
 
 const ERASURES = 2000;
 

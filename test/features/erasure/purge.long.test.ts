@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, readdirSync, readFileSync, rmSync, truncateSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CounterSet, LIMITS } from '../../../src/base/index.js';
+import { CounterSet, LIMITS } from '../../../src/base/index.ts';
 import {
   backUp,
   dumpNode,
@@ -11,17 +11,17 @@ import {
   salvageStream,
   verifyBackup,
   verifyNode,
-} from '../../../src/offline/index.js';
-import { Removal } from '../../../src/state-machines/stream/index.js';
-import { Journal } from '../../../src/storage/log/journal.js';
-import { LogPurge } from '../../../src/storage/log/log-purge.js';
-import type { RecordPurge } from '../../../src/stream/base/ports.js';
-import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
-import type { PurgePacing } from '../../../src/stream/index.js';
-import { flipRecordBit } from '../../support/faults/bit-flips.js';
-import { FIRST_ACTOR, ordinalOf } from '../../support/ids.js';
-import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+} from '../../../src/offline/index.ts';
+import { Removal } from '../../../src/state-machines/stream/index.ts';
+import { Journal } from '../../../src/storage/log/journal.ts';
+import { LogPurge } from '../../../src/storage/log/log-purge.ts';
+import type { RecordPurge } from '../../../src/stream/base/ports.ts';
+import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.ts';
+import type { PurgePacing } from '../../../src/stream/index.ts';
+import { flipRecordBit } from '../../support/faults/bit-flips.ts';
+import { FIRST_ACTOR, ordinalOf } from '../../support/ids.ts';
+import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 import {
   assertGone,
   assertStored,
@@ -33,7 +33,7 @@ import {
   plantEverywhere,
   populate,
   versionIsActive,
-} from './fixture.js';
+} from './fixture.ts';
 
 const SINGLE = { nodes: 1, args: NODE_ARGS };
 const lossesOf = ({ logPath }: { logPath: string }): string[] =>

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { cpSync, existsSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { backUp, restoreInto, salvageStream } from '../../../src/offline/index.js';
-import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { assertGone, assertStored, Person, versionIsActive } from './fixture.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { backUp, restoreInto, salvageStream } from '../../../src/offline/index.ts';
+import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { assertGone, assertStored, Person, versionIsActive } from './fixture.ts';
 
 /** The Raft groups of the streams, which are numbered in order of creation. */
 const [ORDERS, OTHER] = ['2', '3'];

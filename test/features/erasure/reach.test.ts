@@ -2,15 +2,15 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CounterSet, logIndex } from '../../../src/base/index.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { CONDITION_TERMS } from '../../../src/client/produce/append-options.js';
-import { Removal } from '../../../src/state-machines/stream/index.js';
-import { asRestored, purgeRecord } from '../../../src/stream/index.js';
-import { firstBatchId, ordinalOf } from '../../support/ids.js';
-import { until } from '../../support/until.js';
-import { fill, retain, securedNode, start } from '../derived/fixture.js';
-import { contents, mentions, Person } from './fixture.js';
+import { CounterSet, logIndex } from '../../../src/base/index.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { CONDITION_TERMS } from '../../../src/client/produce/append-options.ts';
+import { Removal } from '../../../src/state-machines/stream/index.ts';
+import { asRestored, purgeRecord } from '../../../src/stream/index.ts';
+import { firstBatchId, ordinalOf } from '../../support/ids.ts';
+import { until } from '../../support/until.ts';
+import { fill, retain, securedNode, start } from '../derived/fixture.ts';
+import { contents, mentions, Person } from './fixture.ts';
 
 const withStream = await securedNode();
 

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { GAP } from '../../support/ids.js';
-import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { startFlotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
-import { versionIsActive } from './fixture.js';
+import { GAP } from '../../support/ids.ts';
+import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { startFlotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
+import { versionIsActive } from './fixture.ts';
 
 async function run(cluster: Cluster, line: string): Promise<{ stdout: string; stderr: string }> {
   const { code, stdout, stderr } = await cluster.command(cluster.node(1), line.split(' '));

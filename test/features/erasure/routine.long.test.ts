@@ -4,18 +4,18 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { CounterSet } from '../../../src/base/index.js';
-import { backUp, eraseInBackup, restoreInto, verifyNode } from '../../../src/offline/index.js';
-import { Removal } from '../../../src/state-machines/stream/index.js';
-import { LogPurge } from '../../../src/storage/log/log-purge.js';
-import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
-import type { PurgePacing, RecordPurge } from '../../../src/stream/index.js';
-import { FIRST_ACTOR } from '../../support/ids.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { startFlotilla } from '../../support/processes/command-process.js';
-import { until } from '../../support/until.js';
-import { fill, retain } from '../derived/fixture.js';
-import { assertGone, assertStored, contents, Person, versionIsActive } from './fixture.js';
+import { CounterSet } from '../../../src/base/index.ts';
+import { backUp, eraseInBackup, restoreInto, verifyNode } from '../../../src/offline/index.ts';
+import { Removal } from '../../../src/state-machines/stream/index.ts';
+import { LogPurge } from '../../../src/storage/log/log-purge.ts';
+import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.ts';
+import type { PurgePacing, RecordPurge } from '../../../src/stream/index.ts';
+import { FIRST_ACTOR } from '../../support/ids.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { startFlotilla } from '../../support/processes/command-process.ts';
+import { until } from '../../support/until.ts';
+import { fill, retain } from '../derived/fixture.ts';
+import { assertGone, assertStored, contents, Person, versionIsActive } from './fixture.ts';
 
 test(
   'repeated purges leave no segments behind',

@@ -4,12 +4,12 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { inspect } from 'node:util';
 import * as v from 'valibot';
-import { defineEvents } from '../../../src/client/index.js';
-import { filterToProto, proto } from '../../../src/codecs/index.js';
-import { RpcClient } from '../../../src/grpc-transport/index.js';
-import { backUp, eraseInBackup } from '../../../src/offline/index.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { versionIsActive } from './fixture.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { filterToProto, proto } from '../../../src/codecs/index.ts';
+import { RpcClient } from '../../../src/grpc-transport/index.ts';
+import { backUp, eraseInBackup } from '../../../src/offline/index.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { versionIsActive } from './fixture.ts';
 
 const INVALID = { code: 'INVALID_ARGUMENT' };
 const TOO_MANY = { code: 'CONDITION_FAILED', reason: 'TOO_MANY_EVENTS', message: /3 events match/ };

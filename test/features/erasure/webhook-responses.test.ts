@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Receiver } from '../../support/clients/receiver.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { assertGone, contents, mentions, NODE_ARGS, Person, versionIsActive } from './fixture.js';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { assertGone, contents, mentions, NODE_ARGS, Person, versionIsActive } from './fixture.ts';
 
 test(
   'nothing that a receiver sent about an erased event remains in attempts, pauses, parked copies or files',

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { LIMITS } from '../../../src/base/index.js';
-import { defineEvents, type FlotillaClient } from '../../../src/client/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { addresses, importUsers, NEEDED, REGISTERED, release, summaryOf, USER } from './fixture.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { defineEvents, type FlotillaClient } from '../../../src/client/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { addresses, importUsers, NEEDED, REGISTERED, release, summaryOf, USER } from './fixture.ts';
 
 /** Stores and migrates one user that a sample of the oldest and newest events does not include. */
 async function migrateWithRare(client: FlotillaClient, user: object, tagsOf?: Parameters<typeof release>[1]) {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { startTestCluster, textsOf } from '../../support/in-memory.js';
-import { retain } from '../derived/fixture.js';
-import { importUsers, release } from './fixture.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { startTestCluster, textsOf } from '../../support/in-memory.ts';
+import { retain } from '../derived/fixture.ts';
+import { importUsers, release } from './fixture.ts';
 
 const ANN = { tags: { email: 'ann' } };
 const BOB = '{"email":"bob"}';

@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { defineEvents, type FlotillaClient, type MigrationReport, type TagValues } from '../../../src/client/index.js';
+import { defineEvents, type FlotillaClient, type MigrationReport, type TagValues } from '../../../src/client/index.ts';
 
 export const REGISTERED = '/users/{id}/registered';
 export const USER = z.object({ email: z.string(), coupon: z.string().optional() });

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient, MigrationProgress } from '../../../src/client/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { addresses, importUsers, release, summaryOf, UNTAGGED } from './fixture.js';
+import type { FlotillaClient, MigrationProgress } from '../../../src/client/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { addresses, importUsers, release, summaryOf, UNTAGGED } from './fixture.ts';
 
 function crashAfter(tagged: number) {
   const onProgress = ({ phase, events }: MigrationProgress): void => {

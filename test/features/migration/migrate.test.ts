@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startTestCluster } from '../../support/in-memory.js';
-import { importUsers, NEEDED, REGISTERED, release, summaryOf, tagsIn, UNTAGGED } from './fixture.js';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { importUsers, NEEDED, REGISTERED, release, summaryOf, tagsIn, UNTAGGED } from './fixture.ts';
 
 test('a new tag stops commands until migrate() has added it to the stored events', async () => {
   await using cluster = await startTestCluster();

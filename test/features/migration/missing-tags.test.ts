@@ -1,10 +1,10 @@
 /** Tests that a call is refused exactly if it would miss a stored event that lacks a derived tag. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
-import { addresses, importUsers, NEEDED, REGISTERED, release } from './fixture.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
+import { addresses, importUsers, NEEDED, REGISTERED, release } from './fixture.ts';
 
 type App = ReturnType<typeof release>;
 

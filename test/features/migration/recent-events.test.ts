@@ -1,11 +1,11 @@
 /** Another program appends an event without its tag, just after a client's check. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { DERIVED_TAGS } from '../../../src/client/produce/append-options.js';
-import { Stream } from '../../../src/stream/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { addresses, importUsers, NEEDED, REGISTERED, release } from './fixture.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { DERIVED_TAGS } from '../../../src/client/produce/append-options.ts';
+import { Stream } from '../../../src/stream/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { addresses, importUsers, NEEDED, REGISTERED, release } from './fixture.ts';
 
 type Release = ReturnType<typeof release>;
 

@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents } from '../../../src/client/index.js';
-import { TagWatch } from '../../../src/client/typed/migration/tag-watch.js';
-import { idAt } from '../../support/ids.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { restoredCopy, retain, securedNode } from '../derived/fixture.js';
-import { addresses, importUsers, NEEDED, REGISTERED, release, summaryOf, tagsIn, UNTAGGED, USER } from './fixture.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { TagWatch } from '../../../src/client/typed/migration/tag-watch.ts';
+import { idAt } from '../../support/ids.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { restoredCopy, retain, securedNode } from '../derived/fixture.ts';
+import { addresses, importUsers, NEEDED, REGISTERED, release, summaryOf, tagsIn, UNTAGGED, USER } from './fixture.ts';
 
 const withStream = await securedNode();
 

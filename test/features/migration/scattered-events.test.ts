@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { RaftGroup } from '../../../src/raft-group/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { addresses, importUsers, release } from './fixture.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { RaftGroup } from '../../../src/raft-group/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { addresses, importUsers, release } from './fixture.ts';
 
 function limit(context: TestContext, limits: Partial<Record<keyof typeof LIMITS, number>>): void {
   const before = { ...LIMITS };

@@ -1,9 +1,9 @@
 /** A reset or a new filter is refused exactly if it makes a consumer skip an event that has an added tag. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { defineEvents, type FlotillaClient } from '../../../src/client/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { defineEvents, type FlotillaClient } from '../../../src/client/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 
 const tags = ['city:Köln'];
 const SKIPS = { code: 'INVALID_ARGUMENT', message: /would skip the events that got a tag later/ };

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
 import { z } from 'zod';
-import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { AggregateLoad } from '../../../src/client/aggregates/load.js';
-import { defineEvents, type FlotillaClient, type TagValues } from '../../../src/client/index.js';
-import { EventIndex } from '../../../src/stream/event-index/index.js';
-import { Stream } from '../../../src/stream/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
-import { retain } from '../derived/fixture.js';
-import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED } from './fixture.js';
+import { FlotillaError, LIMITS } from '../../../src/base/index.ts';
+import { AggregateLoad } from '../../../src/client/aggregates/load.ts';
+import { defineEvents, type FlotillaClient, type TagValues } from '../../../src/client/index.ts';
+import { EventIndex } from '../../../src/stream/event-index/index.ts';
+import { Stream } from '../../../src/stream/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
+import { retain } from '../derived/fixture.ts';
+import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED } from './fixture.ts';
 
 async function appendTagged(client: FlotillaClient, count: number): Promise<void> {
   const { store } = release(client);

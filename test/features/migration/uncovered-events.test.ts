@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { defineEvents } from '../../../src/client/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED, USER } from './fixture.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { defineEvents } from '../../../src/client/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { addresses, importUsers, NEEDED, REGISTERED, release, UNTAGGED, USER } from './fixture.ts';
 
 const INVALID = { email: 'ann', coupon: 7 };
 

@@ -7,11 +7,11 @@ import { text } from 'node:stream/consumers';
 import { after, mock, type TestContext, test } from 'node:test';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
-import { defineEvents, FlotillaError, type Grant } from '../../../src/client/index.js';
-import { NODE_NAME } from '../../../src/grpc-transport/index.js';
-import { Dispatcher } from '../../../src/service/context/dispatcher.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { defineEvents, FlotillaError, type Grant } from '../../../src/client/index.ts';
+import { NODE_NAME } from '../../../src/grpc-transport/index.ts';
+import { Dispatcher } from '../../../src/service/context/dispatcher.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const events = defineEvents({
   '/visits/{id}/paid': {

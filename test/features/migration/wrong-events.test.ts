@@ -2,10 +2,10 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents } from '../../../src/client/index.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { start } from '../derived/fixture.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { start } from '../derived/fixture.ts';
 
 const CANCELLED = '/visits/{id}/cancelled';
 const events = defineEvents({ [CANCELLED]: { data: z.object({ reason: z.enum(['patient', 'clinic']) }) } });

@@ -1,14 +1,14 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { GroupHost } from '../../../src/raft-group/host/group-host.js';
-import { Replicator } from '../../../src/raft-group/log/replicator.js';
-import { Members } from '../../../src/raft-group/members.js';
-import { LeaderLocator } from '../../../src/service/context/leader-locator.js';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { GroupHost } from '../../../src/raft-group/host/group-host.ts';
+import { Replicator } from '../../../src/raft-group/log/replicator.ts';
+import { Members } from '../../../src/raft-group/members.ts';
+import { LeaderLocator } from '../../../src/service/context/leader-locator.ts';
+import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 const ORDERS = 40;
 const REPLICATED_RECORDS = 15;

@@ -3,10 +3,10 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { test } from 'node:test';
-import { remoteStatusOver } from '../../../src/grpc/cluster-handlers.js';
-import { ClusterUseCases } from '../../../src/service/cluster/cluster.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { remoteStatusOver } from '../../../src/grpc/cluster-handlers.ts';
+import { ClusterUseCases } from '../../../src/service/cluster/cluster.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'cluster status tells missing founders, slow members and dead members apart',

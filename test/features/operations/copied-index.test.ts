@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { readFileSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { IndexStatus } from '../../../src/stream/event-index/upkeep/index-status.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { filesHolding, newMarker } from '../../support/stored-markers.js';
-import { until } from '../../support/until.js';
+import { IndexStatus } from '../../../src/stream/event-index/upkeep/index-status.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { filesHolding, newMarker } from '../../support/stored-markers.ts';
+import { until } from '../../support/until.ts';
 
 const [BATCHES, BATCH_EVENTS, CUSTOMERS] = [60, 200, 100];
 

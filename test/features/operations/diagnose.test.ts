@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { IndexStatus } from '../../../src/stream/event-index/upkeep/index-status.js';
-import { FIRST_ACTOR } from '../../support/ids.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
+import { IndexStatus } from '../../../src/stream/event-index/upkeep/index-status.ts';
+import { FIRST_ACTOR } from '../../support/ids.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'diagnose reports a node while it is down',

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { MembershipReconciler } from '../../../src/cluster/membership-reconciler.js';
-import { DEFAULT_GROUP } from '../../../src/stream/index.js';
-import { type Cluster, withCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
+import { MembershipReconciler } from '../../../src/cluster/membership-reconciler.ts';
+import { DEFAULT_GROUP } from '../../../src/stream/index.ts';
+import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
 
 /** Keeps leaders from copying any stream except `default`. Returns the function that lets them continue. */
 function holdCopies(context: TestContext): () => void {

@@ -1,18 +1,18 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { RetryState } from '../../../src/client/connection/retry-state.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import * as library from '../../../src/client/index.js';
-import { EventIndex, Search } from '../../../src/stream/event-index/index.js';
-import { BuildProgress } from '../../../src/stream/event-index/upkeep/build-progress.js';
-import { IndexNotReady, IndexWaits } from '../../../src/stream/event-index/upkeep/index-waits.js';
-import { Rebuilder } from '../../../src/stream/event-index/upkeep/rebuild.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import type { ClusterNode } from '../../support/processes/cluster-node.js';
-import { until } from '../../support/until.js';
-import { checkReadersOutlastBuild, fill, holdBuilds, isBuilding, ORDERS, PROGRESS } from './held-builds.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { RetryState } from '../../../src/client/connection/retry-state.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import * as library from '../../../src/client/index.ts';
+import { EventIndex, Search } from '../../../src/stream/event-index/index.ts';
+import { BuildProgress } from '../../../src/stream/event-index/upkeep/build-progress.ts';
+import { IndexNotReady, IndexWaits } from '../../../src/stream/event-index/upkeep/index-waits.ts';
+import { Rebuilder } from '../../../src/stream/event-index/upkeep/rebuild.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
+import { until } from '../../support/until.ts';
+import { checkReadersOutlastBuild, fill, holdBuilds, isBuilding, ORDERS, PROGRESS } from './held-builds.ts';
 
 async function readOverHttp({ port }: ClusterNode): Promise<string> {
   return (await fetch(`http://127.0.0.1:${port + 1000}/v1/streams/default/events?glob=/orders/50/**`)).text();

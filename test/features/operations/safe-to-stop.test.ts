@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FIRST_ACTOR } from '../../support/ids.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import { FIRST_ACTOR } from '../../support/ids.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 
 const [FIRST, SECOND, THIRD] = [`${FIRST_ACTOR}`, `${FIRST_ACTOR + 1}`, `${FIRST_ACTOR + 2}`];
 

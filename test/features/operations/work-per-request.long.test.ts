@@ -23,8 +23,8 @@ session.connect();
 await session.post('Profiler.enable');
 await session.post('Profiler.startPreciseCoverage', { callCount: true });
 // V8 counts only the functions that it compiles from now on, so this file needs the separate process of a long test.
-const { defineEvents } = await import('../../../src/client/index.js');
-const { startTestCluster } = await import('../../support/in-memory.js');
+const { defineEvents } = await import('../../../src/client/index.ts');
+const { startTestCluster } = await import('../../support/in-memory.ts');
 const cluster = await startTestCluster();
 const { client } = cluster;
 after(async () => {

@@ -3,9 +3,9 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, test } from 'node:test';
-import { Receiver } from '../../support/clients/receiver.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { commandOptions } from './pattern-options.js';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { commandOptions } from './pattern-options.ts';
 
 const args = ['--webhook-allow', '127.0.0.1'];
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true, args });

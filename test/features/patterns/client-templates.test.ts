@@ -1,12 +1,12 @@
 /** Each option of the client that takes a pattern translates or refuses a template. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { defineEvents, type FlotillaClient } from '../../../src/client/index.js';
-import { FILTER_KINDS } from '../../../src/client/read/filter-options.js';
-import { Receiver } from '../../support/clients/receiver.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { clientOptions, optionsWith } from './pattern-options.js';
+import { defineEvents, type FlotillaClient } from '../../../src/client/index.ts';
+import { FILTER_KINDS } from '../../../src/client/read/filter-options.ts';
+import { Receiver } from '../../support/clients/receiver.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { clientOptions, optionsWith } from './pattern-options.ts';
 
 const args = ['--webhook-allow', '127.0.0.1'];
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1, isSecure: true, args });

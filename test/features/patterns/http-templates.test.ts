@@ -1,12 +1,12 @@
 /** Each HTTP parameter that takes a pattern refuses a template. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
-import { CONDITION } from '../../../src/http/events/append.js';
-import { checkValue } from '../../../src/http/openapi/validation.js';
-import { MESSAGES } from '../../../src/http/websocket/socket-session.js';
-import { HttpApis } from '../../support/clients/http-api.js';
-import { documentedRoutes, minimalBody, samplePath } from '../../support/clients/http-operations.js';
-import { httpOptions, optionsWith } from './pattern-options.js';
+import { CONDITION } from '../../../src/http/events/append.ts';
+import { checkValue } from '../../../src/http/openapi/validation.ts';
+import { MESSAGES } from '../../../src/http/websocket/socket-session.ts';
+import { HttpApis } from '../../support/clients/http-api.ts';
+import { documentedRoutes, minimalBody, samplePath } from '../../support/clients/http-operations.ts';
+import { httpOptions, optionsWith } from './pattern-options.ts';
 
 const apis = new HttpApis();
 after(() => apis.close());

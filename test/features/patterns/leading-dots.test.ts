@@ -1,11 +1,11 @@
 /** No stored filter, exclusion or schema overlooks an event because a component starts with a dot. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { defineEvents, type FlotillaClient } from '../../../src/client/index.js';
-import { EventIndex } from '../../../src/stream/event-index/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { defineEvents, type FlotillaClient } from '../../../src/client/index.ts';
+import { EventIndex } from '../../../src/stream/event-index/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const EVENT_REFUSED = { code: 'INVALID_ARGUMENT', message: /would overlook .*%2E.*subtree.*skipDotted/ };
 const GLOB_REFUSED = { code: 'INVALID_ARGUMENT', message: /would overlook event \d+.*skipDotted/ };

@@ -4,11 +4,11 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { after, test } from 'node:test';
-import { backUp } from '../../../src/offline/index.js';
-import { ASSERTIONS, LISTED, NAMED, SINGLE } from '../../../src/schema/dialects.js';
-import { Cluster } from '../../support/processes/cluster.js';
-import { callCli } from '../../support/processes/in-process-cli.js';
-import { captureWarnings } from '../../support/warnings.js';
+import { backUp } from '../../../src/offline/index.ts';
+import { ASSERTIONS, LISTED, NAMED, SINGLE } from '../../../src/schema/dialects.ts';
+import { Cluster } from '../../support/processes/cluster.ts';
+import { callCli } from '../../support/processes/in-process-cli.ts';
+import { captureWarnings } from '../../support/warnings.ts';
 
 const cluster = await Cluster.plan({ isEmbedded: true, nodes: 1 });
 after(() => cluster.close());

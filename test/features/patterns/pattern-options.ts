@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import type { Command } from 'commander';
 import { parse } from 'yaml';
-import { COMMANDS } from '../../../cli/command-line.js';
-import type { ApiReport, Members, Shape } from '../../../scripts/compat/api-report.js';
-import type { Schema } from '../../../src/http/openapi/schema.js';
+import { COMMANDS } from '../../../cli/command-line.ts';
+import type { ApiReport, Members, Shape } from '../../../scripts/compat/api-report.ts';
+import type { Schema } from '../../../src/http/openapi/schema.ts';
 
 const PATTERN_NAME = /glob|exclude|subtree|templates|pattern|namespaces|schemas|expectNone/i;
 

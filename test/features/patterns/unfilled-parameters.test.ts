@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { defineEvents } from '../../../src/client/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
+import { defineEvents } from '../../../src/client/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
 
 const SENT = '/parcels/{id}/sent';
 const BOOKED = '/t/{tenant}/rooms/{room}';

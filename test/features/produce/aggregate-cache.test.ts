@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { seededRandom } from '../../../src/base/index.js';
-import { HistoryReader } from '../../../src/client/aggregates/history-reader.js';
-import { type Event, type FlotillaClient, FlotillaError } from '../../../src/client/index.js';
-import { RpcProduceLink } from '../../../src/client/produce/produce-link.js';
-import { EventRead } from '../../../src/client/read/event-read.js';
-import type { proto } from '../../../src/codecs/index.js';
-import type { TestCluster } from '../../../src/testing/index.js';
-import { ordinalOf } from '../../support/ids.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { scaled } from '../../support/scale.js';
+import { seededRandom } from '../../../src/base/index.ts';
+import { HistoryReader } from '../../../src/client/aggregates/history-reader.ts';
+import { type Event, type FlotillaClient, FlotillaError } from '../../../src/client/index.ts';
+import { RpcProduceLink } from '../../../src/client/produce/produce-link.ts';
+import { EventRead } from '../../../src/client/read/event-read.ts';
+import type { proto } from '../../../src/codecs/index.ts';
+import type { TestCluster } from '../../../src/testing/index.ts';
+import { ordinalOf } from '../../support/ids.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { scaled } from '../../support/scale.ts';
 
 const EVENT = { namespace: '/a' };
 

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as v from 'valibot';
-import { defineEvents, type FlotillaClient, FlotillaError } from '../../../src/client/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
+import { defineEvents, type FlotillaClient, FlotillaError } from '../../../src/client/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
 
 const INVALID = { code: 'INVALID_ARGUMENT' };
 const REUSED = { code: 'SEQUENCE_REUSED' };

@@ -1,8 +1,8 @@
 /** Tests event-sourced aggregates under concurrent commands. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { shop } from '../../client/typed/shop.js';
-import { withTestCluster } from '../../support/in-memory.js';
+import { shop } from '../../client/typed/shop.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
 
 test(
   'each concurrent command decides on the state left by the others',

@@ -1,16 +1,16 @@
 /** Tests that the work that a command skips or starts early does not change its result. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { findReceipt } from '../../../src/client/produce/find-receipt.js';
-import { RaftGroup } from '../../../src/raft-group/raft-group.js';
-import { ReadIndexes } from '../../../src/raft-group/requests/read-indexes.js';
-import { KeyLookup } from '../../../src/stream/append/key-lookup.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { importUsers, NEEDED, REGISTERED, release, UNTAGGED } from '../migration/fixture.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { findReceipt } from '../../../src/client/produce/find-receipt.ts';
+import { RaftGroup } from '../../../src/raft-group/raft-group.ts';
+import { ReadIndexes } from '../../../src/raft-group/requests/read-indexes.ts';
+import { KeyLookup } from '../../../src/stream/append/key-lookup.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { importUsers, NEEDED, REGISTERED, release, UNTAGGED } from '../migration/fixture.ts';
 
 const ADD = [{ namespace: '/a' }];
 const KEYED = { idempotencyKey: 'k' };

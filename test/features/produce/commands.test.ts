@@ -1,8 +1,8 @@
 /** Tests the state that a command sees and the result that it returns. Each test runs with and without the cache. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import type { Event, EventInput, FlotillaClient } from '../../../src/client/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
+import type { Event, EventInput, FlotillaClient } from '../../../src/client/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
 
 const add = (name: string, data: number): EventInput => ({ namespace: `/accounts/${name}`, data });
 const amountOf = (event: Event): number => Number(event.json());

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { outputOf } from '../../support/docs.js';
-import { FUTURE_ID } from '../../support/ids.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { flotilla } from '../../support/processes/command-process.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { outputOf } from '../../support/docs.ts';
+import { FUTURE_ID } from '../../support/ids.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { flotilla } from '../../support/processes/command-process.ts';
 
 const NAMES = 200;
 

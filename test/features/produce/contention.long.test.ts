@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { startTestCluster } from '../../support/in-memory.js';
+import { startTestCluster } from '../../support/in-memory.ts';
 
 test('20 clients that contend for one aggregate need at most four attempts per command', async () => {
   await using cluster = await startTestCluster();

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { z } from 'zod';
-import { defineEvents, type Event, type FlotillaClient } from '../../../src/client/index.js';
-import { FUTURE_ID, firstBatchId, idAt } from '../../support/ids.js';
-import { startTestCluster } from '../../support/in-memory.js';
-import { captureWarnings } from '../../support/warnings.js';
+import { defineEvents, type Event, type FlotillaClient } from '../../../src/client/index.ts';
+import { FUTURE_ID, firstBatchId, idAt } from '../../support/ids.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
+import { captureWarnings } from '../../support/warnings.ts';
 
 const cluster = await startTestCluster({ nodes: 1 });
 after(() => cluster.close());

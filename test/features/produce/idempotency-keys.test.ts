@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { ordinalOf } from '../../support/ids.js';
-import { textsOf, withTestCluster } from '../../support/in-memory.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { ordinalOf } from '../../support/ids.ts';
+import { textsOf, withTestCluster } from '../../support/in-memory.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const order = (data: string) => [{ namespace: '/orders/1', data }];
 const REUSED = { code: 'SEQUENCE_REUSED', reason: 'IDEMPOTENCY_KEY_REUSED' };

@@ -1,4 +1,4 @@
-import type { EventInput, ImportRow, ImportSource } from '../../../src/client/index.js';
+import type { EventInput, ImportRow, ImportSource } from '../../../src/client/index.ts';
 
 export const upTo = (last: number): number[] => Array.from({ length: last }, (_, at) => at + 1);
 

@@ -1,25 +1,25 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { actorId, FlotillaError } from '../../../src/base/index.js';
-import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
-import { backUp } from '../../../src/offline/index.js';
+import { actorId, FlotillaError } from '../../../src/base/index.ts';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
+import { backUp } from '../../../src/offline/index.ts';
 import {
   appendCommand,
   forwardedBatchOf,
   NO_EVENTS,
   proposedImportStep,
   withImportStep,
-} from '../../../src/state-machines/stream/index.js';
-import { Stream } from '../../../src/stream/index.js';
-import { versionActive } from '../../cluster/upgrade/releases.js';
-import { FIRST_ACTOR, idAt } from '../../support/ids.js';
-import { textsOf, withTestCluster } from '../../support/in-memory.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
-import { retain } from '../derived/fixture.js';
-import { NODE_ARGS, populate } from '../erasure/fixture.js';
-import { rowOf, sourceOf, upTo } from './import-sources.js';
+} from '../../../src/state-machines/stream/index.ts';
+import { Stream } from '../../../src/stream/index.ts';
+import { versionActive } from '../../cluster/upgrade/releases.ts';
+import { FIRST_ACTOR, idAt } from '../../support/ids.ts';
+import { textsOf, withTestCluster } from '../../support/in-memory.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
+import { retain } from '../derived/fixture.ts';
+import { NODE_ARGS, populate } from '../erasure/fixture.ts';
+import { rowOf, sourceOf, upTo } from './import-sources.ts';
 
 test(
   'two runs append every row once while leaders crash, and a run after a year adds only the new rows',

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import * as v from 'valibot';
-import { LIMITS } from '../../../src/base/index.js';
-import { defineEvents, type FlotillaClient, type ImportRow } from '../../../src/client/index.js';
-import { linesOf } from '../../support/docs.js';
-import { idAt, ordinalOf } from '../../support/ids.js';
-import { textsOf } from '../../support/in-memory.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { fill, restoredCopy, retain, securedNode } from '../derived/fixture.js';
-import { rowOf, sourceOf, upTo } from './import-sources.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { defineEvents, type FlotillaClient, type ImportRow } from '../../../src/client/index.ts';
+import { linesOf } from '../../support/docs.ts';
+import { idAt, ordinalOf } from '../../support/ids.ts';
+import { textsOf } from '../../support/in-memory.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { fill, restoredCopy, retain, securedNode } from '../derived/fixture.ts';
+import { rowOf, sourceOf, upTo } from './import-sources.ts';
 
 const withStream = await securedNode();
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient, ImportRow } from '../../../src/client/index.js';
-import { startTestCluster, textsOf } from '../../support/in-memory.js';
-import { rowOf, sourceOf } from './import-sources.js';
+import type { FlotillaClient, ImportRow } from '../../../src/client/index.ts';
+import { startTestCluster, textsOf } from '../../support/in-memory.ts';
+import { rowOf, sourceOf } from './import-sources.ts';
 
 /** Runs an import whose source pauses after `rows`, and stops it as soon as they are stored. */
 async function interruptAfter(client: FlotillaClient, name: string, rows: ImportRow<number>[]): Promise<void> {

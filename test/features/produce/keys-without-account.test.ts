@@ -1,11 +1,11 @@
 /** An embedded store's clients, anonymous callers and holders of the cluster key share their idempotency keys. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient, Receipt } from '../../../src/client/index.js';
-import { open } from '../../../src/node/index.js';
-import { textsOf } from '../../support/in-memory.js';
-import { withCluster } from '../../support/processes/cluster.js';
-import { versionIsActive } from '../erasure/fixture.js';
+import type { FlotillaClient, Receipt } from '../../../src/client/index.ts';
+import { open } from '../../../src/node/index.ts';
+import { textsOf } from '../../support/in-memory.ts';
+import { withCluster } from '../../support/processes/cluster.ts';
+import { versionIsActive } from '../erasure/fixture.ts';
 
 const pay = (client: FlotillaClient, idempotencyKey: string, data = idempotencyKey): Promise<Receipt> =>
   client.append([{ namespace: '/payments', data }], { idempotencyKey });

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
-import type { FlotillaClient, ReadOptions } from '../../../src/client/index.js';
-import { outputOf } from '../../support/docs.js';
-import { readRequest } from '../../support/fakes/read-request.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import type { FlotillaClient, ReadOptions } from '../../../src/client/index.ts';
+import { outputOf } from '../../support/docs.ts';
+import { readRequest } from '../../support/fakes/read-request.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 test(
   'non-durable events reach only the subscribers that match and may read them, and are not stored',

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
 
 const AT_ONCE = 1024;
 

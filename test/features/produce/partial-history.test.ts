@@ -1,10 +1,10 @@
 /** Aggregates, conditions and projections on a stream from which retention has removed events. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { defineEvents, type FlotillaClient } from '../../../src/client/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { until } from '../../support/until.js';
+import { defineEvents, type FlotillaClient } from '../../../src/client/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { until } from '../../support/until.ts';
 
 const REMOVED = { code: 'POSITION_REMOVED', message: /history: 'partial'.*stream set --history partial/ };
 const CONFLICT = { code: 'CONDITION_FAILED' };

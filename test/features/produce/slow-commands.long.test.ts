@@ -2,9 +2,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Delivery, FlotillaClient } from '../../../src/client/index.js';
-import { inSimulatedTime } from '../../support/fakes/simulated-time.js';
-import { startTestCluster } from '../../support/in-memory.js';
+import type { Delivery, FlotillaClient } from '../../../src/client/index.ts';
+import { inSimulatedTime } from '../../support/fakes/simulated-time.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
 
 const CASES = [
   { name: 'a loop', decideMs: 20, loops: 1 },

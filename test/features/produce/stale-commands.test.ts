@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { withTestCluster } from '../../support/in-memory.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { withTestCluster } from '../../support/in-memory.ts';
 
 const namespace = '/access/ann';
 const accessOf = (client: FlotillaClient, options = {}) =>

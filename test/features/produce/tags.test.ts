@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { AppendOptions } from '../../../src/client/index.js';
-import { outputOf } from '../../support/docs.js';
-import { textsOf, withTestCluster } from '../../support/in-memory.js';
-import { withEmbeddedCluster } from '../../support/processes/cluster.js';
+import type { AppendOptions } from '../../../src/client/index.ts';
+import { outputOf } from '../../support/docs.ts';
+import { textsOf, withTestCluster } from '../../support/in-memory.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 
 const numbered = (count: number): string[] => Array.from({ length: count }, (_, at) => `t${at}`);
 const invalid = (message: RegExp) => ({ code: 'INVALID_ARGUMENT', message });

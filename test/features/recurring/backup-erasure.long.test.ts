@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { BackupFolder } from '../../../src/backup/directory/backup-folder.js';
+import { BackupFolder } from '../../../src/backup/directory/backup-folder.ts';
 import {
   backUp,
   eraseInBackup,
@@ -10,13 +10,13 @@ import {
   restoreInto,
   verifyBackup,
   verifyNode,
-} from '../../../src/offline/index.js';
-import { FIRST_ACTOR } from '../../support/ids.js';
-import { newMarker } from '../../support/stored-markers.js';
-import { until } from '../../support/until.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { backupFixture, untilBackedUp } from '../backup/fixture.js';
-import { assertGone } from '../erasure/fixture.js';
+} from '../../../src/offline/index.ts';
+import { FIRST_ACTOR } from '../../support/ids.ts';
+import { newMarker } from '../../support/stored-markers.ts';
+import { until } from '../../support/until.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { backupFixture, untilBackedUp } from '../backup/fixture.ts';
+import { assertGone } from '../erasure/fixture.ts';
 
 const DAY = 86_400_000;
 const event = { namespace: '/reports/due' };

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { Cron } from 'croner';
-import { RecurringSchedules } from '../../../src/stream/schedule/recurring-schedules.js';
-import { startTestCluster, textsOf } from '../../support/in-memory.js';
+import { RecurringSchedules } from '../../../src/stream/schedule/recurring-schedules.ts';
+import { startTestCluster, textsOf } from '../../support/in-memory.ts';
 
 const HOUR = 3_600_000;
 const event = { namespace: '/due' };

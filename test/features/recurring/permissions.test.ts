@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { test } from 'node:test';
-import type { FlotillaClient, Grant } from '../../../src/client/index.js';
-import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.js';
-import { captureWarnings } from '../../support/warnings.js';
-import { versionIsActive } from '../erasure/fixture.js';
+import type { FlotillaClient, Grant } from '../../../src/client/index.ts';
+import { type Cluster, withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { captureWarnings } from '../../support/warnings.ts';
+import { versionIsActive } from '../erasure/fixture.ts';
 
 const event = { namespace: '/t/a/due' };
 const yearly = { cron: '@yearly', event };

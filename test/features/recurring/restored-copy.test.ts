@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { restoredCopy, securedNode } from '../derived/fixture.js';
+import { restoredCopy, securedNode } from '../derived/fixture.ts';
 
 const withStream = await securedNode();
 

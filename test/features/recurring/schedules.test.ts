@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { z } from 'zod';
-import { LIMITS } from '../../../src/base/index.js';
-import { defineEvents, type FlotillaClient, type RecurringOptions } from '../../../src/client/index.js';
-import { startTestCluster } from '../../support/in-memory.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { defineEvents, type FlotillaClient, type RecurringOptions } from '../../../src/client/index.ts';
+import { startTestCluster } from '../../support/in-memory.ts';
 
 const HOUR = 3_600_000;
 const DAY = 24 * HOUR;

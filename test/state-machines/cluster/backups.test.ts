@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ClusterMachine, clusterCommand, hasBackup } from '../../../src/state-machines/cluster/index.js';
+import { ClusterMachine, clusterCommand, hasBackup } from '../../../src/state-machines/cluster/index.ts';
 
 function founded() {
   const machine = ClusterMachine.initial();

@@ -1,7 +1,7 @@
 /** The catalogue of streams, their Raft groups and their placement, which every node computes deterministically. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, groupId } from '../../../src/base/index.js';
+import { actorId, groupId } from '../../../src/base/index.ts';
 import {
   type ClusterCommand,
   ClusterMachine,
@@ -10,8 +10,8 @@ import {
   isHeldBy,
   streamNamed,
   streamOf,
-} from '../../../src/state-machines/cluster/index.js';
-import { addMember, applied, apply, LEADER, member } from './fixture.js';
+} from '../../../src/state-machines/cluster/index.ts';
+import { addMember, applied, apply, LEADER, member } from './fixture.ts';
 
 const DEFAULT = { name: 'default', group: groupId(1), incarnation: 'a'.repeat(32) };
 

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { counter, groupId, LIMITS, logIndex } from '../../../src/base/index.js';
+import { counter, groupId, LIMITS, logIndex } from '../../../src/base/index.ts';
 import {
   ClusterAdmission,
   type ClusterCommand,
   type ClusterMachine,
   clusterCommand,
-} from '../../../src/state-machines/cluster/index.js';
-import { addMember, applied, LEADER, member } from './fixture.js';
+} from '../../../src/state-machines/cluster/index.ts';
+import { addMember, applied, LEADER, member } from './fixture.ts';
 
 const founded = (...more: readonly ClusterCommand[]): ClusterMachine =>
   applied(

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { counter, groupId, logIndex, term } from '../../../src/base/index.js';
-import { ClusterMachine, clusterCommand } from '../../../src/state-machines/cluster/index.js';
-import { addMember, applied, apply, LEADER, member, voucher } from './fixture.js';
+import { counter, groupId, logIndex, term } from '../../../src/base/index.ts';
+import { ClusterMachine, clusterCommand } from '../../../src/state-machines/cluster/index.ts';
+import { addMember, applied, apply, LEADER, member, voucher } from './fixture.ts';
 
 const CLUSTER = 'c'.repeat(32);
 const STREAMS = [{ name: 'default', group: groupId(1), incarnation: 'a'.repeat(32) }];

@@ -1,11 +1,11 @@
-import { actorId, counter, logIndex, type Member, term, type Voucher } from '../../../src/base/index.js';
+import { actorId, counter, logIndex, type Member, term, type Voucher } from '../../../src/base/index.ts';
 import {
   CLUSTER_KIND,
   type ClusterCommand,
   ClusterMachine,
   type MemberCommand,
   memberCommand,
-} from '../../../src/state-machines/cluster/index.js';
+} from '../../../src/state-machines/cluster/index.ts';
 
 export const LEADER = actorId(1);
 

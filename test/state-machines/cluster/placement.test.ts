@@ -1,7 +1,7 @@
 /** Streams must stay balanced across members with as few replica moves as possible. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, groupId, seededRandom } from '../../../src/base/index.js';
+import { actorId, groupId, seededRandom } from '../../../src/base/index.ts';
 import {
   type ClusterCommand,
   type ClusterMachine,
@@ -12,8 +12,8 @@ import {
   type StoredMebibytes,
   streamNamed,
   successorsOf,
-} from '../../../src/state-machines/cluster/index.js';
-import { addMember, applied, apply, LEADER, member, voucher } from './fixture.js';
+} from '../../../src/state-machines/cluster/index.ts';
+import { addMember, applied, apply, LEADER, member, voucher } from './fixture.ts';
 
 const create = (name: string, replicas = 3, storedMebibytes: StoredMebibytes = {}): ClusterCommand =>
   clusterCommand('stream', LEADER, { name, incarnation: 'b'.repeat(32), replicas, unreachable: [], storedMebibytes });

@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { counter } from '../../../src/base/index.js';
-import { EMPTY_LOG_TAIL, follows, openRecord, sha256Hex } from '../../../src/codecs/index.js';
-import { ancestryRecord, counterAfterGap } from '../../../src/offline/ancestry-record.js';
+import { counter } from '../../../src/base/index.ts';
+import { EMPTY_LOG_TAIL, follows, openRecord, sha256Hex } from '../../../src/codecs/index.ts';
+import { ancestryRecord, counterAfterGap } from '../../../src/offline/ancestry-record.ts';
 import {
   Ancestry,
   countUnusedErasures,
   type Lineage,
   listedCounters,
   StreamMachine,
-} from '../../../src/state-machines/stream/index.js';
-import { fc } from '../../support/fast-check.js';
+} from '../../../src/state-machines/stream/index.ts';
+import { fc } from '../../support/fast-check.ts';
 
 test('the arithmetic across gaps agrees with a list of the counters', async () => {
   const runs = fc.array(fc.tuple(fc.nat(3), fc.nat(4)), { maxLength: 5 });

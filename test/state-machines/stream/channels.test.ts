@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, logIndex } from '../../../src/base/index.js';
+import { LIMITS, logIndex } from '../../../src/base/index.ts';
 import {
   type Channel,
   type ChannelChange,
@@ -9,7 +9,7 @@ import {
   decodeChannelChange,
   encodeChannelChange,
   type StoredFilter,
-} from '../../../src/state-machines/stream/index.js';
+} from '../../../src/state-machines/stream/index.ts';
 
 const filterOf = (...globs: string[]): StoredFilter => ({
   globs,

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { counter } from '../../../src/base/index.js';
-import { sha256Hex } from '../../../src/codecs/index.js';
+import { counter } from '../../../src/base/index.ts';
+import { sha256Hex } from '../../../src/codecs/index.ts';
 import {
   ConsumerGroups,
   type CounterRange,
@@ -10,9 +10,9 @@ import {
   isIn,
   mergeRanges,
   without,
-} from '../../../src/state-machines/stream/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { fc } from '../../support/fast-check.js';
+} from '../../../src/state-machines/stream/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { fc } from '../../support/fast-check.ts';
 
 const nothing = {
   group: 'a',

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { type DefinitionTag, mergedDefinitions } from '../../../src/state-machines/stream/index.js';
-import { definitionWith } from '../../support/definitions.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { type DefinitionTag, mergedDefinitions } from '../../../src/state-machines/stream/index.ts';
+import { definitionWith } from '../../support/definitions.ts';
 
 const TAG = {
   name: 'a',

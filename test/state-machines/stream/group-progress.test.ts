@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { counter, present } from '../../../src/base/index.js';
-import { sha256Hex } from '../../../src/codecs/index.js';
+import { counter, present } from '../../../src/base/index.ts';
+import { sha256Hex } from '../../../src/codecs/index.ts';
 import {
   type ConsumerGroup,
   ConsumerGroups,
@@ -14,9 +14,9 @@ import {
   without,
   withoutRange,
   withRange,
-} from '../../../src/state-machines/stream/index.js';
-import { GROUP_SETTINGS, groupAt } from '../../support/fakes/consumer-group.js';
-import { fc } from '../../support/fast-check.js';
+} from '../../../src/state-machines/stream/index.ts';
+import { GROUP_SETTINGS, groupAt } from '../../support/fakes/consumer-group.ts';
+import { fc } from '../../support/fast-check.ts';
 
 const NOTHING = {
   group: 'a',

@@ -1,17 +1,17 @@
 /** Compares the leader's decisions on append conditions with a model that scans the whole log. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, finish, type LogIndex, logIndex, term } from '../../../src/base/index.js';
-import { compileConditions, isEmptyItem, type LastEvent, matchesQuery } from '../../../src/event/index.js';
+import { actorId, counter, finish, type LogIndex, logIndex, term } from '../../../src/base/index.ts';
+import { compileConditions, isEmptyItem, type LastEvent, matchesQuery } from '../../../src/event/index.ts';
 import {
   appendCommand,
   ConsumerGroups,
   RecentEvents,
   StreamAdmission,
   UnplacedEvents,
-} from '../../../src/state-machines/stream/index.js';
-import { ProducerTable } from '../../../src/state-machines/stream/producers.js';
-import { fc } from '../../support/fast-check.js';
+} from '../../../src/state-machines/stream/index.ts';
+import { ProducerTable } from '../../../src/state-machines/stream/producers.ts';
+import { fc } from '../../support/fast-check.ts';
 
 const ACTOR = actorId(1);
 const BODY = { body: new Uint8Array(1), checksum: 0 };

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { actorId, counter, LIMITS, logIndex, term } from '../../../src/base/index.js';
+import { actorId, counter, LIMITS, logIndex, term } from '../../../src/base/index.ts';
 import {
   EMPTY_LOG_TAIL,
   type LogRecord,
@@ -9,8 +9,8 @@ import {
   sealRecord,
   sha256Hex,
   tailAfter,
-} from '../../../src/codecs/index.js';
-import { type HashedKey, KEY_HASH_BYTES, producerIdOf } from '../../../src/event/index.js';
+} from '../../../src/codecs/index.ts';
+import { type HashedKey, KEY_HASH_BYTES, producerIdOf } from '../../../src/event/index.ts';
 import {
   type AppendCommand,
   appendCommand,
@@ -18,7 +18,7 @@ import {
   STREAM_KIND,
   StreamAdmission,
   StreamMachine,
-} from '../../../src/state-machines/stream/index.js';
+} from '../../../src/state-machines/stream/index.ts';
 
 const ACTOR = actorId(2);
 const BODY = packBody([{ namespace: '/a', data: new Uint8Array(1) }]);

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, logIndex, type TimedPosition } from '../../../src/base/index.js';
-import { corrected, type LogTimeCorrection, timeBound } from '../../../src/state-machines/stream/index.js';
-import { fc } from '../../support/fast-check.js';
+import { LIMITS, logIndex, type TimedPosition } from '../../../src/base/index.ts';
+import { corrected, type LogTimeCorrection, timeBound } from '../../../src/state-machines/stream/index.ts';
+import { fc } from '../../support/fast-check.ts';
 
 /** Builds a log whose time only decreases at resets, and the corrections that the state machine stores for it. */
 function logOf(times: readonly { timeMs: number; setBack: boolean }[]): {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { NO_ROW, ProducerRows } from '../../../src/state-machines/stream/producer-rows.js';
-import { fc } from '../../support/fast-check.js';
+import { NO_ROW, ProducerRows } from '../../../src/state-machines/stream/producer-rows.ts';
+import { fc } from '../../support/fast-check.ts';
 
 test('behaves like a Map under random additions and deletions', async () => {
   const id = fc.oneof(

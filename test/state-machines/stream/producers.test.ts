@@ -11,17 +11,17 @@ import {
   logIndex,
   seededRandom,
   term,
-} from '../../../src/base/index.js';
-import { sha256Hex } from '../../../src/codecs/index.js';
-import { BATCH_HEADER_BYTES, type ProducerStamp, writeBatchHeader } from '../../../src/event/index.js';
+} from '../../../src/base/index.ts';
+import { sha256Hex } from '../../../src/codecs/index.ts';
+import { BATCH_HEADER_BYTES, type ProducerStamp, writeBatchHeader } from '../../../src/event/index.ts';
 import {
   decodeOpenProducer,
   FIRST_NAMED_EPOCH,
   type KnownBatch,
   openCommand,
   StreamMachine,
-} from '../../../src/state-machines/stream/index.js';
-import { fc } from '../../support/fast-check.js';
+} from '../../../src/state-machines/stream/index.ts';
+import { fc } from '../../support/fast-check.ts';
 
 /** ANNA is a named producer, and BERT is anonymous. */
 const ANNA = { id: 101, name: 'anna' };

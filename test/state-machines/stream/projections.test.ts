@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, logIndex } from '../../../src/base/index.js';
+import { LIMITS, logIndex } from '../../../src/base/index.ts';
 import {
   changedProjections,
   type Projection,
   type ProjectionChange,
-} from '../../../src/state-machines/stream/index.js';
+} from '../../../src/state-machines/stream/index.ts';
 
 const name = 'p';
 const filter = { globs: [], exclude: [], types: [], where: [], ignoreCase: false };

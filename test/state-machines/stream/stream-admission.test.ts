@@ -1,16 +1,16 @@
 /** The leader's decision on a stamped batch, based on the applied state and on the batches appended since. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, LIMITS, type LogIndex, logIndex, term } from '../../../src/base/index.js';
-import type { ProducerStamp } from '../../../src/event/index.js';
+import { actorId, counter, LIMITS, type LogIndex, logIndex, term } from '../../../src/base/index.ts';
+import type { ProducerStamp } from '../../../src/event/index.ts';
 import {
   appendCommand,
   ConsumerGroups,
   type OpenProducer,
   ProducerTable,
   StreamAdmission,
-} from '../../../src/state-machines/stream/index.js';
-import { fc } from '../../support/fast-check.js';
+} from '../../../src/state-machines/stream/index.ts';
+import { fc } from '../../support/fast-check.ts';
 
 /** A batch in this leader's log. */
 interface Placed {

@@ -10,9 +10,9 @@ import {
   LIMITS,
   logIndex,
   term,
-} from '../../../src/base/index.js';
-import { sha256Hex } from '../../../src/codecs/index.js';
-import type { CommittedRecord } from '../../../src/state-machines/index.js';
+} from '../../../src/base/index.ts';
+import { sha256Hex } from '../../../src/codecs/index.ts';
+import type { CommittedRecord } from '../../../src/state-machines/index.ts';
 import {
   appendCommand,
   channelCommand,
@@ -37,11 +37,11 @@ import {
   StreamMachine,
   settingsCommand,
   withImportStep,
-} from '../../../src/state-machines/stream/index.js';
-import { encodeLinks } from '../../../src/stream/event-index/links/links.js';
-import { definitionWith } from '../../support/definitions.js';
-import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';
-import { fc } from '../../support/fast-check.js';
+} from '../../../src/state-machines/stream/index.ts';
+import { encodeLinks } from '../../../src/stream/event-index/links/links.ts';
+import { definitionWith } from '../../support/definitions.ts';
+import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.ts';
+import { fc } from '../../support/fast-check.ts';
 
 type Step = Pick<CommittedRecord, 'kind' | 'eventCount' | 'payload'>;
 

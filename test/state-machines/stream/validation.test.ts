@@ -2,9 +2,9 @@
 
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, FlotillaError, LIMITS, logIndex, term } from '../../../src/base/index.js';
-import { sha256Hex } from '../../../src/codecs/index.js';
-import { DEAD_LETTERS_FLAG } from '../../../src/event/index.js';
+import { actorId, counter, FlotillaError, LIMITS, logIndex, term } from '../../../src/base/index.ts';
+import { sha256Hex } from '../../../src/codecs/index.ts';
+import { DEAD_LETTERS_FLAG } from '../../../src/event/index.ts';
 import {
   appendCommand,
   type BatchCheck,
@@ -18,7 +18,7 @@ import {
   StreamMachine,
   settingsCommand,
   type ValidationChanges,
-} from '../../../src/state-machines/stream/index.js';
+} from '../../../src/state-machines/stream/index.ts';
 
 const LEADER = actorId(1);
 const BODY = { body: new Uint8Array(3), count: 1, checksum: 5 };

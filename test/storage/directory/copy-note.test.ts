@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { markAsCopy, readIdentity } from '../../../src/storage/directory/index.js';
-import { newNode, openNode, scratchDirectory } from '../fixture.js';
+import { markAsCopy, readIdentity } from '../../../src/storage/directory/index.ts';
+import { newNode, openNode, scratchDirectory } from '../fixture.ts';
 
 test('the start of a refused copy is not a boot, so a restart loop cannot hide its age from peers', async (context) => {
   const dataDir = await scratchDirectory(context);

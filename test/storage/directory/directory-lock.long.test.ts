@@ -8,9 +8,9 @@ import { type TestContext, test } from 'node:test';
 import { promisify } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { ClassicLevel } from 'classic-level';
-import { lockDirectory, lockDirectoryForReading } from '../../../src/storage/directory/index.js';
-import { ROOT } from '../../support/processes/command-process.js';
-import { scratchDirectory } from '../fixture.js';
+import { lockDirectory, lockDirectoryForReading } from '../../../src/storage/directory/index.ts';
+import { ROOT } from '../../support/processes/command-process.ts';
+import { scratchDirectory } from '../fixture.ts';
 
 const require = createRequire(import.meta.url);
 const LEVEL = JSON.stringify(require.resolve('classic-level'));

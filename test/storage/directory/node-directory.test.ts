@@ -7,10 +7,9 @@ import { createInterface } from 'node:readline';
 import { type TestContext, test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { crc32 } from 'node:zlib';
-import { actorId, VERSION_4, VERSION_5 } from '../../../src/base/index.js';
-import { type Disk, type NodeDirectory, nodeDisk, openNodeDirectory } from '../../../src/storage/index.js';
-import { needsLinux, needsPosix } from '../../support/needs.js';
-import { programArguments } from '../../support/processes/program.js';
+import { actorId, VERSION_4, VERSION_5 } from '../../../src/base/index.ts';
+import { type Disk, type NodeDirectory, nodeDisk, openNodeDirectory } from '../../../src/storage/index.ts';
+import { needsLinux, needsPosix } from '../../support/needs.ts';
 import {
   afterwards,
   append,
@@ -21,7 +20,7 @@ import {
   openNode,
   RecordChain,
   scratchDirectory,
-} from '../fixture.js';
+} from '../fixture.ts';
 
 function open(dataDir: string, actor = 1, hasPeers = false): Promise<NodeDirectory> {
   return openNodeDirectory({ dataDir, actor: actorId(actor), hasPeers });
@@ -38,7 +37,7 @@ async function formed(t: TestContext): Promise<string> {
 
 async function holdInChild(t: TestContext, dataDir: string): Promise<ReturnType<typeof spawn>> {
   const script = fileURLToPath(new URL('./lock-holder.ts', import.meta.url));
-  const child = spawn(process.execPath, [...programArguments(script), dataDir], {
+  const child = spawn(process.execPath, [script, dataDir], {
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   t.after(() => child.kill('SIGKILL'));

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { copyFile, readdir, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { actorId, FlotillaError, type Member } from '../../../src/base/index.js';
-import { KnownMembers } from '../../../src/storage/directory/known-members.js';
-import { listQuarantineDirectories, type NodeDirectory, openNodeDirectory } from '../../../src/storage/index.js';
-import { nodeDisk } from '../../../src/storage/level/node-disk.js';
-import { append, CLUSTER, groupPath, membersOf, newNode, openNode, RecordChain, scratchDirectory } from '../fixture.js';
+import { actorId, FlotillaError, type Member } from '../../../src/base/index.ts';
+import { KnownMembers } from '../../../src/storage/directory/known-members.ts';
+import { listQuarantineDirectories, type NodeDirectory, openNodeDirectory } from '../../../src/storage/index.ts';
+import { nodeDisk } from '../../../src/storage/level/node-disk.ts';
+import { append, CLUSTER, groupPath, membersOf, newNode, openNode, RecordChain, scratchDirectory } from '../fixture.ts';
 
 const BOOT = { bootCounter: 4, bootId: '0123456789abcdef' };
 const others = membersOf(2, 3);

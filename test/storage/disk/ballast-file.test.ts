@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { readdirSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { ballastedDisk, bytesToOpen } from '../../../src/storage/disk/ballast-file.js';
-import { isDiskFull } from '../../../src/storage/disk/failure-texts.js';
-import { BallastFile } from '../../../src/storage/index.js';
-import { nodeDisk } from '../../../src/storage/level/node-disk.js';
-import { scratchDirectory } from '../fixture.js';
+import { FlotillaError, LIMITS } from '../../../src/base/index.ts';
+import { ballastedDisk, bytesToOpen } from '../../../src/storage/disk/ballast-file.ts';
+import { isDiskFull } from '../../../src/storage/disk/failure-texts.ts';
+import { BallastFile } from '../../../src/storage/index.ts';
+import { nodeDisk } from '../../../src/storage/level/node-disk.ts';
+import { scratchDirectory } from '../fixture.ts';
 
 const MiB = 2 ** 20;
 const FULL = Object.assign(new Error('no space left on device'), { code: 'ENOSPC' });

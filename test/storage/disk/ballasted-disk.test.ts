@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { MACHINES } from '../../../src/cluster/index.js';
-import { bytesToOpen } from '../../../src/storage/disk/ballast-file.js';
-import type { Disk } from '../../../src/storage/disk/disk.js';
-import { BallastFile, ballastedDisk } from '../../../src/storage/index.js';
-import { nodeDisk } from '../../../src/storage/level/node-disk.js';
-import { OpenDatabaseCache, SegmentDatabase, UNOBSERVED } from '../../../src/storage/segment/segment-database.js';
-import { ManualClock } from '../../support/fakes/manual-clock.js';
-import { scratchDirectory } from '../fixture.js';
+import { FlotillaError, LIMITS } from '../../../src/base/index.ts';
+import { MACHINES } from '../../../src/cluster/index.ts';
+import { bytesToOpen } from '../../../src/storage/disk/ballast-file.ts';
+import type { Disk } from '../../../src/storage/disk/disk.ts';
+import { BallastFile, ballastedDisk } from '../../../src/storage/index.ts';
+import { nodeDisk } from '../../../src/storage/level/node-disk.ts';
+import { OpenDatabaseCache, SegmentDatabase, UNOBSERVED } from '../../../src/storage/segment/segment-database.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
+import { scratchDirectory } from '../fixture.ts';
 
 const MiB = 2 ** 20;
 const OPTIONS = { writeBufferBytes: 16 * MiB };

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { systemClock } from '../../../src/raft-group/index.js';
-import { HandlePool } from '../../../src/storage/disk/handle-pool.js';
-import { budgetedDisk, diskBudget, PooledHandle } from '../../../src/storage/disk/index.js';
-import { nodeDisk } from '../../../src/storage/index.js';
-import { ManualClock } from '../../support/fakes/manual-clock.js';
+import { systemClock } from '../../../src/raft-group/index.ts';
+import { HandlePool } from '../../../src/storage/disk/handle-pool.ts';
+import { budgetedDisk, diskBudget, PooledHandle } from '../../../src/storage/disk/index.ts';
+import { nodeDisk } from '../../../src/storage/index.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
 
 function pooled(limit: number) {
   const clock = new ManualClock();

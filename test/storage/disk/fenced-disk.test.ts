@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Disk } from '../../../src/storage/disk/disk.js';
-import { fencedDisk } from '../../../src/storage/disk/fenced-disk.js';
+import type { Disk } from '../../../src/storage/disk/disk.ts';
+import { fencedDisk } from '../../../src/storage/disk/fenced-disk.ts';
 
 test('ownership is checked after every write, and before one that may create a file', async () => {
   const steps: string[] = [];

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { BallastFile, SpaceGuard } from '../../../src/storage/index.js';
-import { ManualClock } from '../../support/fakes/manual-clock.js';
-import { until } from '../../support/until.js';
-import { scratchDirectory } from '../fixture.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { BallastFile, SpaceGuard } from '../../../src/storage/index.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
+import { until } from '../../support/until.ts';
+import { scratchDirectory } from '../fixture.ts';
 
 const MiB = 2 ** 20;
 

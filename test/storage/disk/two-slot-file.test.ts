@@ -2,14 +2,14 @@ import assert from 'node:assert/strict';
 import { readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { actorId, logIndex, seededRandom, term } from '../../../src/base/index.js';
-import { SimulatedDisk } from '../../../src/sim/runtime/disk.js';
-import { EventQueue } from '../../../src/sim/runtime/time.js';
-import { readSlots, TwoSlotFile } from '../../../src/storage/disk/two-slot-file.js';
-import { nodeDisk } from '../../../src/storage/level/node-disk.js';
-import { HardStateFile, type StoredHardState } from '../../../src/storage/log/hard-state-file.js';
-import type { Marker } from '../../../src/storage/log/index.js';
-import { afterwards, scratchDirectory } from '../fixture.js';
+import { actorId, logIndex, seededRandom, term } from '../../../src/base/index.ts';
+import { SimulatedDisk } from '../../../src/sim/runtime/disk.ts';
+import { EventQueue } from '../../../src/sim/runtime/time.ts';
+import { readSlots, TwoSlotFile } from '../../../src/storage/disk/two-slot-file.ts';
+import { nodeDisk } from '../../../src/storage/level/node-disk.ts';
+import { HardStateFile, type StoredHardState } from '../../../src/storage/log/hard-state-file.ts';
+import type { Marker } from '../../../src/storage/log/index.ts';
+import { afterwards, scratchDirectory } from '../fixture.ts';
 
 const SLOTS = [0, 4096];
 

@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import type { Disk } from '../../../src/storage/disk/index.js';
-import { nodeDisk, unsyncedDisk } from '../../../src/storage/level/index.js';
-import { append, checksums, newNode, openNode, RecordChain, readAll, scratchDirectory } from '../fixture.js';
+import type { Disk } from '../../../src/storage/disk/index.ts';
+import { nodeDisk, unsyncedDisk } from '../../../src/storage/level/index.ts';
+import { append, checksums, newNode, openNode, RecordChain, readAll, scratchDirectory } from '../fixture.ts';
 
 const OPTIONS = { writeBufferBytes: 1 << 20 };
 const entriesOf = (first: number, count: number, fill = 0) =>

@@ -3,15 +3,15 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { actorId, LIMITS, logIndex, seededRandom, VERSION_6, VERSION_7 } from '../../../src/base/index.js';
-import { salvageStream, verifyNode } from '../../../src/offline/index.js';
-import type { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.js';
-import { StreamMachine } from '../../../src/state-machines/stream/index.js';
-import { guardedFor } from '../../../src/storage/disk/index.js';
-import type { LevelStorage, StorageOptions } from '../../../src/storage/index.js';
-import type { GroupStore } from '../../../src/storage/log/index.js';
-import { segmentName, UNOBSERVED } from '../../../src/storage/segment/index.js';
-import { steppedScrub } from '../../support/fakes/stepped-scrub.js';
+import { actorId, LIMITS, logIndex, seededRandom, VERSION_6, VERSION_7 } from '../../../src/base/index.ts';
+import { salvageStream, verifyNode } from '../../../src/offline/index.ts';
+import type { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.ts';
+import { StreamMachine } from '../../../src/state-machines/stream/index.ts';
+import { guardedFor } from '../../../src/storage/disk/index.ts';
+import type { LevelStorage, StorageOptions } from '../../../src/storage/index.ts';
+import type { GroupStore } from '../../../src/storage/log/index.ts';
+import { segmentName, UNOBSERVED } from '../../../src/storage/segment/index.ts';
+import { steppedScrub } from '../../support/fakes/stepped-scrub.ts';
 import {
   append,
   GROUP,
@@ -21,8 +21,8 @@ import {
   scratchDirectory,
   segmentsPath,
   stateAfter,
-} from '../fixture.js';
-import { SimulatedNode } from './simulated-node.js';
+} from '../fixture.ts';
+import { SimulatedNode } from './simulated-node.ts';
 
 const SEGMENT_BYTES = 3000;
 /** Each record fills a segment. */

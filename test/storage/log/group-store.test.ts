@@ -3,10 +3,10 @@ import { readdir, rename } from 'node:fs/promises';
 import { join } from 'node:path';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { logIndex, term } from '../../../src/base/index.js';
-import { TwoSlotFile } from '../../../src/storage/disk/two-slot-file.js';
-import { nodeDisk } from '../../../src/storage/level/node-disk.js';
-import type { Marker } from '../../../src/storage/log/index.js';
+import { logIndex, term } from '../../../src/base/index.ts';
+import { TwoSlotFile } from '../../../src/storage/disk/two-slot-file.ts';
+import { nodeDisk } from '../../../src/storage/level/node-disk.ts';
+import type { Marker } from '../../../src/storage/log/index.ts';
 import {
   append,
   checksums,
@@ -19,7 +19,7 @@ import {
   readAll,
   scratchDirectory,
   segmentsPath,
-} from '../fixture.js';
+} from '../fixture.ts';
 
 const SEGMENT_BYTES = 8 * 1024;
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, type GroupId, groupId, LIMITS, type Random, seededRandom } from '../../../src/base/index.js';
-import { SimulatedDirectory, SimulatedFile } from '../../../src/sim/runtime/disk-tree.js';
-import { JournalFile } from '../../../src/storage/log/journal-file.js';
-import { scaled } from '../../support/scale.js';
-import { checksums, RecordChain } from '../fixture.js';
-import { SimulatedNode } from './simulated-node.js';
+import { FlotillaError, type GroupId, groupId, LIMITS, type Random, seededRandom } from '../../../src/base/index.ts';
+import { SimulatedDirectory, SimulatedFile } from '../../../src/sim/runtime/disk-tree.ts';
+import { JournalFile } from '../../../src/storage/log/journal-file.ts';
+import { scaled } from '../../support/scale.ts';
+import { checksums, RecordChain } from '../fixture.ts';
+import { SimulatedNode } from './simulated-node.ts';
 
 const RECORDS = '/groups/journal';
 const SEEDS = Number(process.env['JOURNAL_SEEDS'] ?? scaled(3, 24));

@@ -3,11 +3,11 @@ import assert from 'node:assert/strict';
 import { readdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { logIndex } from '../../../src/base/index.js';
-import type { LevelStorage } from '../../../src/storage/index.js';
-import { UNOBSERVED } from '../../../src/storage/segment/index.js';
-import { steppedScrub } from '../../support/fakes/stepped-scrub.js';
-import { FailingDisk } from '../failing-disk.js';
+import { logIndex } from '../../../src/base/index.ts';
+import type { LevelStorage } from '../../../src/storage/index.ts';
+import { UNOBSERVED } from '../../../src/storage/segment/index.ts';
+import { steppedScrub } from '../../support/fakes/stepped-scrub.ts';
+import { FailingDisk } from '../failing-disk.ts';
 import {
   append,
   copyOf,
@@ -18,7 +18,7 @@ import {
   scratchDirectory,
   segmentsPath,
   stateAfter,
-} from '../fixture.js';
+} from '../fixture.ts';
 
 const SEGMENT_BYTES = 8 * 1024;
 

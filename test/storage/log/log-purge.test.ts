@@ -1,16 +1,16 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CounterSet, logIndex, seededRandom } from '../../../src/base/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord, tailAfter } from '../../../src/codecs/index.js';
-import { contentsOf } from '../../../src/sim/workloads/erasures.js';
-import { Removal } from '../../../src/state-machines/stream/index.js';
-import type { GroupStore } from '../../../src/storage/log/group-store.js';
-import { UNSLICED } from '../../../src/stream/base/ports.js';
-import { purgeRecord, recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
-import type { PurgePacing } from '../../../src/stream/index.js';
-import { sealBatches } from '../event-records.js';
-import { checksums, GROUP, readAll, stateAfter } from '../fixture.js';
-import { SimulatedNode } from './simulated-node.js';
+import { CounterSet, logIndex, seededRandom } from '../../../src/base/index.ts';
+import { EMPTY_LOG_TAIL, type LogRecord, tailAfter } from '../../../src/codecs/index.ts';
+import { contentsOf } from '../../../src/sim/workloads/erasures.ts';
+import { Removal } from '../../../src/state-machines/stream/index.ts';
+import type { GroupStore } from '../../../src/storage/log/group-store.ts';
+import { UNSLICED } from '../../../src/stream/base/ports.ts';
+import { purgeRecord, recordPurgeOf } from '../../../src/stream/erasure/purged-record.ts';
+import type { PurgePacing } from '../../../src/stream/index.ts';
+import { sealBatches } from '../event-records.ts';
+import { checksums, GROUP, readAll, stateAfter } from '../fixture.ts';
+import { SimulatedNode } from './simulated-node.ts';
 
 const PACING: PurgePacing = { slices: UNSLICED, step: (run) => run(), pace: async () => undefined };
 /** The first record is in a sealed segment, and the third in the open one. The fourth acts as the erasure record. */

@@ -3,11 +3,11 @@ import { cp, mkdir, readdir, readFile, rename, rm, truncate, writeFile } from 'n
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { ClassicLevel } from 'classic-level';
-import { actorId, logIndex, term } from '../../../src/base/index.js';
-import { TwoSlotFile } from '../../../src/storage/disk/two-slot-file.js';
-import { nodeDisk } from '../../../src/storage/level/node-disk.js';
-import { HardStateFile } from '../../../src/storage/log/hard-state-file.js';
-import type { Marker } from '../../../src/storage/log/index.js';
+import { actorId, logIndex, term } from '../../../src/base/index.ts';
+import { TwoSlotFile } from '../../../src/storage/disk/two-slot-file.ts';
+import { nodeDisk } from '../../../src/storage/level/node-disk.ts';
+import { HardStateFile } from '../../../src/storage/log/hard-state-file.ts';
+import type { Marker } from '../../../src/storage/log/index.ts';
 import {
   append,
   checksums,
@@ -20,7 +20,7 @@ import {
   readAll,
   scratchDirectory,
   segmentsPath,
-} from '../fixture.js';
+} from '../fixture.ts';
 
 const SEGMENT_BYTES = 8 * 1024;
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { logIndex, seededRandom } from '../../../src/base/index.js';
-import { checksums, GROUP, membershipOf, RecordChain, readAll, stateAfter } from '../fixture.js';
-import { SimulatedNode } from './simulated-node.js';
+import { logIndex, seededRandom } from '../../../src/base/index.ts';
+import { checksums, GROUP, membershipOf, RecordChain, readAll, stateAfter } from '../fixture.ts';
+import { SimulatedNode } from './simulated-node.ts';
 
 const LARGE = { bytes: 100_000, fill: 0 };
 const CUT = logIndex(10);

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { copyFile, readdir } from 'node:fs/promises';
 import { type TestContext, test } from 'node:test';
-import { logIndex, seededRandom, term } from '../../../src/base/index.js';
-import { type Checkpoint, type LogTail, tailAfter } from '../../../src/codecs/index.js';
-import type { PersistRequest } from '../../../src/raft-group/index.js';
-import type { LevelStorage } from '../../../src/storage/index.js';
-import { until } from '../../support/until.js';
-import { FailingDisk } from '../failing-disk.js';
+import { logIndex, seededRandom, term } from '../../../src/base/index.ts';
+import { type Checkpoint, type LogTail, tailAfter } from '../../../src/codecs/index.ts';
+import type { PersistRequest } from '../../../src/raft-group/index.ts';
+import type { LevelStorage } from '../../../src/storage/index.ts';
+import { until } from '../../support/until.ts';
+import { FailingDisk } from '../failing-disk.ts';
 import {
   append,
   checksums,
@@ -22,8 +22,8 @@ import {
   scratchDirectory,
   segmentsPath,
   stateAfter,
-} from '../fixture.js';
-import { SimulatedNode } from './simulated-node.js';
+} from '../fixture.ts';
+import { SimulatedNode } from './simulated-node.ts';
 
 const SEGMENT_BYTES = 8 * 1024;
 const cutThrough = (index: number): PersistRequest[] => [{ group: GROUP, records: [], cutThrough: logIndex(index) }];

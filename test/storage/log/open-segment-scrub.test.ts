@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { type Clock, systemClock } from '../../../src/raft-group/index.js';
-import { UNOBSERVED } from '../../../src/storage/segment/index.js';
-import { flipRecordBit } from '../../support/faults/bit-flips.js';
-import { until } from '../../support/until.js';
-import { append, checksums, groupPath, newNode, openNode, RecordChain, readAll, scratchDirectory } from '../fixture.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { type Clock, systemClock } from '../../../src/raft-group/index.ts';
+import { UNOBSERVED } from '../../../src/storage/segment/index.ts';
+import { flipRecordBit } from '../../support/faults/bit-flips.ts';
+import { until } from '../../support/until.ts';
+import { append, checksums, groupPath, newNode, openNode, RecordChain, readAll, scratchDirectory } from '../fixture.ts';
 
 /** Runs the scrub continuously. */
 const clock: Clock = {

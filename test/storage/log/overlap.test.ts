@@ -3,15 +3,15 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { actorId, FlotillaError, LIMITS, logIndex, term } from '../../../src/base/index.js';
-import { MACHINES } from '../../../src/cluster/index.js';
-import { type LogRecord, tailAfter } from '../../../src/codecs/index.js';
-import type { PersistRequest } from '../../../src/raft-group/index.js';
-import { systemClock } from '../../../src/raft-group/time/system-clock.js';
-import { type LevelStorage, openStorage } from '../../../src/storage/index.js';
-import { segmentName } from '../../../src/storage/segment/segment-files.js';
-import { simulatedDisk } from '../../contract/implementations.js';
-import { recordsOf } from '../event-records.js';
+import { actorId, FlotillaError, LIMITS, logIndex, term } from '../../../src/base/index.ts';
+import { MACHINES } from '../../../src/cluster/index.ts';
+import { type LogRecord, tailAfter } from '../../../src/codecs/index.ts';
+import type { PersistRequest } from '../../../src/raft-group/index.ts';
+import { systemClock } from '../../../src/raft-group/time/system-clock.ts';
+import { type LevelStorage, openStorage } from '../../../src/storage/index.ts';
+import { segmentName } from '../../../src/storage/segment/segment-files.ts';
+import { simulatedDisk } from '../../contract/implementations.ts';
+import { recordsOf } from '../event-records.ts';
 import {
   append,
   CLUSTER,
@@ -22,8 +22,8 @@ import {
   RecordChain,
   readAll,
   stateAfter,
-} from '../fixture.js';
-import { HoldingDisk } from '../holding-disk.js';
+} from '../fixture.ts';
+import { HoldingDisk } from '../holding-disk.ts';
 
 const PER_SEGMENT = 5;
 const SEGMENT_BYTES = 1024;

@@ -3,17 +3,17 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { CounterSet, logIndex, VERSION_7 } from '../../../src/base/index.js';
-import type { LogRecord } from '../../../src/codecs/index.js';
-import { Removal } from '../../../src/state-machines/stream/index.js';
-import { nodeDisk } from '../../../src/storage/index.js';
-import type { GroupStore } from '../../../src/storage/log/index.js';
-import { readFooter, Segment, segmentName, writeFooter } from '../../../src/storage/segment/index.js';
-import { UNSLICED } from '../../../src/stream/base/ports.js';
-import { purgeRecord, recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
-import { filesHolding, newMarker } from '../../support/stored-markers.js';
-import { sealBatches } from '../event-records.js';
-import { append, GROUP, newNode, openNode, RecordChain, scratchDirectory, segmentsPath } from '../fixture.js';
+import { CounterSet, logIndex, VERSION_7 } from '../../../src/base/index.ts';
+import type { LogRecord } from '../../../src/codecs/index.ts';
+import { Removal } from '../../../src/state-machines/stream/index.ts';
+import { nodeDisk } from '../../../src/storage/index.ts';
+import type { GroupStore } from '../../../src/storage/log/index.ts';
+import { readFooter, Segment, segmentName, writeFooter } from '../../../src/storage/segment/index.ts';
+import { UNSLICED } from '../../../src/stream/base/ports.ts';
+import { purgeRecord, recordPurgeOf } from '../../../src/stream/erasure/purged-record.ts';
+import { filesHolding, newMarker } from '../../support/stored-markers.ts';
+import { sealBatches } from '../event-records.ts';
+import { append, GROUP, newNode, openNode, RecordChain, scratchDirectory, segmentsPath } from '../fixture.ts';
 
 const SEGMENT_BYTES = 1000;
 const SEGMENTS = 8;

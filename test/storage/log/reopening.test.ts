@@ -2,12 +2,12 @@ import assert from 'node:assert/strict';
 import { readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { groupId, LIMITS, seededRandom } from '../../../src/base/index.js';
-import { diskBudget } from '../../../src/storage/disk/index.js';
-import { nodeDisk } from '../../../src/storage/index.js';
-import { ManualClock } from '../../support/fakes/manual-clock.js';
-import { scaled } from '../../support/scale.js';
-import { until } from '../../support/until.js';
+import { groupId, LIMITS, seededRandom } from '../../../src/base/index.ts';
+import { diskBudget } from '../../../src/storage/disk/index.ts';
+import { nodeDisk } from '../../../src/storage/index.ts';
+import { ManualClock } from '../../support/fakes/manual-clock.ts';
+import { scaled } from '../../support/scale.ts';
+import { until } from '../../support/until.ts';
 import {
   append,
   checksums,
@@ -17,8 +17,8 @@ import {
   readAll,
   scratchDirectory,
   segmentsPath,
-} from '../fixture.js';
-import { SimulatedNode } from './simulated-node.js';
+} from '../fixture.ts';
+import { SimulatedNode } from './simulated-node.ts';
 
 async function idlingNode(t: TestContext) {
   const clock = new ManualClock();

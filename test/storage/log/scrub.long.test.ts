@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { logIndex, term } from '../../../src/base/index.js';
-import { readSlots } from '../../../src/storage/disk/index.js';
-import { nodeDisk } from '../../../src/storage/index.js';
-import { UNOBSERVED } from '../../../src/storage/segment/index.js';
-import { steppedScrub } from '../../support/fakes/stepped-scrub.js';
-import { flipBit } from '../../support/faults/bit-flips.js';
-import { until } from '../../support/until.js';
+import { logIndex, term } from '../../../src/base/index.ts';
+import { readSlots } from '../../../src/storage/disk/index.ts';
+import { nodeDisk } from '../../../src/storage/index.ts';
+import { UNOBSERVED } from '../../../src/storage/segment/index.ts';
+import { steppedScrub } from '../../support/fakes/stepped-scrub.ts';
+import { flipBit } from '../../support/faults/bit-flips.ts';
+import { until } from '../../support/until.ts';
 import {
   append,
   CLUSTER,
@@ -22,7 +22,7 @@ import {
   readAll,
   scratchDirectory,
   segmentsPath,
-} from '../fixture.js';
+} from '../fixture.ts';
 
 const SEGMENT_BYTES = 8 * 1024;
 

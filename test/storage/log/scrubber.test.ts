@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { LIMITS } from '../../../src/base/index.js';
-import { type Clock, systemClock } from '../../../src/raft-group/index.js';
-import { Scrubber, type ScrubStep } from '../../../src/storage/log/scrubber.js';
-import { UNOBSERVED } from '../../../src/storage/segment/index.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { type Clock, systemClock } from '../../../src/raft-group/index.ts';
+import { Scrubber, type ScrubStep } from '../../../src/storage/log/scrubber.ts';
+import { UNOBSERVED } from '../../../src/storage/segment/index.ts';
 
 /** Returns the files that the first four rounds read. Each file is half of a normal round. */
 async function roundsOver(files: number, startedMs = 0): Promise<number[][]> {

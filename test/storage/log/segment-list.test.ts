@@ -1,9 +1,9 @@
 /** Compares the running totals of a list of segments with sums, and counts the segments that its lookups visit. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { logIndex, seededRandom } from '../../../src/base/index.js';
-import { SegmentList } from '../../../src/storage/log/segment-list.js';
-import type { Segment } from '../../../src/storage/segment/index.js';
+import { logIndex, seededRandom } from '../../../src/base/index.ts';
+import { SegmentList } from '../../../src/storage/log/segment-list.ts';
+import type { Segment } from '../../../src/storage/segment/index.ts';
 
 const segmentAfter = (index: number, eventBytes: number): Segment =>
   ({ before: { index }, bytes: eventBytes + 3, eventBytes }) as Segment;

@@ -3,12 +3,12 @@ import assert from 'node:assert/strict';
 import { cp, readdir, readFile, rm, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { type LogIndex, logIndex } from '../../../src/base/index.js';
-import type { LogRecord } from '../../../src/codecs/index.js';
-import type { RecordSource } from '../../../src/raft-group/index.js';
-import type { LevelStorage } from '../../../src/storage/index.js';
-import { until } from '../../support/until.js';
-import { FailingDisk } from '../failing-disk.js';
+import { type LogIndex, logIndex } from '../../../src/base/index.ts';
+import type { LogRecord } from '../../../src/codecs/index.ts';
+import type { RecordSource } from '../../../src/raft-group/index.ts';
+import type { LevelStorage } from '../../../src/storage/index.ts';
+import { until } from '../../support/until.ts';
+import { FailingDisk } from '../failing-disk.ts';
 import {
   append,
   checksums,
@@ -22,7 +22,7 @@ import {
   scratchDirectory,
   segmentsPath,
   stateAfter,
-} from '../fixture.js';
+} from '../fixture.ts';
 
 const SEGMENT_BYTES = 8 * 1024;
 

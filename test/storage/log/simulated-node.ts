@@ -1,20 +1,20 @@
 import assert from 'node:assert/strict';
 import { setImmediate } from 'node:timers/promises';
-import { actorId, type GroupId, groupId, logIndex, type Random, term } from '../../../src/base/index.js';
-import { MACHINES } from '../../../src/cluster/index.js';
-import type { LogRecord } from '../../../src/codecs/index.js';
-import { SimulatedDisk } from '../../../src/sim/runtime/disk.js';
-import { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.js';
-import { EventQueue, HostClock } from '../../../src/sim/runtime/time.js';
-import { withNextBoot, withStamps } from '../../../src/storage/directory/index.js';
-import { diskBudget } from '../../../src/storage/disk/index.js';
+import { actorId, type GroupId, groupId, logIndex, type Random, term } from '../../../src/base/index.ts';
+import { MACHINES } from '../../../src/cluster/index.ts';
+import type { LogRecord } from '../../../src/codecs/index.ts';
+import { SimulatedDisk } from '../../../src/sim/runtime/disk.ts';
+import { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.ts';
+import { EventQueue, HostClock } from '../../../src/sim/runtime/time.ts';
+import { withNextBoot, withStamps } from '../../../src/storage/directory/index.ts';
+import { diskBudget } from '../../../src/storage/disk/index.ts';
 import {
   type LevelStorage,
   type NodeIdentity,
   openStorage,
   type QuarantinePolicy,
-} from '../../../src/storage/index.js';
-import { CLUSTER, INCARNATION, membershipOf } from '../fixture.js';
+} from '../../../src/storage/index.ts';
+import { CLUSTER, INCARNATION, membershipOf } from '../fixture.ts';
 
 /** A node's storage on a simulated disk. Simulated time advances only while a test waits for it. */
 export class SimulatedNode {

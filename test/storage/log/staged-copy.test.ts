@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { logIndex, present, term } from '../../../src/base/index.js';
-import { type LogRecord, sealRecord } from '../../../src/codecs/index.js';
-import type { LogBlocks, LogCopies, LogCopy } from '../../../src/raft-group/index.js';
-import { blocksOf, nodeDisk, openLevelDatabase } from '../../../src/storage/level/index.js';
-import type { GroupStore } from '../../../src/storage/log/group-store.js';
-import type { StagedCopy } from '../../../src/storage/log/staged-copy.js';
-import { FailingDisk } from '../failing-disk.js';
+import { logIndex, present, term } from '../../../src/base/index.ts';
+import { type LogRecord, sealRecord } from '../../../src/codecs/index.ts';
+import type { LogBlocks, LogCopies, LogCopy } from '../../../src/raft-group/index.ts';
+import { blocksOf, nodeDisk, openLevelDatabase } from '../../../src/storage/level/index.ts';
+import type { GroupStore } from '../../../src/storage/log/group-store.ts';
+import type { StagedCopy } from '../../../src/storage/log/staged-copy.ts';
+import { FailingDisk } from '../failing-disk.ts';
 import {
   append,
   checksums,
@@ -23,7 +23,7 @@ import {
   scratchDirectory,
   segmentsPath,
   stateAfter,
-} from '../fixture.js';
+} from '../fixture.ts';
 
 const SEGMENT_BYTES = 32 * 1024;
 const PER_SEGMENT = 150;

@@ -3,18 +3,18 @@ import assert from 'node:assert/strict';
 import { cp, readdir, rm } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { CounterSet, logIndex } from '../../../src/base/index.js';
-import { EMPTY_LOG_TAIL, tailAfter } from '../../../src/codecs/index.js';
-import { systemClock } from '../../../src/raft-group/index.js';
-import { Removal, StreamMachine } from '../../../src/state-machines/stream/index.js';
-import { replaceCheckedFile } from '../../../src/storage/disk/index.js';
-import { nodeDisk } from '../../../src/storage/index.js';
-import { readPurgedFile } from '../../../src/storage/log/log-purge.js';
-import { UNSLICED } from '../../../src/stream/base/ports.js';
-import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.js';
-import { requireKnownFormats } from '../../../src/upgrade/index.js';
-import { steppedScrub } from '../../support/fakes/stepped-scrub.js';
-import { sealBatches } from '../event-records.js';
+import { CounterSet, logIndex } from '../../../src/base/index.ts';
+import { EMPTY_LOG_TAIL, tailAfter } from '../../../src/codecs/index.ts';
+import { systemClock } from '../../../src/raft-group/index.ts';
+import { Removal, StreamMachine } from '../../../src/state-machines/stream/index.ts';
+import { replaceCheckedFile } from '../../../src/storage/disk/index.ts';
+import { nodeDisk } from '../../../src/storage/index.ts';
+import { readPurgedFile } from '../../../src/storage/log/log-purge.ts';
+import { UNSLICED } from '../../../src/stream/base/ports.ts';
+import { recordPurgeOf } from '../../../src/stream/erasure/purged-record.ts';
+import { requireKnownFormats } from '../../../src/upgrade/index.ts';
+import { steppedScrub } from '../../support/fakes/stepped-scrub.ts';
+import { sealBatches } from '../event-records.ts';
 import {
   append,
   copyOf,
@@ -25,7 +25,7 @@ import {
   RecordChain,
   scratchDirectory,
   segmentsPath,
-} from '../fixture.js';
+} from '../fixture.ts';
 
 const SEGMENT_BYTES = 1000;
 const SEGMENTS = 6;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, groupId, LIMITS, logIndex, term } from '../../../src/base/index.js';
-import type { PersistRequest } from '../../../src/raft-group/index.js';
-import { bytesOf, mergeByGroup, WriteQueue } from '../../../src/storage/log/write-queue.js';
-import { GROUP, RecordChain } from '../fixture.js';
+import { actorId, groupId, LIMITS, logIndex, term } from '../../../src/base/index.ts';
+import type { PersistRequest } from '../../../src/raft-group/index.ts';
+import { bytesOf, mergeByGroup, WriteQueue } from '../../../src/storage/log/write-queue.ts';
+import { GROUP, RecordChain } from '../fixture.ts';
 
 function indexesOf(requests: PersistRequest[]): { truncateAfter: number | undefined; indexes: number[] } {
   const write = mergeByGroup([{ requests }]).get(GROUP);

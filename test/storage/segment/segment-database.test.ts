@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { systemClock } from '../../../src/raft-group/time/system-clock.js';
-import { type Closeable, OpenDatabaseCache } from '../../../src/storage/segment/segment-database.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { systemClock } from '../../../src/raft-group/time/system-clock.ts';
+import { type Closeable, OpenDatabaseCache } from '../../../src/storage/segment/segment-database.ts';
 
 class Fake implements Closeable {
   inUse = false;

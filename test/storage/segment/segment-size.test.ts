@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { groupId, seededRandom } from '../../../src/base/index.js';
-import { SimulatedDatabase } from '../../../src/sim/runtime/disk-database.js';
-import { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.js';
-import { RecordChain } from '../fixture.js';
-import { SimulatedNode } from '../log/simulated-node.js';
+import { groupId, seededRandom } from '../../../src/base/index.ts';
+import { SimulatedDatabase } from '../../../src/sim/runtime/disk-database.ts';
+import { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.ts';
+import { RecordChain } from '../fixture.ts';
+import { SimulatedNode } from '../log/simulated-node.ts';
 
 const GROUPS = 64;
 const RECORD_BYTES = 2000;

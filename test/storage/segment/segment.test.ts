@@ -2,15 +2,15 @@ import assert from 'node:assert/strict';
 import { mkdir, readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { logIndex } from '../../../src/base/index.js';
-import { MACHINES } from '../../../src/cluster/index.js';
-import { EMPTY_LOG_TAIL } from '../../../src/codecs/index.js';
-import { systemClock } from '../../../src/raft-group/time/system-clock.js';
-import { nodeDisk } from '../../../src/storage/level/node-disk.js';
-import { prepareSegment, Segment } from '../../../src/storage/segment/index.js';
-import { OpenDatabaseCache, UNOBSERVED } from '../../../src/storage/segment/segment-database.js';
-import { databasePath, readFooter } from '../../../src/storage/segment/segment-files.js';
-import { afterwards, checksums, GROUP, INCARNATION, membershipOf, RecordChain, scratchDirectory } from '../fixture.js';
+import { logIndex } from '../../../src/base/index.ts';
+import { MACHINES } from '../../../src/cluster/index.ts';
+import { EMPTY_LOG_TAIL } from '../../../src/codecs/index.ts';
+import { systemClock } from '../../../src/raft-group/time/system-clock.ts';
+import { nodeDisk } from '../../../src/storage/level/node-disk.ts';
+import { prepareSegment, Segment } from '../../../src/storage/segment/index.ts';
+import { OpenDatabaseCache, UNOBSERVED } from '../../../src/storage/segment/segment-database.ts';
+import { databasePath, readFooter } from '../../../src/storage/segment/segment-files.ts';
+import { afterwards, checksums, GROUP, INCARNATION, membershipOf, RecordChain, scratchDirectory } from '../fixture.ts';
 
 async function newSegment(t: TestContext): Promise<Segment> {
   const path = `${await scratchDirectory(t)}/segments`;

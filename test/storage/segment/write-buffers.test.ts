@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { groupId, LIMITS, seededRandom } from '../../../src/base/index.js';
-import { SimulatedDatabase } from '../../../src/sim/runtime/disk-database.js';
-import { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.js';
-import { WriteBuffers } from '../../../src/storage/segment/write-buffers.js';
-import { checksums, RecordChain } from '../fixture.js';
-import { SimulatedNode } from '../log/simulated-node.js';
+import { groupId, LIMITS, seededRandom } from '../../../src/base/index.ts';
+import { SimulatedDatabase } from '../../../src/sim/runtime/disk-database.ts';
+import { SimulatedDirectory } from '../../../src/sim/runtime/disk-tree.ts';
+import { WriteBuffers } from '../../../src/storage/segment/write-buffers.ts';
+import { checksums, RecordChain } from '../fixture.ts';
+import { SimulatedNode } from '../log/simulated-node.ts';
 
 test('flushes the largest buffers, two at a time, and blocks writes only above the limit', async () => {
   const buffers = new WriteBuffers(100);

@@ -1,9 +1,9 @@
 /** When workers are recorded, and how long an absent one delays its consumer group. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { jobs, type TestConsumer, TestGroup } from './test-group.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { jobs, type TestConsumer, TestGroup } from './test-group.ts';
 
 const LEASE_MS = LIMITS.workerLeaseMs;
 

@@ -1,4 +1,4 @@
-import { FlotillaError } from '../../../src/base/index.js';
+import { FlotillaError } from '../../../src/base/index.ts';
 
 /** Tracks the jobs that a stream has accepted, and the calls that may have ended them. */
 export class AcceptedJobs {

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import type { Delivery } from '../../../src/stream/index.js';
-import { batch } from '../../support/fakes/test-cluster.js';
-import { jobs, TestGroup } from './test-group.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import type { Delivery } from '../../../src/stream/index.ts';
+import { batch } from '../../support/fakes/test-cluster.ts';
+import { jobs, TestGroup } from './test-group.ts';
 
 const isPoison = ({ event }: Delivery): boolean => ['/jobs/3', '/jobs/4'].includes(event.namespace);
 const idsOf = (deliveries: readonly Delivery[]): number[] => deliveries.map(({ id }) => id);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { jobs, TestGroup } from './test-group.js';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { jobs, TestGroup } from './test-group.ts';
 
 const MAILS = { filter: { ...GROUP_SETTINGS.filter, globs: ['/mails/*'] } };
 

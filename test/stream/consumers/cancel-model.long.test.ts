@@ -1,14 +1,14 @@
 /** Races cancellations with all other changes of a job, and checks them with a model that reads only the log. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError, LIMITS, logIndex, present, seededRandom } from '../../../src/base/index.js';
-import { batchesOf, eventsOf, type LogRecord, packBody } from '../../../src/codecs/index.js';
-import { type EventId, isDueNamespace, moveOf, originalOf, progressIn } from '../../../src/event/index.js';
-import { decodeGroupChange, decodeProgress, isIn } from '../../../src/state-machines/stream/index.js';
-import type { Delivery, Nack } from '../../../src/stream/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { scaled } from '../../support/scale.js';
-import { type TestConsumer, TestGroup } from './test-group.js';
+import { FlotillaError, LIMITS, logIndex, present, seededRandom } from '../../../src/base/index.ts';
+import { batchesOf, eventsOf, type LogRecord, packBody } from '../../../src/codecs/index.ts';
+import { type EventId, isDueNamespace, moveOf, originalOf, progressIn } from '../../../src/event/index.ts';
+import { decodeGroupChange, decodeProgress, isIn } from '../../../src/state-machines/stream/index.ts';
+import type { Delivery, Nack } from '../../../src/stream/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { scaled } from '../../support/scale.ts';
+import { type TestConsumer, TestGroup } from './test-group.ts';
 
 interface ModelJob {
   readonly id: EventId;

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { packBody } from '../../../src/codecs/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { TestGroup } from './test-group.js';
+import { packBody } from '../../../src/codecs/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { TestGroup } from './test-group.ts';
 
 /** Job 3 is due first, and job 1 last. */
 async function scheduled(): Promise<TestGroup> {

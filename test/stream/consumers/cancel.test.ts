@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { consecutive, LIMITS } from '../../../src/base/index.js';
-import { packBody } from '../../../src/codecs/index.js';
-import { dueCopy } from '../../../src/event/index.js';
-import { END_OF_SCHEDULE } from '../../../src/state-machines/stream/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { batch } from '../../support/fakes/test-cluster.js';
-import { jobs, TestGroup } from './test-group.js';
+import { consecutive, LIMITS } from '../../../src/base/index.ts';
+import { packBody } from '../../../src/codecs/index.ts';
+import { dueCopy } from '../../../src/event/index.ts';
+import { END_OF_SCHEDULE } from '../../../src/state-machines/stream/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { batch } from '../../support/fakes/test-cluster.ts';
+import { jobs, TestGroup } from './test-group.ts';
 
 const filterOf = (...globs: string[]) => ({ filter: { ...GROUP_SETTINGS.filter, globs } });
 const JOBS = { ...filterOf('/jobs/*'), ackTimeoutMs: 600_000 };

@@ -1,11 +1,11 @@
 /** Tests the leader's side of leases that belong to a worker. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { consecutive, LIMITS } from '../../../src/base/index.js';
-import { packBody } from '../../../src/codecs/index.js';
-import type { Delivery } from '../../../src/stream/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { jobs, type TestConsumer, TestGroup } from './test-group.js';
+import { consecutive, LIMITS } from '../../../src/base/index.ts';
+import { packBody } from '../../../src/codecs/index.ts';
+import type { Delivery } from '../../../src/stream/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { jobs, type TestConsumer, TestGroup } from './test-group.ts';
 
 const LEASE_MS = 5000;
 const JOBS = { filter: { ...GROUP_SETTINGS.filter, globs: ['/jobs/*'] }, ackTimeoutMs: LEASE_MS };

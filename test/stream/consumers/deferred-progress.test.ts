@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, LIMITS, present } from '../../../src/base/index.js';
-import { formatEventId } from '../../../src/event/index.js';
+import { actorId, counter, LIMITS, present } from '../../../src/base/index.ts';
+import { formatEventId } from '../../../src/event/index.ts';
 import {
   type GroupSettings,
   type Projection,
   StreamMachine,
   settingsCommand,
   withSharedCheckpoint,
-} from '../../../src/state-machines/stream/index.js';
-import { jobs, type TestConsumer, TestGroup } from './test-group.js';
+} from '../../../src/state-machines/stream/index.ts';
+import { jobs, type TestConsumer, TestGroup } from './test-group.ts';
 
 const idOf = (number: number): string => formatEventId({ counter: counter(number), actor: actorId(1) });
 const countersIn = ({ inbox }: TestConsumer): number[] => inbox.map(({ event }) => event.id.counter);

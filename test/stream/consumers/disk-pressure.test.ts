@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { CounterSet, FlotillaError, LIMITS, present } from '../../../src/base/index.js';
-import type { DiskPressure } from '../../../src/raft/index.js';
-import { batch } from '../../support/fakes/test-cluster.js';
-import { jobs, TestGroup } from './test-group.js';
+import { CounterSet, FlotillaError, LIMITS, present } from '../../../src/base/index.ts';
+import type { DiskPressure } from '../../../src/raft/index.ts';
+import { batch } from '../../support/fakes/test-cluster.ts';
+import { jobs, TestGroup } from './test-group.ts';
 
 /** The followers change first, or the leader would hand over to one of them. */
 async function fill({ cluster }: TestGroup, leader: DiskPressure, followers = leader): Promise<void> {

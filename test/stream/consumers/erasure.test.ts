@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { consecutive, LIMITS, logIndex } from '../../../src/base/index.js';
-import { type LogRecord, sha256Hex } from '../../../src/codecs/index.js';
-import { StreamMachine } from '../../../src/state-machines/stream/index.js';
-import { EventSet } from '../../../src/stream/consumers/base/tally.js';
-import type { Delivery } from '../../../src/stream/index.js';
-import { TestGroup } from './test-group.js';
+import { consecutive, LIMITS, logIndex } from '../../../src/base/index.ts';
+import { type LogRecord, sha256Hex } from '../../../src/codecs/index.ts';
+import { StreamMachine } from '../../../src/state-machines/stream/index.ts';
+import { EventSet } from '../../../src/stream/consumers/base/tally.ts';
+import type { Delivery } from '../../../src/stream/index.ts';
+import { TestGroup } from './test-group.ts';
 
 const isStuck = ({ event }: Delivery): boolean => event.namespace.startsWith('/stuck');
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { EventEmitter, once } from 'node:events';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { SkipCount } from '../../../src/stream/consumers/backlog/skip-count.js';
-import { DeferredKeys } from '../../../src/stream/consumers/reading/deferred-keys.js';
-import type { Delivery } from '../../../src/stream/index.js';
-import { TestGroup } from './test-group.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { SkipCount } from '../../../src/stream/consumers/backlog/skip-count.ts';
+import { DeferredKeys } from '../../../src/stream/consumers/reading/deferred-keys.ts';
+import type { Delivery } from '../../../src/stream/index.ts';
+import { TestGroup } from './test-group.ts';
 
 const isStuck = ({ event }: Delivery): boolean => event.namespace === '/stuck';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { jobs, type TestConsumer, TestGroup } from './test-group.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { jobs, type TestConsumer, TestGroup } from './test-group.ts';
 
 /** Returns a consumer group with five replays and no runner. With `maxBytes`, skips are not committed at once. */
 async function replaying(): Promise<TestGroup> {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { GroupFeed, type GroupFeedOptions } from '../../../src/stream/consumers/reading/feed.js';
-import { jobs, TestGroup } from './test-group.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { GroupFeed, type GroupFeedOptions } from '../../../src/stream/consumers/reading/feed.ts';
+import { jobs, TestGroup } from './test-group.ts';
 
 const all = (): boolean => true;
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { jobs, TestGroup } from './test-group.js';
+import { jobs, TestGroup } from './test-group.ts';
 
 const healthOf = async (group: TestGroup) => group.stream.consumers.healthOf(group.state, await group.stats());
 

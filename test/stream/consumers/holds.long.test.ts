@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, seededRandom } from '../../../src/base/index.js';
-import { scaled } from '../../support/scale.js';
-import { jobs, type TestConsumer, TestGroup } from './test-group.js';
+import { LIMITS, seededRandom } from '../../../src/base/index.ts';
+import { scaled } from '../../support/scale.ts';
+import { jobs, type TestConsumer, TestGroup } from './test-group.ts';
 
 function exhaustMemory({ stream }: TestGroup): void {
   stream.consumers['options'].budget.groupMemory.changed(LIMITS.groupsBytes);

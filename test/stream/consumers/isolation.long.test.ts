@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { consecutive, LIMITS, seededRandom } from '../../../src/base/index.js';
-import { SkipCount } from '../../../src/stream/consumers/backlog/skip-count.js';
-import type { Delivery, WebhookTransport } from '../../../src/stream/index.js';
-import { RequestSlots } from '../../../src/webhook/request-slots.js';
-import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';
-import { scaled } from '../../support/scale.js';
-import { jobs, TestGroup } from './test-group.js';
+import { consecutive, LIMITS, seededRandom } from '../../../src/base/index.ts';
+import { SkipCount } from '../../../src/stream/consumers/backlog/skip-count.ts';
+import type { Delivery, WebhookTransport } from '../../../src/stream/index.ts';
+import { RequestSlots } from '../../../src/webhook/request-slots.ts';
+import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.ts';
+import { scaled } from '../../support/scale.ts';
+import { jobs, TestGroup } from './test-group.ts';
 
 const isStuck = ({ event }: Delivery): boolean => event.namespace.startsWith('/stuck');
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { packBody } from '../../../src/codecs/index.js';
-import { TestGroup } from './test-group.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { packBody } from '../../../src/codecs/index.ts';
+import { TestGroup } from './test-group.ts';
 
 for (const delayMs of [undefined, 60_000])
   test(`job() and cancel() read no more of 100,000 ${delayMs ? 'due' : 'waiting'} jobs than of 1,000`, async ({

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { parseEventId } from '../../../src/event/index.js';
-import { type GroupSettings, type SettingsChanges, settingsCommand } from '../../../src/state-machines/stream/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { jobs, type TestConsumer, TestGroup } from './test-group.js';
+import { FlotillaError, LIMITS } from '../../../src/base/index.ts';
+import { parseEventId } from '../../../src/event/index.ts';
+import { type GroupSettings, type SettingsChanges, settingsCommand } from '../../../src/state-machines/stream/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { jobs, type TestConsumer, TestGroup } from './test-group.ts';
 
 const filterOf = (...globs: string[]) => ({ filter: { ...GROUP_SETTINGS.filter, globs } });
 

@@ -1,11 +1,11 @@
 /** Workers that follow the protocol, under elections, resets and lost connections. The seed selects the faults. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, type Random, seededRandom } from '../../../src/base/index.js';
-import type { Delivery, Settlement } from '../../../src/stream/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { scaled } from '../../support/scale.js';
-import { jobs, type TestConsumer, TestGroup } from './test-group.js';
+import { LIMITS, type Random, seededRandom } from '../../../src/base/index.ts';
+import type { Delivery, Settlement } from '../../../src/stream/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { scaled } from '../../support/scale.ts';
+import { jobs, type TestConsumer, TestGroup } from './test-group.ts';
 
 const LEASE_MS = LIMITS.workerLeaseMs;
 const STEPS = 60;

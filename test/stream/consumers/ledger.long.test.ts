@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, present, seededRandom } from '../../../src/base/index.js';
-import type { GroupSettings } from '../../../src/state-machines/stream/index.js';
-import type { Delivery, NewKinds } from '../../../src/stream/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { scaled } from '../../support/scale.js';
-import { jobs, TestGroup } from './test-group.js';
+import { LIMITS, present, seededRandom } from '../../../src/base/index.ts';
+import type { GroupSettings } from '../../../src/state-machines/stream/index.ts';
+import type { Delivery, NewKinds } from '../../../src/stream/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { scaled } from '../../support/scale.ts';
+import { jobs, TestGroup } from './test-group.ts';
 
 const KINDS = ['/o/*/a', '/o/*/b', '/o/*/c', '/o/1/*'];
 const ORDERS = [[{ namespace: '/o/{id}' }], [{ namespace: '/o' }], [{ tag: 'x:' }]];

@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, present, seededRandom } from '../../../src/base/index.js';
-import { packBody } from '../../../src/codecs/index.js';
-import { Ordering } from '../../../src/event/index.js';
-import type { GroupSettings } from '../../../src/state-machines/stream/index.js';
-import type { Delivery } from '../../../src/stream/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { scaled } from '../../support/scale.js';
-import { jobs, type TestConsumer, TestGroup } from './test-group.js';
+import { LIMITS, present, seededRandom } from '../../../src/base/index.ts';
+import { packBody } from '../../../src/codecs/index.ts';
+import { Ordering } from '../../../src/event/index.ts';
+import type { GroupSettings } from '../../../src/state-machines/stream/index.ts';
+import type { Delivery } from '../../../src/stream/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { scaled } from '../../support/scale.ts';
+import { jobs, type TestConsumer, TestGroup } from './test-group.ts';
 
 const BY_ORDER = { orderBy: [{ namespace: '/orders/{id}' }] };
 const BY_TAG = { orderBy: [{ tag: 'order:' }] };

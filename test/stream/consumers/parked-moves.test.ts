@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError } from '../../../src/base/index.js';
-import { jobs, TestGroup } from './test-group.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { jobs, TestGroup } from './test-group.ts';
 
 async function parkAll(group: TestGroup): Promise<void> {
   const member = await group.join();

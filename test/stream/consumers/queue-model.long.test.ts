@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { scaled } from '../../support/scale.js';
-import { QueueModel } from './queue-model.js';
-import { limit } from './queue-settings.js';
+import { scaled } from '../../support/scale.ts';
+import { QueueModel } from './queue-model.ts';
+import { limit } from './queue-settings.ts';
 
 test('every job runs once, in the order of its key and within the limits, and no slot idles', async (context) => {
   const seen = new Set<string>();

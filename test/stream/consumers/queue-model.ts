@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { LIMITS, present, seededRandom } from '../../../src/base/index.js';
-import type { GroupSettings } from '../../../src/state-machines/stream/index.js';
-import type { ConsumerHandle, Delivery, Nack } from '../../../src/stream/index.js';
-import { priorities } from './queue-settings.js';
-import { TestGroup } from './test-group.js';
+import { LIMITS, present, seededRandom } from '../../../src/base/index.ts';
+import type { GroupSettings } from '../../../src/state-machines/stream/index.ts';
+import type { ConsumerHandle, Delivery, Nack } from '../../../src/stream/index.ts';
+import { priorities } from './queue-settings.ts';
+import { TestGroup } from './test-group.ts';
 
 interface Job {
   readonly counter: number;

@@ -1,7 +1,7 @@
 import type { TestContext } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import type { Fairness, StoredFilter } from '../../../src/state-machines/stream/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import type { Fairness, StoredFilter } from '../../../src/state-machines/stream/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
 
 export const BY_TENANT: Fairness = { by: { namespace: '/{tenant}' } };
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, present } from '../../../src/base/index.js';
-import type { Delivery, Nack } from '../../../src/stream/index.js';
-import { BY_TENANT, limit, priorities } from './queue-settings.js';
-import { jobs, type TestConsumer, TestGroup } from './test-group.js';
+import { LIMITS, present } from '../../../src/base/index.ts';
+import type { Delivery, Nack } from '../../../src/stream/index.ts';
+import { BY_TENANT, limit, priorities } from './queue-settings.ts';
+import { jobs, type TestConsumer, TestGroup } from './test-group.ts';
 
 const SMALL_MEMORY = { groupBytes: 100_000, groupReserveBytes: 20_000 };
 

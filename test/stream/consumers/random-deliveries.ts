@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
-import { FlotillaError, LIMITS, present, seededRandom } from '../../../src/base/index.js';
-import { compileErasureSelector, packBody } from '../../../src/codecs/index.js';
-import { type Event, parseEventId } from '../../../src/event/index.js';
-import type { Nack, Settlement } from '../../../src/stream/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { AcceptedJobs } from './accepted-jobs.js';
-import { BY_TENANT, priorities } from './queue-settings.js';
-import { type TestConsumer, TestGroup } from './test-group.js';
+import { FlotillaError, LIMITS, present, seededRandom } from '../../../src/base/index.ts';
+import { compileErasureSelector, packBody } from '../../../src/codecs/index.ts';
+import { type Event, parseEventId } from '../../../src/event/index.ts';
+import type { Nack, Settlement } from '../../../src/stream/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { AcceptedJobs } from './accepted-jobs.ts';
+import { BY_TENANT, priorities } from './queue-settings.ts';
+import { type TestConsumer, TestGroup } from './test-group.ts';
 
 const NAMESPACES = ['/a', '/a', '/b', '/c', '/d', '/e'];
 const NACKS: readonly Omit<Nack, 'id'>[] = [

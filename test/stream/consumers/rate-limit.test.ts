@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { FlotillaError, LIMITS } from '../../../src/base/index.js';
-import { ProgressCommitter } from '../../../src/stream/consumers/base/progress-committer.js';
-import { RateWindow } from '../../../src/stream/consumers/dispatch/rate-window.js';
-import { jobs, TestGroup } from './test-group.js';
+import { FlotillaError, LIMITS } from '../../../src/base/index.ts';
+import { ProgressCommitter } from '../../../src/stream/consumers/base/progress-committer.ts';
+import { RateWindow } from '../../../src/stream/consumers/dispatch/rate-window.ts';
+import { jobs, TestGroup } from './test-group.ts';
 
 test('a prefetched event keeps its slot until one period after its handler starts', async () => {
   const group = await TestGroup.create({ rateLimit: { max: 2, perMs: 1000 } });

@@ -1,12 +1,12 @@
 /** Counts the work of calls about single jobs, which must depend on neither the backlog nor the size of a batch. */
 import assert from 'node:assert/strict';
 import { type Mock, type MockTracker, test } from 'node:test';
-import { actorId, counter, LIMITS } from '../../../src/base/index.js';
-import { BodyReader, packBody } from '../../../src/codecs/index.js';
-import { OpenEvent } from '../../../src/stream/consumers/base/open-event.js';
-import { Backoffs } from '../../../src/stream/consumers/reading/backoffs.js';
-import type { Delivery } from '../../../src/stream/index.js';
-import { jobs, TestGroup } from './test-group.js';
+import { actorId, counter, LIMITS } from '../../../src/base/index.ts';
+import { BodyReader, packBody } from '../../../src/codecs/index.ts';
+import { OpenEvent } from '../../../src/stream/consumers/base/open-event.ts';
+import { Backoffs } from '../../../src/stream/consumers/reading/backoffs.ts';
+import type { Delivery } from '../../../src/stream/index.ts';
+import { jobs, TestGroup } from './test-group.ts';
 
 const idOf = (at: number) => ({ counter: counter(at), actor: actorId(1) });
 

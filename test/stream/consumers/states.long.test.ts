@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { type DeliveryState, TRANSITIONS } from '../../../src/stream/consumers/base/delivery-state.js';
-import { OpenEvent } from '../../../src/stream/consumers/base/open-event.js';
-import { queueOf } from '../../../src/stream/consumers/dispatch/queue.js';
-import type { Turns } from '../../../src/stream/consumers/dispatch/turns.js';
-import { scaled } from '../../support/scale.js';
-import { limit } from './queue-settings.js';
-import { randomDeliveries } from './random-deliveries.js';
-import type { TestGroup } from './test-group.js';
+import { type DeliveryState, TRANSITIONS } from '../../../src/stream/consumers/base/delivery-state.ts';
+import { OpenEvent } from '../../../src/stream/consumers/base/open-event.ts';
+import { queueOf } from '../../../src/stream/consumers/dispatch/queue.ts';
+import type { Turns } from '../../../src/stream/consumers/dispatch/turns.ts';
+import { scaled } from '../../support/scale.ts';
+import { limit } from './queue-settings.ts';
+import { randomDeliveries } from './random-deliveries.ts';
+import type { TestGroup } from './test-group.ts';
 
 function checkQueues(turns: Turns | undefined, heads: readonly OpenEvent[]): void {
   if (turns === undefined) return;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { openEvent } from '../../support/fakes/consumer-group.js';
+import { openEvent } from '../../support/fakes/consumer-group.ts';
 
 test('an event cannot be queued while its acknowledgement is being committed', () => {
   const open = openEvent(7);

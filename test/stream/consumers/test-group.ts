@@ -1,16 +1,16 @@
-import { actorId, counter, type JobState, present } from '../../../src/base/index.js';
-import { compileErasureSelector, packBody } from '../../../src/codecs/index.js';
-import type { Event, EventId } from '../../../src/event/index.js';
-import { parkedEventOf } from '../../../src/event/index.js';
+import { actorId, counter, type JobState, present } from '../../../src/base/index.ts';
+import { compileErasureSelector, packBody } from '../../../src/codecs/index.ts';
+import type { Event, EventId } from '../../../src/event/index.ts';
+import { parkedEventOf } from '../../../src/event/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
   type GroupSettings,
   isIn,
   mergeRanges,
-} from '../../../src/state-machines/stream/index.js';
-import type { WorkerJoin } from '../../../src/stream/consumers/base/consumer.js';
-import { parkedCopies } from '../../../src/stream/consumers/base/parked.js';
+} from '../../../src/state-machines/stream/index.ts';
+import type { WorkerJoin } from '../../../src/stream/consumers/base/consumer.ts';
+import { parkedCopies } from '../../../src/stream/consumers/base/parked.ts';
 import type {
   ConsumerGroupStats,
   ConsumerHandle,
@@ -19,9 +19,9 @@ import type {
   JobInfo,
   Settlement,
   Stream,
-} from '../../../src/stream/index.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { TestCluster, type TestClusterOptions } from '../../support/fakes/test-cluster.js';
+} from '../../../src/stream/index.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { TestCluster, type TestClusterOptions } from '../../support/fakes/test-cluster.ts';
 
 export interface TestConsumer {
   readonly handle: ConsumerHandle;

@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, present } from '../../../src/base/index.js';
-import { compileErasureSelector, packBody } from '../../../src/codecs/index.js';
-import { parseEventId } from '../../../src/event/index.js';
-import { checkConsumers } from '../../../src/node/diagnostics/consumer-checks.js';
-import { ProgressCommitter } from '../../../src/stream/consumers/base/progress-committer.js';
-import type { Delivery } from '../../../src/stream/index.js';
-import { jobs, type TestConsumer, TestGroup } from './test-group.js';
+import { LIMITS, present } from '../../../src/base/index.ts';
+import { compileErasureSelector, packBody } from '../../../src/codecs/index.ts';
+import { parseEventId } from '../../../src/event/index.ts';
+import { checkConsumers } from '../../../src/node/diagnostics/consumer-checks.ts';
+import { ProgressCommitter } from '../../../src/stream/consumers/base/progress-committer.ts';
+import type { Delivery } from '../../../src/stream/index.ts';
+import { jobs, type TestConsumer, TestGroup } from './test-group.ts';
 
 const COUNT = 40;
 const all = (): boolean => true;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { Block } from '../../../src/stream/event-index/tree/block.js';
-import { BlockQueues } from '../../../src/stream/event-index/tree/block-cache.js';
+import { Block } from '../../../src/stream/event-index/tree/block.ts';
+import { BlockQueues } from '../../../src/stream/event-index/tree/block-cache.ts';
 
 const BLOCK_BYTES = 1000;
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { runsToMerge } from '../../../src/stream/event-index/tree/merge-policy.js';
-import { readWith } from '../../service/read-fixture.js';
-import { aggregate, deposit, filled, sizeOf } from './filled-stream.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { runsToMerge } from '../../../src/stream/event-index/tree/merge-policy.ts';
+import { readWith } from '../../service/read-fixture.ts';
+import { aggregate, deposit, filled, sizeOf } from './filled-stream.ts';
 
 const MiB = 1024 * 1024;
 

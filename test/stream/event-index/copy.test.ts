@@ -1,19 +1,19 @@
 /** A replica that lacks its index copies it from a peer, and falls back to its log whenever that fails. */
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { LIMITS, seededRandom } from '../../../src/base/index.js';
-import { packBody, SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
-import type { NewEvent } from '../../../src/event/index.js';
-import { FEATURES } from '../../../src/operations/index.js';
-import { planCopy } from '../../../src/stream/event-index/copy/copy-plan.js';
-import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.js';
-import type { IndexRequest } from '../../../src/stream/index.js';
-import { trackPromise } from '../../support/fakes/group-parts.js';
-import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
-import { scaled } from '../../support/scale.js';
-import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { filesWith, finished, namesIn } from './filled-stream.js';
-import { addRandomTags, compareWithScan } from './scan-model.js';
+import { LIMITS, seededRandom } from '../../../src/base/index.ts';
+import { packBody, SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
+import type { NewEvent } from '../../../src/event/index.ts';
+import { FEATURES } from '../../../src/operations/index.ts';
+import { planCopy } from '../../../src/stream/event-index/copy/copy-plan.ts';
+import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.ts';
+import type { IndexRequest } from '../../../src/stream/index.ts';
+import { trackPromise } from '../../support/fakes/group-parts.ts';
+import { GROUP, TestCluster } from '../../support/fakes/test-cluster.ts';
+import { scaled } from '../../support/scale.ts';
+import { RandomInputs } from '../../support/selection/random-inputs.ts';
+import { filesWith, finished, namesIn } from './filled-stream.ts';
+import { addRandomTags, compareWithScan } from './scan-model.ts';
 
 const RECORDS = 120;
 const YOUNG_RECORDS = 25;

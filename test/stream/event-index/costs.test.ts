@@ -1,11 +1,11 @@
 /** Tests the number of reads that each kind of query needs if no leaf of the index is cached. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { eventsInRows } from '../../../src/codecs/index.js';
-import { compileConditions, compileQuery, type NewEvent, type QueryTerms } from '../../../src/event/index.js';
-import { readWith } from '../../service/read-fixture.js';
-import { filled, namesIn, sizeOf } from './filled-stream.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { eventsInRows } from '../../../src/codecs/index.ts';
+import { compileConditions, compileQuery, type NewEvent, type QueryTerms } from '../../../src/event/index.ts';
+import { readWith } from '../../service/read-fixture.ts';
+import { filled, namesIn, sizeOf } from './filled-stream.ts';
 
 const EVENTS = 8000;
 const ACCOUNTS = 400;

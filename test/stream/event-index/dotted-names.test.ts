@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { compileErasureSelector } from '../../../src/codecs/index.js';
-import { trackPromise } from '../../support/fakes/group-parts.js';
-import { append, deposit, filled, finished } from './filled-stream.js';
+import { compileErasureSelector } from '../../../src/codecs/index.ts';
+import { trackPromise } from '../../support/fakes/group-parts.ts';
+import { append, deposit, filled, finished } from './filled-stream.ts';
 
 const filterOf = (glob: string) => ({ globs: [glob], exclude: [], types: [], where: [], ignoreCase: false });
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ByteSink } from '../../../src/base/index.js';
-import { compareKeys } from '../../../src/stream/event-index/keys/keys.js';
-import { lowerBound, mergeEntries, sortEntries } from '../../../src/stream/event-index/tree/entries.js';
-import { fc } from '../../support/fast-check.js';
+import { ByteSink } from '../../../src/base/index.ts';
+import { compareKeys } from '../../../src/stream/event-index/keys/keys.ts';
+import { lowerBound, mergeEntries, sortEntries } from '../../../src/stream/event-index/tree/entries.ts';
+import { fc } from '../../support/fast-check.ts';
 
 const key = fc.string({ unit: fc.constantFrom('\0', 'a', '\xff'), maxLength: 6 });
 const keys = fc.array(key, { maxLength: 200, size: 'max' });

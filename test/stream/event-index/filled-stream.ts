@@ -1,11 +1,11 @@
 /** A stream with an index on in-memory files, whose reads can be counted. */
-import { LIMITS, present } from '../../../src/base/index.js';
-import { packBody } from '../../../src/codecs/index.js';
-import type { NewEvent } from '../../../src/event/index.js';
-import { trackPromise } from '../../support/fakes/group-parts.js';
-import type { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
-import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
-import { leavesOf } from '../../support/index-leaves.js';
+import { LIMITS, present } from '../../../src/base/index.ts';
+import { packBody } from '../../../src/codecs/index.ts';
+import type { NewEvent } from '../../../src/event/index.ts';
+import { trackPromise } from '../../support/fakes/group-parts.ts';
+import type { MemoryIndexFiles } from '../../support/fakes/memory-index-files.ts';
+import { GROUP, TestCluster } from '../../support/fakes/test-cluster.ts';
+import { leavesOf } from '../../support/index-leaves.ts';
 
 const data = Buffer.alloc(20);
 export const ACCOUNTS = 2000;

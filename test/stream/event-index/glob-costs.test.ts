@@ -1,24 +1,24 @@
 /** Counts the work of globs in a shop with a few refunds, whose log and leaves are not cached. */
 import assert from 'node:assert/strict';
 import { mock, test as plainTest } from 'node:test';
-import { actorId, counter, LIMITS } from '../../../src/base/index.js';
-import { compileErasureSelector, packBody } from '../../../src/codecs/index.js';
+import { actorId, counter, LIMITS } from '../../../src/base/index.ts';
+import { compileErasureSelector, packBody } from '../../../src/codecs/index.ts';
 import {
   compileConditions,
   compileQuery,
   matchesQuery,
   type NewEvent,
   type QueryTerms,
-} from '../../../src/event/index.js';
-import { scopeOf } from '../../../src/service/context/authorize.js';
-import { filterFor } from '../../../src/service/read/read-request.js';
-import { ComponentPlan } from '../../../src/stream/event-index/query/component-plan.js';
-import { UNSLICED } from '../../../src/stream/index.js';
-import { scanLog } from '../../../src/stream/lookup/log-scan.js';
-import { readWith } from '../../service/read-fixture.js';
-import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';
-import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
-import { filled, finished } from './filled-stream.js';
+} from '../../../src/event/index.ts';
+import { scopeOf } from '../../../src/service/context/authorize.ts';
+import { filterFor } from '../../../src/service/read/read-request.ts';
+import { ComponentPlan } from '../../../src/stream/event-index/query/component-plan.ts';
+import { UNSLICED } from '../../../src/stream/index.ts';
+import { scanLog } from '../../../src/stream/lookup/log-scan.ts';
+import { readWith } from '../../service/read-fixture.ts';
+import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.ts';
+import { GROUP, TestCluster } from '../../support/fakes/test-cluster.ts';
+import { filled, finished } from './filled-stream.ts';
 
 const EVENTS = 30_000;
 const PER_RECORD = 100;

@@ -1,8 +1,8 @@
 /** Random globs select the same events through the index as in a scan, whatever has happened to the index. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, seededRandom } from '../../../src/base/index.js';
-import { compileErasureSelector, eventsInRows, packBody } from '../../../src/codecs/index.js';
+import { LIMITS, seededRandom } from '../../../src/base/index.ts';
+import { compileErasureSelector, eventsInRows, packBody } from '../../../src/codecs/index.ts';
 import {
   compileNamespaces,
   compileQuery,
@@ -10,14 +10,14 @@ import {
   type Event,
   formatEventId,
   narrowed,
-} from '../../../src/event/index.js';
-import { ComponentPattern } from '../../../src/stream/event-index/keys/component-keys.js';
-import { type Stream, UNSLICED } from '../../../src/stream/index.js';
-import { scaled } from '../../support/scale.js';
-import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { referenceFilter } from '../../support/selection/reference-filter.js';
-import { deposit, filesWith, filled, finished } from './filled-stream.js';
-import { addRandomTags, compareDueCopies, scanAll, searched } from './scan-model.js';
+} from '../../../src/event/index.ts';
+import { ComponentPattern } from '../../../src/stream/event-index/keys/component-keys.ts';
+import { type Stream, UNSLICED } from '../../../src/stream/index.ts';
+import { scaled } from '../../support/scale.ts';
+import { RandomInputs } from '../../support/selection/random-inputs.ts';
+import { referenceFilter } from '../../support/selection/reference-filter.ts';
+import { deposit, filesWith, filled, finished } from './filled-stream.ts';
+import { addRandomTags, compareDueCopies, scanAll, searched } from './scan-model.ts';
 
 const SECRET = 'classified';
 const linesOf = (events: readonly Event[]) => events.map(({ id, tags }) => `${id.counter} ${tags}`);

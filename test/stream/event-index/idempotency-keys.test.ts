@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { packBody } from '../../../src/codecs/index.js';
-import { KEY_HASH_BYTES } from '../../../src/event/index.js';
-import { recordWithKey } from '../../../src/stream/event-index/keys/idempotency-keys.js';
-import { trackPromise } from '../../support/fakes/group-parts.js';
-import { deposit, filled, finished } from './filled-stream.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { packBody } from '../../../src/codecs/index.ts';
+import { KEY_HASH_BYTES } from '../../../src/event/index.ts';
+import { recordWithKey } from '../../../src/stream/event-index/keys/idempotency-keys.ts';
+import { trackPromise } from '../../support/fakes/group-parts.ts';
+import { deposit, filled, finished } from './filled-stream.ts';
 
 const hashOf = (key: number) => createHash('sha256').update(`${key}`).digest().subarray(0, KEY_HASH_BYTES);
 

@@ -1,11 +1,11 @@
 /** The state that follows from an index's facts, and what each kind of caller then experiences. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { BuildWait } from '../../../src/service/read/build-wait.js';
-import { ACTIONS } from '../../../src/stream/event-index/upkeep/index-state.js';
-import { IndexStatus } from '../../../src/stream/event-index/upkeep/index-status.js';
-import { IndexNotReady, IndexWaits } from '../../../src/stream/event-index/upkeep/index-waits.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { BuildWait } from '../../../src/service/read/build-wait.ts';
+import { ACTIONS } from '../../../src/stream/event-index/upkeep/index-state.ts';
+import { IndexStatus } from '../../../src/stream/event-index/upkeep/index-status.ts';
+import { IndexNotReady, IndexWaits } from '../../../src/stream/event-index/upkeep/index-waits.ts';
 
 const APPLIED = 10 * LIMITS.indexWaitRecords;
 const fault = new Error('the disk is full');

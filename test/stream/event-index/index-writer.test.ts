@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
-import { EMPTY_LOG_TAIL, tailAfter } from '../../../src/codecs/index.js';
-import { OpenFiles, StoredIndexFolder } from '../../../src/storage/index-files/index.js';
-import { IndexFault, IndexWriter } from '../../../src/stream/event-index/index.js';
-import { recordsOf } from '../../storage/event-records.js';
-import { MemoryIndexFiles } from '../../support/fakes/memory-index-files.js';
-import { namesIn } from './filled-stream.js';
+import { EMPTY_LOG_TAIL, tailAfter } from '../../../src/codecs/index.ts';
+import { OpenFiles, StoredIndexFolder } from '../../../src/storage/index-files/index.ts';
+import { IndexFault, IndexWriter } from '../../../src/stream/event-index/index.ts';
+import { recordsOf } from '../../storage/event-records.ts';
+import { MemoryIndexFiles } from '../../support/fakes/memory-index-files.ts';
+import { namesIn } from './filled-stream.ts';
 
 /** Writes an index with one run of each size, in records. */
 async function withRuns(sizes: readonly number[]) {

@@ -2,12 +2,12 @@
 import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
-import { LIMITS } from '../../../src/base/index.js';
-import { StoredIndexFolder } from '../../../src/storage/index-files/index.js';
-import { IndexFault } from '../../../src/stream/event-index/tree/folder.js';
-import { IndexTree } from '../../../src/stream/event-index/tree/index-tree.js';
-import { readWith } from '../../service/read-fixture.js';
-import { aggregate, append, deposit, filled, finished, namesIn } from './filled-stream.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { StoredIndexFolder } from '../../../src/storage/index-files/index.ts';
+import { IndexFault } from '../../../src/stream/event-index/tree/folder.ts';
+import { IndexTree } from '../../../src/stream/event-index/tree/index-tree.ts';
+import { readWith } from '../../service/read-fixture.ts';
+import { aggregate, append, deposit, filled, finished, namesIn } from './filled-stream.ts';
 
 test('smaller merges finish between regular purges, and the largest follows when they end', async (t) => {
   const { indexLargeMergeBytes } = LIMITS;

@@ -2,21 +2,21 @@
 
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { CounterSet, finish, LIMITS, logIndex, seededRandom } from '../../../src/base/index.js';
-import { compileErasureSelector, packBody } from '../../../src/codecs/index.js';
-import { compileGlob, formatEventId } from '../../../src/event/index.js';
-import { Removal } from '../../../src/state-machines/stream/index.js';
-import { purgingRecord } from '../../../src/stream/erasure/purged-record.js';
-import type { Stream } from '../../../src/stream/index.js';
-import { NamespaceSearch } from '../../../src/stream/lookup/namespace-search.js';
-import { readWith } from '../../service/read-fixture.js';
-import { trackPromise } from '../../support/fakes/group-parts.js';
-import { TestCluster } from '../../support/fakes/test-cluster.js';
-import { scaled } from '../../support/scale.js';
-import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { referenceFilter } from '../../support/selection/reference-filter.js';
-import { filled, finished } from './filled-stream.js';
-import { scanAll } from './scan-model.js';
+import { CounterSet, finish, LIMITS, logIndex, seededRandom } from '../../../src/base/index.ts';
+import { compileErasureSelector, packBody } from '../../../src/codecs/index.ts';
+import { compileGlob, formatEventId } from '../../../src/event/index.ts';
+import { Removal } from '../../../src/state-machines/stream/index.ts';
+import { purgingRecord } from '../../../src/stream/erasure/purged-record.ts';
+import type { Stream } from '../../../src/stream/index.ts';
+import { NamespaceSearch } from '../../../src/stream/lookup/namespace-search.ts';
+import { readWith } from '../../service/read-fixture.ts';
+import { trackPromise } from '../../support/fakes/group-parts.ts';
+import { TestCluster } from '../../support/fakes/test-cluster.ts';
+import { scaled } from '../../support/scale.ts';
+import { RandomInputs } from '../../support/selection/random-inputs.ts';
+import { referenceFilter } from '../../support/selection/reference-filter.ts';
+import { filled, finished } from './filled-stream.ts';
+import { scanAll } from './scan-model.ts';
 
 function limit(context: TestContext, limits: Partial<Record<keyof typeof LIMITS, number>>): void {
   const original = { ...LIMITS };

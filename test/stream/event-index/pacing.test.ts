@@ -1,10 +1,10 @@
 /** Tests that the upkeep of an index is divided into pieces that do not hold up commands. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { packBody } from '../../../src/codecs/index.js';
-import { readWith } from '../../service/read-fixture.js';
-import { trackPromise } from '../../support/fakes/group-parts.js';
-import { aggregate, append, deposit, filled, namesIn } from './filled-stream.js';
+import { packBody } from '../../../src/codecs/index.ts';
+import { readWith } from '../../service/read-fixture.ts';
+import { trackPromise } from '../../support/fakes/group-parts.ts';
+import { aggregate, append, deposit, filled, namesIn } from './filled-stream.ts';
 
 const MiB = 1024 * 1024;
 const large = (at: number) => ({ ...deposit(at), data: Buffer.alloc(1000) });

@@ -1,15 +1,15 @@
 /** Every indexed query must return the same result as a full scan, despite faults in the log and the index files. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, seededRandom } from '../../../src/base/index.js';
-import { packBody } from '../../../src/codecs/index.js';
-import { trackPromise } from '../../support/fakes/group-parts.js';
-import { GROUP, TestCluster } from '../../support/fakes/test-cluster.js';
-import { FIRST_ACTOR } from '../../support/ids.js';
-import { scaled } from '../../support/scale.js';
-import '../../support/varied-ids.js';
-import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { addRandomTags, compareWithScan, loads } from './scan-model.js';
+import { LIMITS, seededRandom } from '../../../src/base/index.ts';
+import { packBody } from '../../../src/codecs/index.ts';
+import { trackPromise } from '../../support/fakes/group-parts.ts';
+import { GROUP, TestCluster } from '../../support/fakes/test-cluster.ts';
+import { FIRST_ACTOR } from '../../support/ids.ts';
+import { scaled } from '../../support/scale.ts';
+import '../../support/varied-ids.ts';
+import { RandomInputs } from '../../support/selection/random-inputs.ts';
+import { addRandomTags, compareWithScan, loads } from './scan-model.ts';
 
 const ACTORS = [FIRST_ACTOR, FIRST_ACTOR + 1, FIRST_ACTOR + 2];
 const filesOf = (cluster: TestCluster, actor: number) => cluster.node(actor).storage.indexFiles(GROUP);

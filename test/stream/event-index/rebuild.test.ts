@@ -1,19 +1,19 @@
 /** Corrupt files are replaced from the log, while the rest of the index keeps serving. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, seededRandom } from '../../../src/base/index.js';
-import { compileErasureSelector, packBody } from '../../../src/codecs/index.js';
-import { compileGlob, ERASED_NAMESPACE } from '../../../src/event/index.js';
-import { IndexFault } from '../../../src/stream/event-index/index.js';
-import { KEY_KINDS } from '../../../src/stream/event-index/keys/keys.js';
-import { WHOLE_LOG } from '../../../src/stream/event-index/keys/posting.js';
-import { readWith } from '../../service/read-fixture.js';
-import { trackPromise } from '../../support/fakes/group-parts.js';
-import { GROUP, type TestCluster } from '../../support/fakes/test-cluster.js';
-import { scaled } from '../../support/scale.js';
-import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { aggregate, append, deposit, filesWith, filled, finished, namesIn } from './filled-stream.js';
-import { addRandomTags, compareWithScan, scanAll } from './scan-model.js';
+import { LIMITS, seededRandom } from '../../../src/base/index.ts';
+import { compileErasureSelector, packBody } from '../../../src/codecs/index.ts';
+import { compileGlob, ERASED_NAMESPACE } from '../../../src/event/index.ts';
+import { IndexFault } from '../../../src/stream/event-index/index.ts';
+import { KEY_KINDS } from '../../../src/stream/event-index/keys/keys.ts';
+import { WHOLE_LOG } from '../../../src/stream/event-index/keys/posting.ts';
+import { readWith } from '../../service/read-fixture.ts';
+import { trackPromise } from '../../support/fakes/group-parts.ts';
+import { GROUP, type TestCluster } from '../../support/fakes/test-cluster.ts';
+import { scaled } from '../../support/scale.ts';
+import { RandomInputs } from '../../support/selection/random-inputs.ts';
+import { aggregate, append, deposit, filesWith, filled, finished, namesIn } from './filled-stream.ts';
+import { addRandomTags, compareWithScan, scanAll } from './scan-model.ts';
 
 const TICKS_MS = 3 * LIMITS.indexTickMs;
 const filesOf = (cluster: TestCluster) => cluster.node(1).storage.indexFiles(GROUP);

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, finish, seededRandom } from '../../../src/base/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord, packBody } from '../../../src/codecs/index.js';
-import type { NewEvent } from '../../../src/event/index.js';
-import { appendCommand } from '../../../src/state-machines/stream/index.js';
-import { UNLISTED_COMPONENTS } from '../../../src/stream/event-index/keys/component-keys.js';
-import { KEY_KINDS } from '../../../src/stream/event-index/keys/keys.js';
-import { postingExtent } from '../../../src/stream/event-index/keys/posting.js';
-import { RecordKeys } from '../../../src/stream/event-index/keys/record-keys.js';
-import { addSingleEvent } from '../../../src/stream/event-index/keys/single-event-keys.js';
-import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.js';
-import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { sealedCommand } from '../sealed-command.js';
+import { actorId, finish, seededRandom } from '../../../src/base/index.ts';
+import { EMPTY_LOG_TAIL, type LogRecord, packBody } from '../../../src/codecs/index.ts';
+import type { NewEvent } from '../../../src/event/index.ts';
+import { appendCommand } from '../../../src/state-machines/stream/index.ts';
+import { UNLISTED_COMPONENTS } from '../../../src/stream/event-index/keys/component-keys.ts';
+import { KEY_KINDS } from '../../../src/stream/event-index/keys/keys.ts';
+import { postingExtent } from '../../../src/stream/event-index/keys/posting.ts';
+import { RecordKeys } from '../../../src/stream/event-index/keys/record-keys.ts';
+import { addSingleEvent } from '../../../src/stream/event-index/keys/single-event-keys.ts';
+import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.ts';
+import { RandomInputs } from '../../support/selection/random-inputs.ts';
+import { sealedCommand } from '../sealed-command.ts';
 
 const data = Buffer.alloc(1);
 

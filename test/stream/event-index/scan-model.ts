@@ -1,24 +1,24 @@
 /** Compares each kind of query with the reference filter on a full log scan. */
 import assert from 'node:assert/strict';
-import { counter, finish } from '../../../src/base/index.js';
-import { batchesOf, eventsInRows, eventsOf, eventToJson } from '../../../src/codecs/index.js';
+import { counter, finish } from '../../../src/base/index.ts';
+import { batchesOf, eventsInRows, eventsOf, eventToJson } from '../../../src/codecs/index.ts';
 import {
   compileConditions,
   compileNamespaces,
   compileQuery,
   type Event,
   formatEventId,
-} from '../../../src/event/index.js';
-import { groupFilter } from '../../../src/stream/consumers/base/group-filters.js';
-import { IndexNotReady } from '../../../src/stream/event-index/index.js';
-import { type Stream, UNSLICED } from '../../../src/stream/index.js';
-import { dueCopiesOf, type GroupFilter } from '../../../src/stream/lookup/due-copies.js';
-import { selected } from '../../../src/stream/lookup/selected.js';
-import { readWith } from '../../service/read-fixture.js';
-import type { TestCluster } from '../../support/fakes/test-cluster.js';
-import { GAP } from '../../support/ids.js';
-import type { RandomInputs } from '../../support/selection/random-inputs.js';
-import { asDelivered, referenceFilter, scheduledNamespaceOf } from '../../support/selection/reference-filter.js';
+} from '../../../src/event/index.ts';
+import { groupFilter } from '../../../src/stream/consumers/base/group-filters.ts';
+import { IndexNotReady } from '../../../src/stream/event-index/index.ts';
+import { type Stream, UNSLICED } from '../../../src/stream/index.ts';
+import { dueCopiesOf, type GroupFilter } from '../../../src/stream/lookup/due-copies.ts';
+import { selected } from '../../../src/stream/lookup/selected.ts';
+import { readWith } from '../../service/read-fixture.ts';
+import type { TestCluster } from '../../support/fakes/test-cluster.ts';
+import { GAP } from '../../support/ids.ts';
+import type { RandomInputs } from '../../support/selection/random-inputs.ts';
+import { asDelivered, referenceFilter, scheduledNamespaceOf } from '../../support/selection/reference-filter.ts';
 
 const addedTags = new WeakMap<TestCluster, Map<number, string[]>>();
 

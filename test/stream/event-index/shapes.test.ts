@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { LIMITS, seededRandom } from '../../../src/base/index.js';
-import { eventsInRows } from '../../../src/codecs/index.js';
-import { compileQuery, type NewEvent } from '../../../src/event/index.js';
-import { Shapes, shapeOfGlob } from '../../../src/stream/event-index/keys/shapes.js';
-import { readWith } from '../../service/read-fixture.js';
-import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { referenceFilter } from '../../support/selection/reference-filter.js';
-import { append, filled } from './filled-stream.js';
+import { LIMITS, seededRandom } from '../../../src/base/index.ts';
+import { eventsInRows } from '../../../src/codecs/index.ts';
+import { compileQuery, type NewEvent } from '../../../src/event/index.ts';
+import { Shapes, shapeOfGlob } from '../../../src/stream/event-index/keys/shapes.ts';
+import { readWith } from '../../service/read-fixture.ts';
+import { RandomInputs } from '../../support/selection/random-inputs.ts';
+import { referenceFilter } from '../../support/selection/reference-filter.ts';
+import { append, filled } from './filled-stream.ts';
 
 const IDLE_MS = LIMITS.indexIdleMs + 3 * LIMITS.indexTickMs;
 const PRICES = { globs: ['/products/*/priced'], tags: ['product:0'] };

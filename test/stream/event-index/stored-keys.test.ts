@@ -4,20 +4,20 @@
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { actorId, counter, finish, logIndex } from '../../../src/base/index.js';
-import { EMPTY_LOG_TAIL, packBody } from '../../../src/codecs/index.js';
-import type { NewEvent } from '../../../src/event/index.js';
-import { appendCommand } from '../../../src/state-machines/stream/index.js';
-import { componentKeysOf, UNLISTED_COMPONENTS } from '../../../src/stream/event-index/keys/component-keys.js';
-import { hashKey, KEY_KINDS, linkKey, UNLISTED_TAGS } from '../../../src/stream/event-index/keys/keys.js';
-import { FORMS } from '../../../src/stream/event-index/keys/posting.js';
-import { RecordKeys } from '../../../src/stream/event-index/keys/record-keys.js';
-import { scheduleKeysOf } from '../../../src/stream/event-index/keys/schedule-keys.js';
-import { Shapes, shapeOfGlob } from '../../../src/stream/event-index/keys/shapes.js';
-import { templateKeyOf } from '../../../src/stream/event-index/keys/template-keys.js';
-import { addBackReference } from '../../../src/stream/event-index/tree/back-references.js';
-import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.js';
-import { sealedCommand } from '../sealed-command.js';
+import { actorId, counter, finish, logIndex } from '../../../src/base/index.ts';
+import { EMPTY_LOG_TAIL, packBody } from '../../../src/codecs/index.ts';
+import type { NewEvent } from '../../../src/event/index.ts';
+import { appendCommand } from '../../../src/state-machines/stream/index.ts';
+import { componentKeysOf, UNLISTED_COMPONENTS } from '../../../src/stream/event-index/keys/component-keys.ts';
+import { hashKey, KEY_KINDS, linkKey, UNLISTED_TAGS } from '../../../src/stream/event-index/keys/keys.ts';
+import { FORMS } from '../../../src/stream/event-index/keys/posting.ts';
+import { RecordKeys } from '../../../src/stream/event-index/keys/record-keys.ts';
+import { scheduleKeysOf } from '../../../src/stream/event-index/keys/schedule-keys.ts';
+import { Shapes, shapeOfGlob } from '../../../src/stream/event-index/keys/shapes.ts';
+import { templateKeyOf } from '../../../src/stream/event-index/keys/template-keys.ts';
+import { addBackReference } from '../../../src/stream/event-index/tree/back-references.ts';
+import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.ts';
+import { sealedCommand } from '../sealed-command.ts';
 
 const EVENT: NewEvent = {
   namespace: '/orders/17/refunded',

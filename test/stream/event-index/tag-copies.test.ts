@@ -1,19 +1,19 @@
 /** An import lists its events under their tags, and copies them there later. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { finish, LIMITS, logIndex, seededRandom } from '../../../src/base/index.js';
-import { EMPTY_LOG_TAIL, packBody } from '../../../src/codecs/index.js';
-import type { NewEvent } from '../../../src/event/index.js';
-import { IndexFault } from '../../../src/stream/event-index/index.js';
-import { KEY_KINDS } from '../../../src/stream/event-index/keys/keys.js';
-import { type IndexPart, readPosting, WHOLE_LOG } from '../../../src/stream/event-index/keys/posting.js';
-import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.js';
-import { purged } from '../../../src/stream/event-index/tree/purge.js';
-import { readWith } from '../../service/read-fixture.js';
-import { GROUP, type TestCluster } from '../../support/fakes/test-cluster.js';
-import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { append, filesWith, filled, finished } from './filled-stream.js';
-import { addRandomTags, compareWithScan } from './scan-model.js';
+import { finish, LIMITS, logIndex, seededRandom } from '../../../src/base/index.ts';
+import { EMPTY_LOG_TAIL, packBody } from '../../../src/codecs/index.ts';
+import type { NewEvent } from '../../../src/event/index.ts';
+import { IndexFault } from '../../../src/stream/event-index/index.ts';
+import { KEY_KINDS } from '../../../src/stream/event-index/keys/keys.ts';
+import { type IndexPart, readPosting, WHOLE_LOG } from '../../../src/stream/event-index/keys/posting.ts';
+import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.ts';
+import { purged } from '../../../src/stream/event-index/tree/purge.ts';
+import { readWith } from '../../service/read-fixture.ts';
+import { GROUP, type TestCluster } from '../../support/fakes/test-cluster.ts';
+import { RandomInputs } from '../../support/selection/random-inputs.ts';
+import { append, filesWith, filled, finished } from './filled-stream.ts';
+import { addRandomTags, compareWithScan } from './scan-model.ts';
 
 const QUIET_MS = 4 * LIMITS.indexTickMs;
 const SEGMENT_BYTES = 32 * 1024;

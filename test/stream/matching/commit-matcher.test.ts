@@ -1,13 +1,13 @@
 import assert from 'node:assert/strict';
 import { mock, test } from 'node:test';
-import { consecutive, LIMITS } from '../../../src/base/index.js';
-import { compileErasureSelector, compileFilter, packBody } from '../../../src/codecs/index.js';
-import { GroupFeed } from '../../../src/stream/consumers/reading/feed.js';
-import { LocalGroup } from '../../../src/stream/consumers/running/local-group.js';
-import { Subscription } from '../../../src/stream/matching/subscription.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import { TestCluster } from '../../support/fakes/test-cluster.js';
-import { finished, member, type Receiver, tail } from './consumers.js';
+import { consecutive, LIMITS } from '../../../src/base/index.ts';
+import { compileErasureSelector, compileFilter, packBody } from '../../../src/codecs/index.ts';
+import { GroupFeed } from '../../../src/stream/consumers/reading/feed.ts';
+import { LocalGroup } from '../../../src/stream/consumers/running/local-group.ts';
+import { Subscription } from '../../../src/stream/matching/subscription.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import { TestCluster } from '../../support/fakes/test-cluster.ts';
+import { finished, member, type Receiver, tail } from './consumers.ts';
 
 async function start(founders = [1]) {
   const cluster = new TestCluster({ founders, cacheBytes: 2 ** 26 });

@@ -1,12 +1,12 @@
-import { FlotillaError } from '../../../src/base/index.js';
-import { compileNamespaces, type Event } from '../../../src/event/index.js';
-import { planRead, type ReadPart, type ReadRequest } from '../../../src/service/read/read-request.js';
-import { Reader, ReadResources } from '../../../src/service/read/read-resources.js';
-import { ReadSession } from '../../../src/service/read/read-session.js';
-import type { Stream } from '../../../src/stream/index.js';
-import { eventsIn } from '../../service/read-fixture.js';
-import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.js';
-import type { TestCluster } from '../../support/fakes/test-cluster.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { compileNamespaces, type Event } from '../../../src/event/index.ts';
+import { planRead, type ReadPart, type ReadRequest } from '../../../src/service/read/read-request.ts';
+import { Reader, ReadResources } from '../../../src/service/read/read-resources.ts';
+import { ReadSession } from '../../../src/service/read/read-session.ts';
+import type { Stream } from '../../../src/stream/index.ts';
+import { eventsIn } from '../../service/read-fixture.ts';
+import { GROUP_SETTINGS } from '../../support/fakes/consumer-group.ts';
+import type { TestCluster } from '../../support/fakes/test-cluster.ts';
 
 /** Waits for a call while the cluster's time passes. */
 export async function finished<Result>(cluster: TestCluster, work: Promise<Result>): Promise<Result> {

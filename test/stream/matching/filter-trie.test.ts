@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { compileNamespaces } from '../../../src/event/index.js';
-import { FilterTrie } from '../../../src/stream/matching/filter-trie.js';
+import { compileNamespaces } from '../../../src/event/index.ts';
+import { FilterTrie } from '../../../src/stream/matching/filter-trie.ts';
 
 function candidates<Value>(trie: FilterTrie<Value>, namespace: string): Value[] {
   const found = new Set<ReadonlySet<Value>>();

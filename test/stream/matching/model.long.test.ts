@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { seededRandom } from '../../../src/base/index.js';
-import { batchesOf, eventsOf, type FilterTerms, packBody } from '../../../src/codecs/index.js';
-import type { Event } from '../../../src/event/index.js';
-import type { WebhookTransport } from '../../../src/stream/index.js';
-import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.js';
-import { TestCluster } from '../../support/fakes/test-cluster.js';
-import { scaled } from '../../support/scale.js';
-import { RandomInputs } from '../../support/selection/random-inputs.js';
-import { referenceFilter, scheduledNamespaceOf } from '../../support/selection/reference-filter.js';
-import { finished, member, Receiver, tail } from './consumers.js';
+import { seededRandom } from '../../../src/base/index.ts';
+import { batchesOf, eventsOf, type FilterTerms, packBody } from '../../../src/codecs/index.ts';
+import type { Event } from '../../../src/event/index.ts';
+import type { WebhookTransport } from '../../../src/stream/index.ts';
+import { GROUP_SETTINGS, WEBHOOK } from '../../support/fakes/consumer-group.ts';
+import { TestCluster } from '../../support/fakes/test-cluster.ts';
+import { scaled } from '../../support/scale.ts';
+import { RandomInputs } from '../../support/selection/random-inputs.ts';
+import { referenceFilter, scheduledNamespaceOf } from '../../support/selection/reference-filter.ts';
+import { finished, member, Receiver, tail } from './consumers.ts';
 
 const STEPS = 150;
 const DELAY_MAX_MS = 60;

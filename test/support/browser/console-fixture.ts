@@ -1,8 +1,8 @@
 import { after, before } from 'node:test';
 import type { Browser } from 'playwright-core';
-import { Cluster, type ClusterOptions } from '../processes/cluster.js';
-import { launchChromium } from './chromium.js';
-import { consoleUrl, Tab } from './tab.js';
+import { Cluster, type ClusterOptions } from '../processes/cluster.ts';
+import { launchChromium } from './chromium.ts';
+import { consoleUrl, Tab } from './tab.ts';
 
 interface ConsoleFixture {
   readonly cluster: () => Cluster;

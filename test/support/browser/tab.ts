@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core';
-import type { ClusterNode } from '../processes/cluster-node.js';
-import { DEADLINE_MS, until } from '../until.js';
+import type { ClusterNode } from '../processes/cluster-node.ts';
+import { DEADLINE_MS, until } from '../until.ts';
 
 /** If a page parses this as HTML, the text disappears and the browser reports a policy violation. */
 export const MARKUP = `<img src=x onerror="alert('x')">&amp;`;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { FlotillaClient, Receipt } from '../../../src/client/index.js';
+import type { FlotillaClient, Receipt } from '../../../src/client/index.ts';
 
 /** Asserts that this is the first append since a restore or recovery, which kept the events up to `lastCounter`. */
 export async function assertAfterGap(client: FlotillaClient, { eventId }: Receipt, lastCounter: number): Promise<void> {

@@ -1,6 +1,6 @@
-import type { FlotillaClient } from '../../../src/client/index.js';
-import type { Cluster } from '../processes/cluster.js';
-import { until } from '../until.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import type { Cluster } from '../processes/cluster.ts';
+import { until } from '../until.ts';
 
 /** Waits until replicas are balanced and each running node stores as many as the catalogue assigns to it. */
 export async function waitForBalancedReplicas(cluster: Cluster, client: FlotillaClient): Promise<void> {

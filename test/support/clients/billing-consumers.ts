@@ -1,5 +1,5 @@
-import type { Delivery, GroupOptions } from '../../../src/client/index.js';
-import type { Cluster } from '../processes/cluster.js';
+import type { Delivery, GroupOptions } from '../../../src/client/index.ts';
+import type { Cluster } from '../processes/cluster.ts';
 
 export const EVENTS = 2000;
 const NAMESPACES = 50;

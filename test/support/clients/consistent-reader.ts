@@ -1,9 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError } from '../../../src/base/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { type ClusterNode, type EventClient, readThrough } from '../processes/cluster-node.js';
-import { until } from '../until.js';
-import { counterOf } from './ledger.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { type ClusterNode, type EventClient, readThrough } from '../processes/cluster-node.ts';
+import { until } from '../until.ts';
+import { counterOf } from './ledger.ts';
 
 const READ_PERIOD_MS = 50;
 /** Limits the reads that can pile up on an unresponsive node. */

@@ -3,8 +3,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type Delivery, defineEvents, type FlotillaClient } from '../../../src/client/index.js';
-import { ROOT } from '../processes/command-process.js';
+import { type Delivery, defineEvents, type FlotillaClient } from '../../../src/client/index.ts';
+import { ROOT } from '../processes/command-process.ts';
 
 /** By `Class.method`, optionally followed by a description of the variant. */
 export type Calls = Record<string, () => Promise<unknown>>;

@@ -1,7 +1,7 @@
-import { type Caller, type ErrorCode, unrestricted } from '../../../src/base/index.js';
-import { type Api, HttpServer } from '../../../src/http/index.js';
-import type { Service } from '../../../src/service/index.js';
-import { stubService } from '../fakes/untouchable.js';
+import { type Caller, type ErrorCode, unrestricted } from '../../../src/base/index.ts';
+import { type Api, HttpServer } from '../../../src/http/index.ts';
+import type { Service } from '../../../src/service/index.ts';
+import { stubService } from '../fakes/untouchable.ts';
 
 const quiet = { debug: () => undefined, info: () => undefined, warn: () => undefined, error: () => undefined };
 

@@ -1,7 +1,7 @@
-import type { Schema } from '../../../src/http/openapi/schema.js';
-import { apiRoutes } from '../../../src/http/routes/api-routes.js';
-import type { Operation, Route } from '../../../src/http/routes/route.js';
-import { stubService } from '../fakes/untouchable.js';
+import type { Schema } from '../../../src/http/openapi/schema.ts';
+import { apiRoutes } from '../../../src/http/routes/api-routes.ts';
+import type { Operation, Route } from '../../../src/http/routes/route.ts';
+import { stubService } from '../fakes/untouchable.ts';
 
 /** An HTTP API operation, with a sample path and a minimal valid body. */
 export interface HttpOperation {

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { FlotillaError } from '../../../src/base/index.js';
+import type { FlotillaError } from '../../../src/base/index.ts';
 
 /**
  * Records the outcome of each append by the event's data, which must be unique. The outcomes alone determine what a

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { until } from '../until.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { until } from '../until.ts';
 
 const PERIOD_MS = 20;
 

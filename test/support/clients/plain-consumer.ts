@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import { FlotillaError } from '../../../src/base/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { type ClientDuplex, RpcClient } from '../../../src/grpc-transport/index.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { type ClientDuplex, RpcClient } from '../../../src/grpc-transport/index.ts';
 
 type Call = ClientDuplex<proto.ConsumeRequest, proto.ConsumeResponse>;
 

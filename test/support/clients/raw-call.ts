@@ -1,6 +1,6 @@
 import { Client, status as GrpcStatus, Metadata, type ServiceError } from '@grpc/grpc-js';
-import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../../src/grpc-transport/index.js';
-import type { ClusterNode } from '../processes/cluster-node.js';
+import { type ChannelSecurity, channelPartsOf, NO_SECURITY } from '../../../src/grpc-transport/index.ts';
+import type { ClusterNode } from '../processes/cluster-node.ts';
 
 const TIMEOUT_MS = 30_000;
 

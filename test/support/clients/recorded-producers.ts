@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ERRORS, FlotillaError } from '../../../src/base/index.js';
-import type { EventInput, Receipt } from '../../../src/client/index.js';
-import type { DumpedEvent } from '../processes/cluster-node.js';
-import { IS_SOAK } from '../scale.js';
-import { until } from '../until.js';
-import { counterOf, Ledger } from './ledger.js';
+import { ERRORS, FlotillaError } from '../../../src/base/index.ts';
+import type { EventInput, Receipt } from '../../../src/client/index.ts';
+import type { DumpedEvent } from '../processes/cluster-node.ts';
+import { IS_SOAK } from '../scale.ts';
+import { until } from '../until.ts';
+import { counterOf, Ledger } from './ledger.ts';
 
 /** Tests inject a fault right after `progress`; paced producers keep writes in flight for this long. */
 const FULL_SPEED_MS = 300;

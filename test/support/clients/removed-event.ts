@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { FlotillaClient } from '../../../src/client/index.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
 
 /** Whether retention has deleted an event. */
 export function isRemoved(client: FlotillaClient, id: string): Promise<boolean> {

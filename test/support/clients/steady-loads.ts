@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { setMaxListeners } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { until } from '../until.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { until } from '../until.ts';
 
 const LOADS = ['command', 'read', 'tail', 'projection', 'ordered', 'delayed', 'recurring', 'erasure'] as const;
 type Load = (typeof LOADS)[number];

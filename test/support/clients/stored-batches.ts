@@ -1,6 +1,6 @@
-import { readBatch, type StoredBatch } from '../../../src/event/index.js';
-import { readRequest } from '../fakes/read-request.js';
-import type { ClusterNode } from '../processes/cluster-node.js';
+import { readBatch, type StoredBatch } from '../../../src/event/index.ts';
+import { readRequest } from '../fakes/read-request.ts';
+import type { ClusterNode } from '../processes/cluster-node.ts';
 
 /** The encoded batches that a node sends to the current client. */
 export async function batchesFrom(node: ClusterNode, stream = ''): Promise<StoredBatch[]> {

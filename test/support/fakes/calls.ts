@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { Dispatcher } from '../../../src/service/context/dispatcher.js';
-import type { Relay, Streams } from '../../../src/service/index.js';
+import { Dispatcher } from '../../../src/service/context/dispatcher.ts';
+import type { Relay, Streams } from '../../../src/service/index.ts';
 
 /** Returns a dispatcher for a node that has streams but no cluster. */
 export function dispatcherOver(relay: Relay, streams: Streams): Dispatcher {

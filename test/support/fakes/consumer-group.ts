@@ -1,11 +1,11 @@
-import { actorId, counter, present } from '../../../src/base/index.js';
+import { actorId, counter, present } from '../../../src/base/index.ts';
 import {
   type ConsumerGroup,
   ConsumerGroups,
   type GroupSettings,
   type Webhook,
-} from '../../../src/state-machines/stream/index.js';
-import { EventCopier, type OpenEvent } from '../../../src/stream/consumers/base/open-event.js';
+} from '../../../src/state-machines/stream/index.ts';
+import { EventCopier, type OpenEvent } from '../../../src/stream/consumers/base/open-event.ts';
 
 export const GROUP_SETTINGS: GroupSettings = {
   filter: { globs: [], exclude: [], types: [], where: [], ignoreCase: false },

@@ -1,5 +1,5 @@
-import type { CallPipe } from '../../../src/grpc-transport/local/call-pipe.js';
-import { localChannel } from '../../../src/grpc-transport/local/local-channel.js';
+import type { CallPipe } from '../../../src/grpc-transport/local/call-pipe.ts';
+import { localChannel } from '../../../src/grpc-transport/local/local-channel.ts';
 
 /**
  * Delays all calls within the process by `oneWayMs` in each direction, which is 0 until the test sets it. A new

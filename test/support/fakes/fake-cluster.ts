@@ -1,10 +1,10 @@
 /** Creates scripted fake nodes and clients for them, and closes both after each test. */
 import assert from 'node:assert/strict';
 import { afterEach } from 'node:test';
-import { FlotillaError } from '../../../src/base/index.js';
-import { type ClientOptions, type ErrorCode, FlotillaClient } from '../../../src/client/index.js';
-import { FakeLog } from './fake-log.js';
-import { FakeNode } from './fake-node.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { type ClientOptions, type ErrorCode, FlotillaClient } from '../../../src/client/index.ts';
+import { FakeLog } from './fake-log.ts';
+import { FakeNode } from './fake-node.ts';
 
 const cleanups: (() => Promise<void>)[] = [];
 

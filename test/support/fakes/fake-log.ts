@@ -1,13 +1,13 @@
 import { crc32 } from 'node:zlib';
-import { actorId, counter, FlotillaError } from '../../../src/base/index.js';
-import { eventsOf, type PackedBody, type proto } from '../../../src/codecs/index.js';
+import { actorId, counter, FlotillaError } from '../../../src/base/index.ts';
+import { eventsOf, type PackedBody, type proto } from '../../../src/codecs/index.ts';
 import {
   BATCH_HEADER_BYTES,
   formatEventId,
   readBatch,
   type StoredBatch,
   writeBatchHeader,
-} from '../../../src/event/index.js';
+} from '../../../src/event/index.ts';
 
 /** The log shared by the fake nodes of one cluster. Appends commit immediately. */
 export class FakeLog {

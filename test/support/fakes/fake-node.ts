@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError, VERSION_9 } from '../../../src/base/index.js';
+import { FlotillaError, VERSION_9 } from '../../../src/base/index.ts';
 import {
   checkPackedBody,
   compileFilter,
@@ -10,13 +10,13 @@ import {
   type PackedBody,
   proto,
   selectEvents,
-} from '../../../src/codecs/index.js';
-import { parseEventId, type StoredBatch } from '../../../src/event/index.js';
-import { sessionHandlers } from '../../../src/grpc/session/server-session.js';
-import type { CallContext, DuplexStream, Handlers, ServerStream } from '../../../src/grpc-transport/index.js';
-import { RpcServer } from '../../../src/grpc-transport/server.js';
-import { freePort } from '../processes/free-ports.js';
-import type { FakeLog } from './fake-log.js';
+} from '../../../src/codecs/index.ts';
+import { parseEventId, type StoredBatch } from '../../../src/event/index.ts';
+import { sessionHandlers } from '../../../src/grpc/session/server-session.ts';
+import type { CallContext, DuplexStream, Handlers, ServerStream } from '../../../src/grpc-transport/index.ts';
+import { RpcServer } from '../../../src/grpc-transport/server.ts';
+import { freePort } from '../processes/free-ports.ts';
+import type { FakeLog } from './fake-log.ts';
 
 /**
  * How the node handles a batch: append and acknowledge it, append it without responding, ignore it, respond with a

@@ -1,5 +1,5 @@
-import { type ActorId, FlotillaError, type Member } from '../../../src/base/index.js';
-import type { GroupObserver } from '../../../src/raft-group/index.js';
+import { type ActorId, FlotillaError, type Member } from '../../../src/base/index.ts';
+import type { GroupObserver } from '../../../src/raft-group/index.ts';
 
 /** Records observer notifications for assertions. */
 export class RecordingObserver implements GroupObserver {

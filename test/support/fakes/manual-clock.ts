@@ -1,4 +1,4 @@
-import type { Clock, Timer } from '../../../src/raft-group/index.js';
+import type { Clock, Timer } from '../../../src/raft-group/index.ts';
 
 interface Planned {
   readonly atMs: number;

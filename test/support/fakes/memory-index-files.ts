@@ -1,8 +1,8 @@
 import { basename } from 'node:path';
-import { type GroupId, present } from '../../../src/base/index.js';
-import type { DiskFile, FileSystem } from '../../../src/storage/disk/index.js';
-import { OpenFiles, StoredIndexFolder } from '../../../src/storage/index-files/index.js';
-import { type GroupDisk, MemoryStorage } from './memory-storage.js';
+import { type GroupId, present } from '../../../src/base/index.ts';
+import type { DiskFile, FileSystem } from '../../../src/storage/disk/index.ts';
+import { OpenFiles, StoredIndexFolder } from '../../../src/storage/index-files/index.ts';
+import { type GroupDisk, MemoryStorage } from './memory-storage.ts';
 
 interface MemoryFile {
   content: Buffer;

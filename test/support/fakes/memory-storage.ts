@@ -7,7 +7,7 @@ import {
   logIndex,
   present,
   type TimeBound,
-} from '../../../src/base/index.js';
+} from '../../../src/base/index.ts';
 import {
   type Checkpoint,
   decodeMembership,
@@ -18,8 +18,8 @@ import {
   type Membership,
   sha256Hex,
   tailAfter,
-} from '../../../src/codecs/index.js';
-import { type HardState, isBehind, type LastEntry } from '../../../src/raft/index.js';
+} from '../../../src/codecs/index.ts';
+import { type HardState, isBehind, type LastEntry } from '../../../src/raft/index.ts';
 import type {
   GroupDirectory,
   GroupLog,
@@ -28,8 +28,8 @@ import type {
   PersistRequest,
   RecoveredGroup,
   Storage,
-} from '../../../src/raft-group/index.js';
-import type { MachineKind, StateMachine } from '../../../src/state-machines/index.js';
+} from '../../../src/raft-group/index.ts';
+import type { MachineKind, StateMachine } from '../../../src/state-machines/index.ts';
 
 /** The part of a state machine kind that storage needs. */
 type StoredMachine = Pick<MachineKind<never, StateMachine>, 'initial' | 'decode'>;

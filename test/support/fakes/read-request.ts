@@ -1,4 +1,4 @@
-import { proto } from '../../../src/codecs/index.js';
+import { proto } from '../../../src/codecs/index.ts';
 
 /** Returns a read request with default values for all fields that are not given. */
 export function readRequest(given: Partial<proto.ReadRequest> = {}): proto.ReadRequest {

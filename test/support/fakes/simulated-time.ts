@@ -1,8 +1,8 @@
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import timers from 'node:timers/promises';
-import { seededRandom } from '../../../src/base/index.js';
-import { ManualClock } from './manual-clock.js';
+import { seededRandom } from '../../../src/base/index.ts';
+import { ManualClock } from './manual-clock.ts';
 
 const START_MS = 1_000_000;
 

@@ -1,6 +1,6 @@
-import { LIMITS } from '../../../src/base/index.js';
-import { type Clock, systemClock } from '../../../src/raft-group/index.js';
-import { until } from '../until.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { type Clock, systemClock } from '../../../src/raft-group/index.ts';
+import { until } from '../until.ts';
 
 /** A real clock, except that the scrub runs only when `round` is called. `round` resolves when it has finished. */
 export function steppedScrub(): { readonly clock: Clock; readonly round: () => Promise<void> } {

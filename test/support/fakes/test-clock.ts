@@ -1,5 +1,5 @@
-import type { Timer } from '../../../src/raft-group/index.js';
-import { HostClock } from '../../../src/sim/runtime/time.js';
+import type { Timer } from '../../../src/raft-group/index.ts';
+import { HostClock } from '../../../src/sim/runtime/time.ts';
 
 /** A node's clock, whose timers can be suspended while time passes for the other nodes. */
 export class TestClock extends HostClock {

@@ -9,8 +9,8 @@ import {
   logIndex,
   present,
   type Random,
-} from '../../../src/base/index.js';
-import { CLUSTER_GROUP, type Cluster, MACHINES, type MemberReport } from '../../../src/cluster/index.js';
+} from '../../../src/base/index.ts';
+import { CLUSTER_GROUP, type Cluster, MACHINES, type MemberReport } from '../../../src/cluster/index.ts';
 import {
   batchesOf,
   type LogRecord,
@@ -18,19 +18,19 @@ import {
   type PackedBody,
   packBody,
   SUPPORTED_VERSIONS,
-} from '../../../src/codecs/index.js';
-import type { Settings } from '../../../src/raft/index.js';
-import { CLOCK_CHECKS, type GroupHost } from '../../../src/raft-group/index.js';
-import { Links } from '../../../src/sim/runtime/links.js';
-import { Host, type NodeMessage, Process, ProcessScheduler } from '../../../src/sim/runtime/process.js';
-import { EventQueue } from '../../../src/sim/runtime/time.js';
-import { CLUSTER_KIND } from '../../../src/state-machines/cluster/index.js';
-import { STREAM_KIND } from '../../../src/state-machines/stream/index.js';
-import type { IndexRequest, IndexResponse, Stream, StreamHost, WebhookTransport } from '../../../src/stream/index.js';
-import { memberOf, RecordingObserver } from './group-parts.js';
-import { MemoryStreamStorage } from './memory-index-files.js';
-import { emptyGroupDisk, type GroupDisk } from './memory-storage.js';
-import { TestClock } from './test-clock.js';
+} from '../../../src/codecs/index.ts';
+import type { Settings } from '../../../src/raft/index.ts';
+import { CLOCK_CHECKS, type GroupHost } from '../../../src/raft-group/index.ts';
+import { Links } from '../../../src/sim/runtime/links.ts';
+import { Host, type NodeMessage, Process, ProcessScheduler } from '../../../src/sim/runtime/process.ts';
+import { EventQueue } from '../../../src/sim/runtime/time.ts';
+import { CLUSTER_KIND } from '../../../src/state-machines/cluster/index.ts';
+import { STREAM_KIND } from '../../../src/state-machines/stream/index.ts';
+import type { IndexRequest, IndexResponse, Stream, StreamHost, WebhookTransport } from '../../../src/stream/index.ts';
+import { memberOf, RecordingObserver } from './group-parts.ts';
+import { MemoryStreamStorage } from './memory-index-files.ts';
+import { emptyGroupDisk, type GroupDisk } from './memory-storage.ts';
+import { TestClock } from './test-clock.ts';
 
 export const CLUSTER_ID = 'c'.repeat(32);
 export const GROUP: GroupId = groupId(1);

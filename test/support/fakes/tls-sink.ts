@@ -2,8 +2,8 @@ import { X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { createServer } from 'node:tls';
-import type { Identity } from '../../../src/grpc-transport/index.js';
-import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
+import type { Identity } from '../../../src/grpc-transport/index.ts';
+import { CertificateAuthority, ClusterKey } from '../../../src/security/index.ts';
 
 /** Starts a TLS server on loopback that counts the bytes that it receives after handshakes. */
 export async function startTlsSink({ certificate, key }: Identity) {

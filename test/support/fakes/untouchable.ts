@@ -1,5 +1,5 @@
-import { LIMITS } from '../../../src/base/index.js';
-import { ReadResources, Service, type ServiceOptions } from '../../../src/service/index.js';
+import { LIMITS } from '../../../src/base/index.ts';
+import { ReadResources, Service, type ServiceOptions } from '../../../src/service/index.ts';
 
 /** Returns a stub that throws on any use, to prove that nothing is accessed before authorization. */
 function untouchable<Type extends object>(name: string): Type {

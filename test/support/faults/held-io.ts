@@ -2,8 +2,8 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import type { Cluster } from '../processes/cluster.js';
-import type { ClusterNode } from '../processes/cluster-node.js';
+import type { Cluster } from '../processes/cluster.ts';
+import type { ClusterNode } from '../processes/cluster-node.ts';
 
 const SOURCE = fileURLToPath(new URL('./held-io.c', import.meta.url));
 

@@ -1,11 +1,11 @@
 import { createRequire } from 'node:module';
 import { Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { LongestGaps } from '../clients/longest-gaps.js';
-import type { Cluster } from '../processes/cluster.js';
-import type { ClusterNode } from '../processes/cluster-node.js';
-import { until } from '../until.js';
-import { LinkProxy } from './link-proxy.js';
+import { LongestGaps } from '../clients/longest-gaps.ts';
+import type { Cluster } from '../processes/cluster.ts';
+import type { ClusterNode } from '../processes/cluster-node.ts';
+import { until } from '../until.ts';
+import { LinkProxy } from './link-proxy.ts';
 
 interface OutageTarget {
   readonly cluster: Cluster;

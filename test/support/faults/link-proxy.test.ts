@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net';
 import { test } from 'node:test';
-import { fc } from '../fast-check.js';
-import { freePort } from '../processes/free-ports.js';
-import { until } from '../until.js';
-import { LinkProxy } from './link-proxy.js';
+import { fc } from '../fast-check.ts';
+import { freePort } from '../processes/free-ports.ts';
+import { until } from '../until.ts';
+import { LinkProxy } from './link-proxy.ts';
 
 /** One end of a connection. Records everything that it receives. */
 class Endpoint {

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { Lane, type LinkCondition, resetSocket } from './lane.js';
+import { Lane, type LinkCondition, resetSocket } from './lane.ts';
 
 /** A direction: 'there' is from the caller to the target, and 'back' is the reverse. */
 export type Direction = 'there' | 'back';

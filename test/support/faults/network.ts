@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { fileURLToPath } from 'node:url';
-import { LinkProxy } from './link-proxy.js';
+import { LinkProxy } from './link-proxy.ts';
 
 /** A node's actor id and listening port. */
 interface NodePort {

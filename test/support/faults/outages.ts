@@ -1,12 +1,12 @@
 import assert from 'node:assert/strict';
 import type { TestContext } from 'node:test';
 import { getHeapCodeStatistics } from 'node:v8';
-import { FlotillaClient } from '../../../src/client/index.js';
-import { collectGarbage } from '../../../src/platform/index.js';
-import { FakeLog } from '../fakes/fake-log.js';
-import { FakeNode } from '../fakes/fake-node.js';
-import { openResources, untilReleased } from '../open-resources.js';
-import { LinkProxy } from './link-proxy.js';
+import { FlotillaClient } from '../../../src/client/index.ts';
+import { collectGarbage } from '../../../src/platform/index.ts';
+import { FakeLog } from '../fakes/fake-log.ts';
+import { FakeNode } from '../fakes/fake-node.ts';
+import { openResources, untilReleased } from '../open-resources.ts';
+import { LinkProxy } from './link-proxy.ts';
 
 /** The allowed heap growth in the second half: the size of ten connections, or 4 KiB for each of 250 outages. */
 const GROWTH_BYTES_MAX = 1024 * 1024;

@@ -11,10 +11,10 @@ import {
   type Member,
   present,
   type Random,
-} from '../../../src/base/index.js';
-import { encodePlainData, NodeKey, proto, SUPPORTED_VERSIONS } from '../../../src/codecs/index.js';
-import { type ChannelSecurity, RpcClient } from '../../../src/grpc-transport/index.js';
-import { CallerHandshake } from '../../../src/peer/handshake.js';
+} from '../../../src/base/index.ts';
+import { encodePlainData, NodeKey, proto, SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
+import { type ChannelSecurity, RpcClient } from '../../../src/grpc-transport/index.ts';
+import { CallerHandshake } from '../../../src/peer/handshake.ts';
 
 const CALL_MS = 2000;
 const MEET_MS = 10_000;

@@ -5,8 +5,8 @@ import { syncBuiltinESMExports } from 'node:module';
 import { basename } from 'node:path';
 import type { TestContext } from 'node:test';
 import { ClassicLevel } from 'classic-level';
-import { kernelLocks } from '../../../src/platform/index.js';
-import { afterwards } from '../../storage/fixture.js';
+import { kernelLocks } from '../../../src/platform/index.ts';
+import { afterwards } from '../../storage/fixture.ts';
 import '@node-rs/crc32';
 import 'snappy';
 

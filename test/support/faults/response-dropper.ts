@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer, type Server, type Socket } from 'node:net';
-import { proto } from '../../../src/codecs/index.js';
+import { proto } from '../../../src/codecs/index.ts';
 
 /** The size of an HTTP/2 frame header, which contains the frame's length and type. */
 const FRAME_HEADER_BYTES = 9;

@@ -1,7 +1,7 @@
 /** Creates old-generation garbage and exits once the heap has shrunk. V8's memory reducer must be disabled. */
 import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
-import { collectAfterBursts } from '../../../cli/server/heap.js';
-import { until } from '../until.js';
+import { collectAfterBursts } from '../../../cli/server/heap.ts';
+import { until } from '../until.ts';
 
 const heapBytes = (): number => getHeapStatistics().total_heap_size;
 const youngBytes = (): number =>

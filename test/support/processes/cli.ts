@@ -1,7 +1,7 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 import { fileURLToPath } from 'node:url';
-import { NO_EXTRA_CERTIFICATES, QUICK_COMMAND } from './command-process.js';
+import { NO_EXTRA_CERTIFICATES, QUICK_COMMAND } from './command-process.ts';
 
 /** The built CLI, as users run it. Compiling it for each run would take longer than the run itself. */
 export const COMMAND = fileURLToPath(new URL('../../../cli/flotilla.cjs', import.meta.url));

@@ -3,14 +3,13 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { closeSync, openSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { FlotillaError } from '../../../src/base/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { RpcClient } from '../../../src/grpc-transport/index.js';
-import { readRequest } from '../fakes/read-request.js';
-import type { ProxyLaunchOptions } from '../faults/network.js';
-import { IS_SOAK } from '../scale.js';
-import { type Exit, NO_EXTRA_CERTIFICATES, plainEnvironment, QUICK_COMMAND } from './command-process.js';
-import { channelWith, getOverTls, type TestKey } from './secure-cluster.js';
+import { FlotillaError } from '../../../src/base/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { RpcClient } from '../../../src/grpc-transport/index.ts';
+import { readRequest } from '../fakes/read-request.ts';
+import type { ProxyLaunchOptions } from '../faults/network.ts';
+import { type Exit, NO_EXTRA_CERTIFICATES, plainEnvironment, QUICK_COMMAND } from './command-process.ts';
+import { channelWith, getOverTls, type TestKey } from './secure-cluster.ts';
 
 const CALL_TIMEOUT_MS = 30_000;
 const RESPONSE_TIMEOUT_MS = 5_000;
@@ -21,7 +20,7 @@ const LOOP_MONITOR = fileURLToPath(new URL('./loop-monitor.cjs', import.meta.url
  * The server makes V8 optimize code early, which uses 40 % of the CPU time of a node that lives for a few seconds. Soak
  * runs and the fault scripts keep the production setting.
  */
-const OPTIMISE_LATE = 'COMPILED_TESTS' in process.env && !IS_SOAK ? ['--invocation-count-for-turbofan=10000'] : [];
+const OPTIMISE_LATE = process.env['COMMAND_BUNDLE'] ? ['--invocation-count-for-turbofan=10000'] : [];
 
 /** A slow event loop iteration of a node, measured in CPU time of its main thread. */
 interface LongTurn {

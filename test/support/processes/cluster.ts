@@ -3,18 +3,18 @@ import { existsSync, mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { TestContext } from 'node:test';
-import { type ClientOptions, FlotillaClient } from '../../../src/client/index.js';
-import { proto } from '../../../src/codecs/index.js';
-import { Network, type ProxyLaunchOptions } from '../faults/network.js';
-import { firstActorOf, type IdOptions } from '../ids.js';
-import { scaled } from '../scale.js';
-import { until } from '../until.js';
-import { ClusterNode, type DumpedEvent } from './cluster-node.js';
-import { type CommandOptions, type CommandResult, flotilla, killCommands } from './command-process.js';
-import { EmbeddedNode, loadServer } from './embedded-node.js';
-import { freePorts } from './free-ports.js';
-import { callCli } from './in-process-cli.js';
-import { TestKey } from './secure-cluster.js';
+import { type ClientOptions, FlotillaClient } from '../../../src/client/index.ts';
+import { proto } from '../../../src/codecs/index.ts';
+import { Network, type ProxyLaunchOptions } from '../faults/network.ts';
+import { firstActorOf, type IdOptions } from '../ids.ts';
+import { scaled } from '../scale.ts';
+import { until } from '../until.ts';
+import { ClusterNode, type DumpedEvent } from './cluster-node.ts';
+import { type CommandOptions, type CommandResult, flotilla, killCommands } from './command-process.ts';
+import { EmbeddedNode, loadServer } from './embedded-node.ts';
+import { freePorts } from './free-ports.ts';
+import { callCli } from './in-process-cli.ts';
+import { TestKey } from './secure-cluster.ts';
 
 export interface ClusterOptions extends IdOptions {
   /** The number of nodes. Default: 3. */

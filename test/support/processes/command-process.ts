@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import * as v from 'valibot';
-import { DEADLINE_MS, until } from '../until.js';
+import { DEADLINE_MS, until } from '../until.ts';
 
 export const ROOT = fileURLToPath(new URL('../../..', import.meta.url));
 
@@ -16,10 +16,14 @@ export const COMMAND = join(
   v.parse(packageJson, JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'))).bin.flotilla,
 );
 
-/** The same program, bundled so that it starts faster. See test/bundle-command.mjs. */
-export const QUICK_COMMAND = process.env['COMMAND_BUNDLE']
-  ? join(ROOT, 'test/support/processes/bundled-command.cjs')
-  : COMMAND;
+/**
+ * The command that most tests start. The test runner provides a bundle that starts faster (test/bundle-command.mjs).
+ * `node --test` runs the sources, which are never out of date. Soak runs and the fault tools use the built command.
+ */
+export const QUICK_COMMAND =
+  process.env['COMMAND_BUNDLE'] || process.env['NODE_TEST_CONTEXT']
+    ? join(ROOT, 'test/support/processes/quick-command.cjs')
+    : COMMAND;
 
 /** Returns the command of a built checkout, which is the bundle for this one. */
 export function commandOf(root: string): string {

@@ -1,6 +1,6 @@
 /** Helpers that resolve a configuration as the server does. */
 import assert from 'node:assert/strict';
-import { type ConfigInput, resolveConfig, type ServerConfig } from '../../../src/node/config/index.js';
+import { type ConfigInput, resolveConfig, type ServerConfig } from '../../../src/node/config/index.ts';
 
 export type Given = Partial<ConfigInput> & { readonly file?: string };
 

@@ -1,15 +1,15 @@
 import assert from 'node:assert/strict';
 import { appendFileSync, readFileSync } from 'node:fs';
 import { inspect, parseArgs } from 'node:util';
-import { type Flags, OPTION_NAMES, optionOf, resolveConfig } from '../../../src/node/config/index.js';
-import { ClusterNode } from './cluster-node.js';
-import type { Exit } from './command-process.js';
+import { type Flags, OPTION_NAMES, optionOf, resolveConfig } from '../../../src/node/config/index.ts';
+import { ClusterNode } from './cluster-node.ts';
+import type { Exit } from './command-process.ts';
 
 /** Imported lazily, because the tests that start processes do not need the server's code. */
 export async function loadServer() {
-  await import('../varied-ids.js');
-  const { startNode } = await import('../../../src/node/node-supervisor.js');
-  const { createLogging, createMetrics } = await import('../../../src/telemetry/index.js');
+  await import('../varied-ids.ts');
+  const { startNode } = await import('../../../src/node/node-supervisor.ts');
+  const { createLogging, createMetrics } = await import('../../../src/telemetry/index.ts');
   return { startNode, createLogging, createMetrics };
 }
 

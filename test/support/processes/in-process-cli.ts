@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { Readable, Writable } from 'node:stream';
 import { compileFunction } from 'node:vm';
-import { type CliOptions, type CliResult, COMMAND, runCli } from './cli.js';
-import { plainEnvironment, ROOT } from './command-process.js';
+import { type CliOptions, type CliResult, COMMAND, runCli } from './cli.ts';
+import { plainEnvironment, ROOT } from './command-process.ts';
 
 const BUNDLE = process.env['COMMAND_BUNDLE'];
 const require = createRequire(import.meta.url);

@@ -1,7 +1,7 @@
 /** Frees buffers between others that stay allocated, and exits once the process has released their memory. */
-import { releaseFreedMemory } from '../../../cli/server/native-memory.js';
-import { collectGarbage } from '../../../src/platform/index.js';
-import { until } from '../until.js';
+import { releaseFreedMemory } from '../../../cli/server/native-memory.ts';
+import { collectGarbage } from '../../../src/platform/index.ts';
+import { until } from '../until.ts';
 
 const [bytes = 0, count = 0] = process.argv.slice(2).map(Number);
 

@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { CommandProcess } from './command-process.js';
+import { CommandProcess } from './command-process.ts';
 
 /** Starts nginx with a `server` block. It keeps its files in `folder`. */
 export function startNginx(folder: string, server: string): CommandProcess {

@@ -3,7 +3,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { chownSync, existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { until } from '../until.js';
+import { until } from '../until.ts';
 
 export interface Postgres extends AsyncDisposable {
   /** The variables that clients need to connect. */

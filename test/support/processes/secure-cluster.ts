@@ -1,8 +1,8 @@
 import { writeFileSync } from 'node:fs';
 import { request } from 'node:https';
 import { join } from 'node:path';
-import { type ChannelSecurity, channelSecurity, type Identity, NODE_NAME } from '../../../src/grpc-transport/index.js';
-import { CertificateAuthority, ClusterKey } from '../../../src/security/index.js';
+import { type ChannelSecurity, channelSecurity, type Identity, NODE_NAME } from '../../../src/grpc-transport/index.ts';
+import { CertificateAuthority, ClusterKey } from '../../../src/security/index.ts';
 
 /** A cluster key in a file, with its CA certificate and a TLS identity signed by it. */
 export class TestKey {

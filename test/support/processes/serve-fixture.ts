@@ -2,10 +2,10 @@
  * Runs the server process with a stub node that logs each of its steps.
  * Usage: `serve-fixture.ts BEHAVIOUR [LOG FILE]`
  */
-import { runServer, type StartNode } from '../../../cli/server/serve.js';
-import { actorId, FlotillaError } from '../../../src/base/index.js';
-import type { ServerConfig } from '../../../src/node/config/index.js';
-import { preventExitDeadlock } from '../../../src/platform/index.js';
+import { runServer, type StartNode } from '../../../cli/server/serve.ts';
+import { actorId, FlotillaError } from '../../../src/base/index.ts';
+import type { ServerConfig } from '../../../src/node/config/index.ts';
+import { preventExitDeadlock } from '../../../src/platform/index.ts';
 
 preventExitDeadlock();
 

@@ -1,6 +1,6 @@
 import { after, type TestContext } from 'node:test';
-import type { FlotillaClient } from '../../../src/client/index.js';
-import { Cluster, type ClusterOptions } from './cluster.js';
+import type { FlotillaClient } from '../../../src/client/index.ts';
+import { Cluster, type ClusterOptions } from './cluster.ts';
 
 type Body = (client: FlotillaClient) => Promise<void>;
 

@@ -1,12 +1,12 @@
-import { runServer } from '../../../dist/cli/server/serve.js';
-import { resolveConfig } from '../../../dist/src/node/config/index.js';
-import { startNode } from '../../../dist/src/node/node-supervisor.js';
-import { preventExitDeadlock } from '../../../dist/src/platform/index.js';
+import { runServer } from '../../../cli/server/serve.ts';
+import { resolveConfig } from '../../../src/node/config/index.ts';
+import { startNode } from '../../../src/node/node-supervisor.ts';
+import { preventExitDeadlock } from '../../../src/platform/index.ts';
 
 preventExitDeadlock();
 
 /*
- * Runs the built server with its highest supported protocol version set to the first argument, to simulate an older or
+ * Runs the server with its highest supported protocol version set to the first argument, to simulate an older or
  * newer release. The remaining arguments are the `flotilla` options that ClusterNode passes.
  */
 const [highest, ...args] = process.argv.slice(2);

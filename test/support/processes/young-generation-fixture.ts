@@ -5,7 +5,7 @@
 import { Session } from 'node:inspector/promises';
 import { setImmediate as turn } from 'node:timers/promises';
 import { getHeapSpaceStatistics } from 'node:v8';
-import { keepYoungGenerationSmall } from '../../../cli/server/heap.js';
+import { keepYoungGenerationSmall } from '../../../cli/server/heap.ts';
 
 // Loading modules can already exceed the target, so start as a node does after its first idle collection.
 const session = new Session();

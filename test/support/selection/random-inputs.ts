@@ -2,11 +2,11 @@
  * Generates every documented form of namespace, glob, filter and event. A model test takes its inputs from here, and
  * its expected results from reference-filter.ts. Add a new form here, so that all of them cover it.
  */
-import { actorId, counter, LIMITS, type Random } from '../../../src/base/index.js';
-import type { FilterTerms } from '../../../src/codecs/index.js';
-import { dueCopy, type Event, type NewEvent, parkedMetadata, type QueryItem } from '../../../src/event/index.js';
-import { FIRST_ACTOR } from '../ids.js';
-import { type Tested, WHERE_TERMS } from './reference-filter.js';
+import { actorId, counter, LIMITS, type Random } from '../../../src/base/index.ts';
+import type { FilterTerms } from '../../../src/codecs/index.ts';
+import { dueCopy, type Event, type NewEvent, parkedMetadata, type QueryItem } from '../../../src/event/index.ts';
+import { FIRST_ACTOR } from '../ids.ts';
+import { type Tested, WHERE_TERMS } from './reference-filter.ts';
 
 /** Stands for an id in a template. */
 const ID = '#';

@@ -1,8 +1,8 @@
 /** What docs/reference/filters.md says that a filter selects. It shares no code with the product. */
 import assert from 'node:assert/strict';
-import type { FilterTerms } from '../../../src/codecs/index.js';
-import type { NewEvent, QueryItem } from '../../../src/event/index.js';
-import { referenceGlob } from './reference-glob.js';
+import type { FilterTerms } from '../../../src/codecs/index.ts';
+import type { NewEvent, QueryItem } from '../../../src/event/index.ts';
+import { referenceGlob } from './reference-glob.ts';
 
 export type Tested = Pick<NewEvent, 'namespace'> & Partial<NewEvent>;
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { anyKey, type LoadContext, type Verify } from './load.js';
+import { anyKey, type LoadContext, type Verify } from './load.ts';
 
 /** Competing commands, each repeated with its idempotency key until it succeeds. Each event counts its predecessors. */
 export function commands({ clients, progress }: LoadContext): Verify {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import type { Erasure } from '../../../../src/client/index.js';
-import { settled } from '../../mixed/settled.js';
-import { eventsOf } from '../../mixed/stream-ledger.js';
-import type { LoadContext, Verify } from './load.js';
+import type { Erasure } from '../../../../src/client/index.ts';
+import { settled } from '../../mixed/settled.ts';
+import { eventsOf } from '../../mixed/stream-ledger.ts';
+import type { LoadContext, Verify } from './load.ts';
 
 /** Adds people and erases random ones, so that purges also rewrite old segments. */
 export function erasures({ clients: [reader, client], progress }: LoadContext): Verify {

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import { type Delivery, FlotillaError } from '../../../../src/client/index.js';
-import { until } from '../../../../test/support/until.js';
-import { pick } from '../../mixed/fault-context.js';
-import type { StoredEvent } from '../../mixed/stream-ledger.js';
-import { PROGRESS_MS, sentMsOf, sentNow } from '../progress.js';
-import { anyKey, type LoadContext } from './load.js';
+import { type Delivery, FlotillaError } from '../../../../src/client/index.ts';
+import { until } from '../../../../test/support/until.ts';
+import { pick } from '../../mixed/fault-context.ts';
+import type { StoredEvent } from '../../mixed/stream-ledger.ts';
+import { PROGRESS_MS, sentMsOf, sentNow } from '../progress.ts';
+import { anyKey, type LoadContext } from './load.ts';
 
 const SETTINGS = {
   order: 'namespace',

@@ -1,7 +1,7 @@
-import type { FlotillaClient } from '../../../../src/client/index.js';
-import type { StoredEvent, StreamLedger } from '../../mixed/stream-ledger.js';
-import type { Cluster } from '../cluster.js';
-import type { Progress } from '../progress.js';
+import type { FlotillaClient } from '../../../../src/client/index.ts';
+import type { StoredEvent, StreamLedger } from '../../mixed/stream-ledger.ts';
+import type { Cluster } from '../cluster.ts';
+import type { Progress } from '../progress.ts';
 
 export interface LoadContext {
   readonly cluster: Cluster;

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ignoreFailure } from '../../../../src/base/index.js';
-import type { Delivery } from '../../../../src/client/index.js';
-import { sentMsOf, sentNow } from '../progress.js';
-import type { LoadContext, Verify } from './load.js';
+import { ignoreFailure } from '../../../../src/base/index.ts';
+import type { Delivery } from '../../../../src/client/index.ts';
+import { sentMsOf, sentNow } from '../progress.ts';
+import type { LoadContext, Verify } from './load.ts';
 
 const SETTINGS = { glob: '/long/*', ackTimeoutMs: 5000, backoffMs: 50, backoffMaxMs: 500, maxDeliveries: 1000 };
 /** Longer than a lease, so that a job needs renewals and meets most faults. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { Event } from '../../../../src/client/index.js';
-import { sentMsOf } from '../progress.js';
-import type { LoadContext, Verify } from './load.js';
+import type { Event } from '../../../../src/client/index.ts';
+import { sentMsOf } from '../progress.ts';
+import type { LoadContext, Verify } from './load.ts';
 
 /** An active and a standby instance. They may repeat events, but must first see each one in order. */
 export function projection({ clients, progress }: LoadContext): Verify {

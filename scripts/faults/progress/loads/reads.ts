@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
-import { until } from '../../../../test/support/until.js';
-import { pick } from '../../mixed/fault-context.js';
-import { eventsOf } from '../../mixed/stream-ledger.js';
-import { sentMsOf } from '../progress.js';
-import type { LoadContext, Verify } from './load.js';
+import { until } from '../../../../test/support/until.ts';
+import { pick } from '../../mixed/fault-context.ts';
+import { eventsOf } from '../../mixed/stream-ledger.ts';
+import { sentMsOf } from '../progress.ts';
+import type { LoadContext, Verify } from './load.ts';
 
 /** A tail, and reads of old and new events, which must agree with it. The tail also sees the recurring schedule. */
 export function reads({ clients, progress }: LoadContext): Verify {

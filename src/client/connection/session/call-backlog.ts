@@ -1,5 +1,5 @@
-import { BoundedQueue, FlotillaError, LIMITS } from '../../../base/index.js';
-import type { SessionCall } from './session-call.js';
+import { BoundedQueue, FlotillaError, LIMITS } from '../../../base/index.ts';
+import type { SessionCall } from './session-call.ts';
 
 /** The entries of streams without calls are kept for reuse, until this many others have been added. */
 const IDLE_STREAMS = 256;

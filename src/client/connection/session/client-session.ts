@@ -1,6 +1,6 @@
 import type { ClientHttp2Stream, Http2Session } from 'node:http2';
-import { FlotillaError, LIMITS, present, toFlotillaError } from '../../../base/index.js';
-import { decodeMessage, failureFromProto, proto } from '../../../codecs/index.js';
+import { FlotillaError, LIMITS, present, toFlotillaError } from '../../../base/index.ts';
+import { decodeMessage, failureFromProto, proto } from '../../../codecs/index.ts';
 import {
   CARRIED,
   type CallOptions,
@@ -19,14 +19,14 @@ import {
   type RpcService,
   responseTimeoutError,
   SESSION_HEADER,
-} from '../../../grpc-transport/index.js';
-import type { ClientClock } from '../clock.js';
-import { isUnserved } from '../duplex-call.js';
-import { clientClosed } from '../signals.js';
-import type { VersionCheck } from '../version-check.js';
-import { CallBacklog, tooManyReads } from './call-backlog.js';
-import { Liveness } from './liveness.js';
-import { type Carrier, RequestCall, type SessionCall } from './session-call.js';
+} from '../../../grpc-transport/index.ts';
+import type { ClientClock } from '../clock.ts';
+import { isUnserved } from '../duplex-call.ts';
+import { clientClosed } from '../signals.ts';
+import type { VersionCheck } from '../version-check.ts';
+import { CallBacklog, tooManyReads } from './call-backlog.ts';
+import { Liveness } from './liveness.ts';
+import { type Carrier, RequestCall, type SessionCall } from './session-call.ts';
 
 export interface SessionOptions {
   readonly cluster: ClusterPin;

@@ -1,6 +1,6 @@
 import type { ClientHttp2Stream } from 'node:http2';
-import { LIMITS } from '../../../base/index.js';
-import type { ClientClock, Timer } from '../clock.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { ClientClock, Timer } from '../clock.ts';
 
 export interface LivenessOptions {
   /**

@@ -1,6 +1,6 @@
-import { Wakeup } from '../../../async/index.js';
-import { FlotillaError, LIMITS } from '../../../base/index.js';
-import { decodeMessage, proto } from '../../../codecs/index.js';
+import { Wakeup } from '../../../async/index.ts';
+import { FlotillaError, LIMITS } from '../../../base/index.ts';
+import { decodeMessage, proto } from '../../../codecs/index.ts';
 import {
   type CarriedMethod,
   FrameQueue,
@@ -9,9 +9,9 @@ import {
   NO_PAYLOAD,
   serialise,
   weightOf,
-} from '../../../grpc-transport/index.js';
-import type { Timer } from '../clock.js';
-import { onAbort, STOPPED } from '../signals.js';
+} from '../../../grpc-transport/index.ts';
+import type { Timer } from '../clock.ts';
+import { onAbort, STOPPED } from '../signals.ts';
 
 export interface CallTerms {
   readonly method: CarriedMethod;

@@ -1,8 +1,8 @@
-import { FlotillaError, LIMITS } from '../../../base/index.js';
-import { decodeMessage, proto } from '../../../codecs/index.js';
-import { frameOf, serialise, weightOf } from '../../../grpc-transport/index.js';
-import { closedBeforeOpen, type DuplexCall, type DuplexEvents } from '../duplex-call.js';
-import { type CallTerms, type Carrier, SessionCall } from './session-call.js';
+import { FlotillaError, LIMITS } from '../../../base/index.ts';
+import { decodeMessage, proto } from '../../../codecs/index.ts';
+import { frameOf, serialise, weightOf } from '../../../grpc-transport/index.ts';
+import { closedBeforeOpen, type DuplexCall, type DuplexEvents } from '../duplex-call.ts';
+import { type CallTerms, type Carrier, SessionCall } from './session-call.ts';
 
 type Connection = DuplexCall<unknown>['connection'];
 

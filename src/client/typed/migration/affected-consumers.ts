@@ -1,14 +1,14 @@
-import { FlotillaError } from '../../../base/index.js';
-import { proto } from '../../../codecs/index.js';
-import { mayMatchTemplate } from '../../../event/index.js';
-import { callWithRetry } from '../../connection/call-with-retry.js';
-import type { ClientContext } from '../../connection/client-context.js';
-import type { Event } from '../../read/event.js';
-import type { FilterInfo, FilterOptions } from '../../read/filter-options.js';
-import type { UntypedClient } from '../untyped-client.js';
-import type { KindSurvey } from './kind-survey.js';
-import type { MigrationProblem } from './migration-report.js';
-import { gainsOf } from './tag-selection.js';
+import { FlotillaError } from '../../../base/index.ts';
+import { proto } from '../../../codecs/index.ts';
+import { mayMatchTemplate } from '../../../event/index.ts';
+import { callWithRetry } from '../../connection/call-with-retry.ts';
+import type { ClientContext } from '../../connection/client-context.ts';
+import type { Event } from '../../read/event.ts';
+import type { FilterInfo, FilterOptions } from '../../read/filter-options.ts';
+import type { UntypedClient } from '../untyped-client.ts';
+import type { KindSurvey } from './kind-survey.ts';
+import type { MigrationProblem } from './migration-report.ts';
+import { gainsOf } from './tag-selection.ts';
 
 type Consumer = FilterInfo & {
   readonly name: string;

@@ -1,8 +1,8 @@
-import type { proto } from '../../../codecs/index.js';
-import { globOfTemplate } from '../../../event/index.js';
-import type { EventKind } from '../event-kind.js';
-import { derivationsOf, hashOf, schemaHashOf } from './fingerprints.js';
-import type { MigrationChange } from './migration-report.js';
+import type { proto } from '../../../codecs/index.ts';
+import { globOfTemplate } from '../../../event/index.ts';
+import type { EventKind } from '../event-kind.ts';
+import { derivationsOf, hashOf, schemaHashOf } from './fingerprints.ts';
+import type { MigrationChange } from './migration-report.ts';
 
 /** The parts of a definition that do not depend on stored events. */
 export type Description = Omit<proto.Definition, 'tags' | 'checkedThrough' | 'sampleIds' | 'invalidIds'>;

@@ -1,17 +1,17 @@
-import { FlotillaError, finish, LIMITS } from '../../../base/index.js';
-import { compileErasureSelector } from '../../../codecs/index.js';
-import { canonicalTags, formatEventId, matchesQuery } from '../../../event/index.js';
-import type { ErasureSelector, MissedEvents } from '../../admin/erasure.js';
-import { definitionsByGlob } from '../../admin/recorded-definitions.js';
-import type { ClientContext } from '../../connection/client-context.js';
-import { type Event, plainEvent } from '../../read/event.js';
-import { filterOf } from '../../read/filter-options.js';
-import type { EventCatalog } from '../event-catalog.js';
-import type { EventKind } from '../event-kind.js';
-import { expiredOriginals } from './expired-originals.js';
-import { migratedThrough } from './migrated-through.js';
-import { derive, eventsAfter, forEachKind, nameOfTag, rawTagsOf, underivableTag } from './stored-events.js';
-import { tagSelections } from './tag-selection.js';
+import { FlotillaError, finish, LIMITS } from '../../../base/index.ts';
+import { compileErasureSelector } from '../../../codecs/index.ts';
+import { canonicalTags, formatEventId, matchesQuery } from '../../../event/index.ts';
+import type { ErasureSelector, MissedEvents } from '../../admin/erasure.ts';
+import { definitionsByGlob } from '../../admin/recorded-definitions.ts';
+import type { ClientContext } from '../../connection/client-context.ts';
+import { type Event, plainEvent } from '../../read/event.ts';
+import { filterOf } from '../../read/filter-options.ts';
+import type { EventCatalog } from '../event-catalog.ts';
+import type { EventKind } from '../event-kind.ts';
+import { expiredOriginals } from './expired-originals.ts';
+import { migratedThrough } from './migrated-through.ts';
+import { derive, eventsAfter, forEachKind, nameOfTag, rawTagsOf, underivableTag } from './stored-events.ts';
+import { tagSelections } from './tag-selection.ts';
 
 /** A range of ids in which an earlier erasure found that no event of a kind lacks a tag. */
 interface Verified {

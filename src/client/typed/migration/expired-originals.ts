@@ -1,4 +1,4 @@
-import { proto } from '../../../codecs/index.js';
+import { proto } from '../../../codecs/index.ts';
 import {
   dueNamespace,
   eventBehind,
@@ -8,11 +8,11 @@ import {
   type Event as PlainEvent,
   parkedEventOf,
   parseEventId,
-} from '../../../event/index.js';
-import { callWithRetry } from '../../connection/call-with-retry.js';
-import type { ClientContext } from '../../connection/client-context.js';
-import type { EventKind } from '../event-kind.js';
-import { eventsAfter } from './stored-events.js';
+} from '../../../event/index.ts';
+import { callWithRetry } from '../../connection/call-with-retry.ts';
+import type { ClientContext } from '../../connection/client-context.ts';
+import type { EventKind } from '../event-kind.ts';
+import { eventsAfter } from './stored-events.ts';
 
 interface ExpiredOriginal {
   readonly kind: EventKind;

@@ -1,8 +1,8 @@
 /** Hashes schemas and tag functions without using their source text, which bundlers change. */
 import { createHash } from 'node:crypto';
-import type { EventKind } from '../event-kind.js';
-import type { StandardSchema } from '../standard-schema.js';
-import { isFromParameters, traceTags } from '../tag-trace.js';
+import type { EventKind } from '../event-kind.ts';
+import type { StandardSchema } from '../standard-schema.ts';
+import { isFromParameters, traceTags } from '../tag-trace.ts';
 
 export function hashOf(value: unknown): string {
   return createHash('sha256').update(JSON.stringify(value)).digest('base64url').slice(0, 11);

@@ -1,13 +1,13 @@
-import { LIMITS } from '../../../base/index.js';
-import type { proto } from '../../../codecs/index.js';
-import { erasureAdvice } from '../../options/wrong-event.js';
-import type { Event } from '../../read/event.js';
-import type { EventKind } from '../event-kind.js';
-import { versionOf } from '../versions.js';
-import { changesBetween, type Description, describe, type Standing, standingOf } from './definition-changes.js';
-import { derivationsOf, hashOf, hasNewUpcast, shapeOf } from './fingerprints.js';
-import type { MigrationChange, MigrationProblem } from './migration-report.js';
-import { type Derived, derive, missingTags, nameOfTag } from './stored-events.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { proto } from '../../../codecs/index.ts';
+import { erasureAdvice } from '../../options/wrong-event.ts';
+import type { Event } from '../../read/event.ts';
+import type { EventKind } from '../event-kind.ts';
+import { versionOf } from '../versions.ts';
+import { changesBetween, type Description, describe, type Standing, standingOf } from './definition-changes.ts';
+import { derivationsOf, hashOf, hasNewUpcast, shapeOf } from './fingerprints.ts';
+import type { MigrationChange, MigrationProblem } from './migration-report.ts';
+import { type Derived, derive, missingTags, nameOfTag } from './stored-events.ts';
 
 interface TagSurvey {
   readonly recorded: proto.DefinitionTag | undefined;

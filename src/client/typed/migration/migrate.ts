@@ -1,24 +1,24 @@
-import { FlotillaError, invalidArgument, LIMITS } from '../../../base/index.js';
-import { proto } from '../../../codecs/index.js';
-import { addTags } from '../../admin/added-tags.js';
-import { definitionsByGlob } from '../../admin/recorded-definitions.js';
-import { callWithRetry } from '../../connection/call-with-retry.js';
-import type { ClientContext } from '../../connection/client-context.js';
-import { signalOf, throwIfAborted } from '../../connection/signals.js';
-import { changeJobs, listJobs } from '../../consumers/group-jobs.js';
-import { wordOf } from '../../options/arguments.js';
-import { warnIfRejected } from '../../options/callbacks.js';
-import { optionsCheck } from '../../options/option-check.js';
-import { warnOnce } from '../../options/warnings.js';
-import type { Event } from '../../read/event.js';
-import type { EventCatalog } from '../event-catalog.js';
-import type { EventKind } from '../event-kind.js';
-import type { UntypedClient } from '../untyped-client.js';
-import { skippingConsumers, typeProblems } from './affected-consumers.js';
-import { withRenameHint } from './definition-changes.js';
-import { KindSurvey } from './kind-survey.js';
-import { type MigrateOptions, type MigrationProblem, type MigrationReport, PROBLEM_CODES } from './migration-report.js';
-import { endIdOf, eventsAfter, forEachKind, sampleAfter } from './stored-events.js';
+import { FlotillaError, invalidArgument, LIMITS } from '../../../base/index.ts';
+import { proto } from '../../../codecs/index.ts';
+import { addTags } from '../../admin/added-tags.ts';
+import { definitionsByGlob } from '../../admin/recorded-definitions.ts';
+import { callWithRetry } from '../../connection/call-with-retry.ts';
+import type { ClientContext } from '../../connection/client-context.ts';
+import { signalOf, throwIfAborted } from '../../connection/signals.ts';
+import { changeJobs, listJobs } from '../../consumers/group-jobs.ts';
+import { wordOf } from '../../options/arguments.ts';
+import { warnIfRejected } from '../../options/callbacks.ts';
+import { optionsCheck } from '../../options/option-check.ts';
+import { warnOnce } from '../../options/warnings.ts';
+import type { Event } from '../../read/event.ts';
+import type { EventCatalog } from '../event-catalog.ts';
+import type { EventKind } from '../event-kind.ts';
+import type { UntypedClient } from '../untyped-client.ts';
+import { skippingConsumers, typeProblems } from './affected-consumers.ts';
+import { withRenameHint } from './definition-changes.ts';
+import { KindSurvey } from './kind-survey.ts';
+import { type MigrateOptions, type MigrationProblem, type MigrationReport, PROBLEM_CODES } from './migration-report.ts';
+import { endIdOf, eventsAfter, forEachKind, sampleAfter } from './stored-events.ts';
 
 const checkMigrateOptions = optionsCheck<MigrateOptions>({
   dryRun: 'boolean',

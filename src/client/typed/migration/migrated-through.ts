@@ -1,9 +1,9 @@
-import { LIMITS } from '../../../base/index.js';
-import type { proto } from '../../../codecs/index.js';
-import type { ClientContext } from '../../connection/client-context.js';
-import type { EventKind } from '../event-kind.js';
-import { derivationsOf, hasNewUpcast } from './fingerprints.js';
-import { lacksTag, sampleAfter } from './stored-events.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { proto } from '../../../codecs/index.ts';
+import type { ClientContext } from '../../connection/client-context.ts';
+import type { EventKind } from '../event-kind.ts';
+import { derivationsOf, hasNewUpcast } from './fingerprints.ts';
+import { lacksTag, sampleAfter } from './stored-events.ts';
 
 /** The id up to which a migration has added a tag, or empty if this program derives it in another way. */
 export function recordedThrough(kind: EventKind, name: string, recorded: proto.Definition | undefined): string {

@@ -1,4 +1,4 @@
-import type { CallOptions } from '../../connection/signals.js';
+import type { CallOptions } from '../../connection/signals.ts';
 
 interface Entry {
   readonly message: string;

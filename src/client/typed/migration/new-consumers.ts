@@ -1,7 +1,7 @@
 /** Keeps a new consumer group or projection from skipping stored events. Existing ones are never stopped. */
-import { FlotillaError } from '../../../base/index.js';
-import type { CallOptions } from '../../connection/signals.js';
-import type { TagCheck } from '../../produce/tag-guard.js';
+import { FlotillaError } from '../../../base/index.ts';
+import type { CallOptions } from '../../connection/signals.ts';
+import type { TagCheck } from '../../produce/tag-guard.ts';
 
 /** False also if the caller may not ask. */
 export async function isNew(consumer: { info(options: CallOptions): unknown }, signal?: AbortSignal): Promise<boolean> {

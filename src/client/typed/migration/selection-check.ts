@@ -1,13 +1,13 @@
-import { LIMITS, present } from '../../../base/index.js';
-import type { DerivedTag } from '../../../event/index.js';
-import { FEATURES } from '../../../operations/index.js';
-import type { ClientContext } from '../../connection/client-context.js';
-import { abortable, pause } from '../../connection/signals.js';
-import type { TagCheck } from '../../produce/tag-guard.js';
-import { forEachKind } from './stored-events.js';
-import { fetchTagSamples } from './tag-samples.js';
-import { type Gains, gainsOf, nodeTermsOf } from './tag-selection.js';
-import type { TagWatch } from './tag-watch.js';
+import { LIMITS, present } from '../../../base/index.ts';
+import type { DerivedTag } from '../../../event/index.ts';
+import { FEATURES } from '../../../operations/index.ts';
+import type { ClientContext } from '../../connection/client-context.ts';
+import { abortable, pause } from '../../connection/signals.ts';
+import type { TagCheck } from '../../produce/tag-guard.ts';
+import { forEachKind } from './stored-events.ts';
+import { fetchTagSamples } from './tag-samples.ts';
+import { type Gains, gainsOf, nodeTermsOf } from './tag-selection.ts';
+import type { TagWatch } from './tag-watch.ts';
 
 /** Applies the watches of a filter or a condition to its values. */
 export class SelectionCheck implements TagCheck {

@@ -1,15 +1,15 @@
-import { FlotillaError, LIMITS, messageOf } from '../../../base/index.js';
-import type { ClientContext } from '../../connection/client-context.js';
-import { resumableRead } from '../../connection/resumable-read.js';
-import { nameOf } from '../../options/tag-terms.js';
-import type { TagValues } from '../../options/tag-types.js';
-import { erasureAdvice } from '../../options/wrong-event.js';
-import type { Event } from '../../read/event.js';
-import { EventRead } from '../../read/event-read.js';
-import type { ReadOptions } from '../../read/read-options.js';
-import type { EventKind } from '../event-kind.js';
-import { tracedParameter } from '../tag-trace.js';
-import { tagOf, tagsOf } from '../tag-values.js';
+import { FlotillaError, LIMITS, messageOf } from '../../../base/index.ts';
+import type { ClientContext } from '../../connection/client-context.ts';
+import { resumableRead } from '../../connection/resumable-read.ts';
+import { nameOf } from '../../options/tag-terms.ts';
+import type { TagValues } from '../../options/tag-types.ts';
+import { erasureAdvice } from '../../options/wrong-event.ts';
+import type { Event } from '../../read/event.ts';
+import { EventRead } from '../../read/event-read.ts';
+import type { ReadOptions } from '../../read/read-options.ts';
+import type { EventKind } from '../event-kind.ts';
+import { tracedParameter } from '../tag-trace.ts';
+import { tagOf, tagsOf } from '../tag-values.ts';
 
 /** What a definition makes of a stored event. */
 export type Derived =

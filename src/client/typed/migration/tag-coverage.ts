@@ -1,13 +1,13 @@
-import { LIMITS } from '../../../base/index.js';
-import type { ClientContext } from '../../connection/client-context.js';
-import type { TagCheck } from '../../produce/tag-guard.js';
-import type { EventCatalog } from '../event-catalog.js';
-import type { EventKind } from '../event-kind.js';
-import type { VerifiedRanges } from './erasure-check.js';
-import { SelectionCheck } from './selection-check.js';
-import { nameOfTag } from './stored-events.js';
-import { tagSelections } from './tag-selection.js';
-import { TagWatch } from './tag-watch.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { ClientContext } from '../../connection/client-context.ts';
+import type { TagCheck } from '../../produce/tag-guard.ts';
+import type { EventCatalog } from '../event-catalog.ts';
+import type { EventKind } from '../event-kind.ts';
+import type { VerifiedRanges } from './erasure-check.ts';
+import { SelectionCheck } from './selection-check.ts';
+import { nameOfTag } from './stored-events.ts';
+import { tagSelections } from './tag-selection.ts';
+import { TagWatch } from './tag-watch.ts';
 
 /**
  * Refuses the calls that select by a derived tag that stored events lack. An application may create a typed

@@ -1,8 +1,8 @@
-import { FlotillaError, LIMITS } from '../../../base/index.js';
-import { eventFromProto, proto } from '../../../codecs/index.js';
-import { callNode, withRetry } from '../../connection/call-with-retry.js';
-import type { ClientContext } from '../../connection/client-context.js';
-import { type Event, plainEvent } from '../../read/event.js';
+import { FlotillaError, LIMITS } from '../../../base/index.ts';
+import { eventFromProto, proto } from '../../../codecs/index.ts';
+import { callNode, withRetry } from '../../connection/call-with-retry.ts';
+import type { ClientContext } from '../../connection/client-context.ts';
+import { type Event, plainEvent } from '../../read/event.ts';
 
 /** See proto/flotilla/v1/definition_service.proto. */
 export interface TagSample extends Omit<proto.TagSample, 'events'> {

@@ -5,10 +5,10 @@ import {
   matchesQuery,
   mayMatchTemplate,
   parseEventId,
-} from '../../../event/index.js';
-import type { Event } from '../../read/event.js';
-import type { ReadOptions } from '../../read/read-options.js';
-import type { EventKind } from '../event-kind.js';
+} from '../../../event/index.ts';
+import type { Event } from '../../read/event.ts';
+import type { ReadOptions } from '../../read/read-options.ts';
+import type { EventKind } from '../event-kind.ts';
 
 /** One alternative of a filter or a condition that requires tags. */
 export interface TagSelection {

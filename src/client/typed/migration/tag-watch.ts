@@ -1,14 +1,14 @@
-import { FlotillaError, LIMITS, toFlotillaError } from '../../../base/index.js';
-import type { proto } from '../../../codecs/index.js';
-import { type DerivedTag, parseEventId } from '../../../event/index.js';
-import type { ClientContext } from '../../connection/client-context.js';
-import type { Event } from '../../read/event.js';
-import type { ReadOptions } from '../../read/read-options.js';
-import type { EventKind } from '../event-kind.js';
-import { recordedThrough } from './migrated-through.js';
-import { derive, eventsAfter, nameOfTag, rawTagsOf, sampleAfter } from './stored-events.js';
-import { fetchTagSamples, type TagSample } from './tag-samples.js';
-import type { Gains } from './tag-selection.js';
+import { FlotillaError, LIMITS, toFlotillaError } from '../../../base/index.ts';
+import type { proto } from '../../../codecs/index.ts';
+import { type DerivedTag, parseEventId } from '../../../event/index.ts';
+import type { ClientContext } from '../../connection/client-context.ts';
+import type { Event } from '../../read/event.ts';
+import type { ReadOptions } from '../../read/read-options.ts';
+import type { EventKind } from '../event-kind.ts';
+import { recordedThrough } from './migrated-through.ts';
+import { derive, eventsAfter, nameOfTag, rawTagsOf, sampleAfter } from './stored-events.ts';
+import { fetchTagSamples, type TagSample } from './tag-samples.ts';
+import type { Gains } from './tag-selection.ts';
 
 /** A stored event, without its data, and the derived tags that it lacks. */
 interface Gap extends Pick<Event, 'id' | 'counter' | 'namespace' | 'type' | 'tags'> {

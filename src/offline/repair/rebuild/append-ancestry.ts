@@ -1,11 +1,11 @@
-import { CounterSet } from '../../../base/index.js';
-import type { LogRecord } from '../../../codecs/index.js';
-import type { GroupLog } from '../../../raft-group/index.js';
-import { StreamMachine } from '../../../state-machines/stream/index.js';
-import type { NewClusterPlan } from '../../../storage/directory/index.js';
-import { ancestryRecord } from '../../ancestry-record.js';
-import { InheritedErasures } from '../../inherited-erasures.js';
-import { openFolder, recordsBetween, type StoppedFolder, tailAfterAll } from '../../new-cluster-membership.js';
+import { CounterSet } from '../../../base/index.ts';
+import type { LogRecord } from '../../../codecs/index.ts';
+import type { GroupLog } from '../../../raft-group/index.ts';
+import { StreamMachine } from '../../../state-machines/stream/index.ts';
+import type { NewClusterPlan } from '../../../storage/directory/index.ts';
+import { ancestryRecord } from '../../ancestry-record.ts';
+import { InheritedErasures } from '../../inherited-erasures.ts';
+import { openFolder, recordsBetween, type StoppedFolder, tailAfterAll } from '../../new-cluster-membership.ts';
 
 /** Appends the listed erasures and an ancestry record to each stream that gets a new incarnation. Idempotent. */
 export async function appendAncestry(node: StoppedFolder, groups: NewClusterPlan['groups']): Promise<void> {

@@ -1,6 +1,6 @@
-import { CLUSTER_GROUP } from '../../../cluster/index.js';
-import { IndexWriter } from '../../../stream/event-index/index.js';
-import { openFolder, type StoppedFolder } from '../../new-cluster-membership.js';
+import { CLUSTER_GROUP } from '../../../cluster/index.ts';
+import { IndexWriter } from '../../../stream/event-index/index.ts';
+import { openFolder, type StoppedFolder } from '../../new-cluster-membership.ts';
 
 /** Receives the share of a node's records that are indexed, from 0 to 1. */
 export type OnIndexed = (share: number) => void;

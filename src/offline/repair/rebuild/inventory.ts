@@ -1,23 +1,23 @@
 import { join } from 'node:path';
-import { type GroupId, present } from '../../../base/index.js';
-import { CLUSTER_GROUP } from '../../../cluster/index.js';
-import { EMPTY_LOG_TAIL, type LogTail, type Membership } from '../../../codecs/index.js';
-import { type CatalogueEntry, streamOf } from '../../../state-machines/cluster/index.js';
-import { Ancestry, decodeLogBegin, StreamMachine } from '../../../state-machines/stream/index.js';
-import { type Boots, describeOutdated, groupIdsAmong } from '../../../storage/directory/index.js';
-import { unlessDataLoss } from '../../../storage/disk/index.js';
-import { nodeDisk } from '../../../storage/level/index.js';
-import { lostEntries, Tombstones } from '../../../storage/log/index.js';
-import { DEFAULT_GROUP } from '../../../stream/index.js';
-import { contentOf, viewGroup } from '../../inspect/group-view.js';
-import { GroupVerification } from '../../inspect/verify-group.js';
-import { withScratch } from '../../locked-node.js';
-import type { StoppedFolder } from '../../new-cluster-membership.js';
-import { incarnationIn, type ReplicaCopy } from '../salvage/replica-copy.js';
-import type { ReplicaFolder, Sources } from '../salvage/replica-folder.js';
-import type { SalvagedLog } from '../salvage/salvaged-log.js';
-import { type Assessment, assess, NO_LOSS, type StreamLoss } from '../salvage/stream-loss.js';
-import { logOf, type Survey, surveyCluster } from '../salvage/survey.js';
+import { type GroupId, present } from '../../../base/index.ts';
+import { CLUSTER_GROUP } from '../../../cluster/index.ts';
+import { EMPTY_LOG_TAIL, type LogTail, type Membership } from '../../../codecs/index.ts';
+import { type CatalogueEntry, streamOf } from '../../../state-machines/cluster/index.ts';
+import { Ancestry, decodeLogBegin, StreamMachine } from '../../../state-machines/stream/index.ts';
+import { type Boots, describeOutdated, groupIdsAmong } from '../../../storage/directory/index.ts';
+import { unlessDataLoss } from '../../../storage/disk/index.ts';
+import { nodeDisk } from '../../../storage/level/index.ts';
+import { lostEntries, Tombstones } from '../../../storage/log/index.ts';
+import { DEFAULT_GROUP } from '../../../stream/index.ts';
+import { contentOf, viewGroup } from '../../inspect/group-view.ts';
+import { GroupVerification } from '../../inspect/verify-group.ts';
+import { withScratch } from '../../locked-node.ts';
+import type { StoppedFolder } from '../../new-cluster-membership.ts';
+import { incarnationIn, type ReplicaCopy } from '../salvage/replica-copy.ts';
+import type { ReplicaFolder, Sources } from '../salvage/replica-folder.ts';
+import type { SalvagedLog } from '../salvage/salvaged-log.ts';
+import { type Assessment, assess, NO_LOSS, type StreamLoss } from '../salvage/stream-loss.ts';
+import { logOf, type Survey, surveyCluster } from '../salvage/survey.ts';
 
 /** The best surviving data for a node that will continue as the only member. */
 export interface Inventory {

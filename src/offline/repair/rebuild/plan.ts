@@ -1,7 +1,7 @@
 import { join, resolve } from 'node:path';
-import { actorId, FlotillaError, type GroupId } from '../../../base/index.js';
-import { sha256Hex } from '../../../codecs/index.js';
-import { type ExportedErasure, listedCounters } from '../../../state-machines/stream/index.js';
+import { actorId, FlotillaError, type GroupId } from '../../../base/index.ts';
+import { sha256Hex } from '../../../codecs/index.ts';
+import { type ExportedErasure, listedCounters } from '../../../state-machines/stream/index.ts';
 import {
   groupEntriesAmong,
   groupsPathOf,
@@ -13,18 +13,18 @@ import {
   withExpectedFiles,
   writeIdentity,
   writePlan,
-} from '../../../storage/directory/index.js';
-import { type Disk, NEWEST_GUARD_FORMAT, TwoSlotFile } from '../../../storage/disk/index.js';
-import { nodeDisk } from '../../../storage/level/index.js';
-import { type Marker, markerPath, segmentsPath } from '../../../storage/log/index.js';
-import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../../../storage/segment/index.js';
-import { requireKnownFormats } from '../../../upgrade/index.js';
-import type { StoppedNodeAddress } from '../../locked-node.js';
-import { beginNewCluster, type NewCluster, type StoppedFolder } from '../../new-cluster-membership.js';
-import { appendAncestry } from './append-ancestry.js';
-import { indexLogs, type OnIndexed } from './index-logs.js';
-import type { Inventory } from './inventory.js';
-import { installStaged, stage } from './staging.js';
+} from '../../../storage/directory/index.ts';
+import { type Disk, NEWEST_GUARD_FORMAT, TwoSlotFile } from '../../../storage/disk/index.ts';
+import { nodeDisk } from '../../../storage/level/index.ts';
+import { type Marker, markerPath, segmentsPath } from '../../../storage/log/index.ts';
+import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../../../storage/segment/index.ts';
+import { requireKnownFormats } from '../../../upgrade/index.ts';
+import type { StoppedNodeAddress } from '../../locked-node.ts';
+import { beginNewCluster, type NewCluster, type StoppedFolder } from '../../new-cluster-membership.ts';
+import { appendAncestry } from './append-ancestry.ts';
+import { indexLogs, type OnIndexed } from './index-logs.ts';
+import type { Inventory } from './inventory.ts';
+import { installStaged, stage } from './staging.ts';
 
 /*
  * A recovery or repair turns a node into the only member of its cluster:

@@ -1,30 +1,30 @@
 import { join } from 'node:path';
-import { type GroupId, LIMITS, logIndex, present, term } from '../../../base/index.js';
-import { CLUSTER_GROUP } from '../../../cluster/index.js';
-import { EMPTY_LOG_TAIL, type LogRecord } from '../../../codecs/index.js';
-import { CLUSTER_KIND, type ClusterState, UNPINNED } from '../../../state-machines/cluster/index.js';
-import { STREAM_KIND } from '../../../state-machines/stream/index.js';
+import { type GroupId, LIMITS, logIndex, present, term } from '../../../base/index.ts';
+import { CLUSTER_GROUP } from '../../../cluster/index.ts';
+import { EMPTY_LOG_TAIL, type LogRecord } from '../../../codecs/index.ts';
+import { CLUSTER_KIND, type ClusterState, UNPINNED } from '../../../state-machines/cluster/index.ts';
+import { STREAM_KIND } from '../../../state-machines/stream/index.ts';
 import {
   groupIdsAmong,
   groupsPathOf,
   numericSuffixes,
   recoveryStagingPathOf,
-} from '../../../storage/directory/index.js';
-import { readCheckedFile, replaceCheckedFile } from '../../../storage/disk/index.js';
-import type { LevelStorage } from '../../../storage/index.js';
-import { pathExists } from '../../../storage/level/index.js';
-import { writeJournal } from '../../../storage/log/index.js';
+} from '../../../storage/directory/index.ts';
+import { readCheckedFile, replaceCheckedFile } from '../../../storage/disk/index.ts';
+import type { LevelStorage } from '../../../storage/index.ts';
+import { pathExists } from '../../../storage/level/index.ts';
+import { writeJournal } from '../../../storage/log/index.ts';
 import {
   foundingOf,
   type NewCluster,
   openFolder,
   type StoppedFolder,
   singleMemberConfiguration,
-} from '../../new-cluster-membership.js';
-import type { SalvagedLog } from '../salvage/salvaged-log.js';
-import { checkpointOf } from '../salvage/stream-loss.js';
-import { clusterMachineAt, logOf } from '../salvage/survey.js';
-import type { Inventory } from './inventory.js';
+} from '../../new-cluster-membership.ts';
+import type { SalvagedLog } from '../salvage/salvaged-log.ts';
+import { checkpointOf } from '../salvage/stream-loss.ts';
+import { clusterMachineAt, logOf } from '../salvage/survey.ts';
+import type { Inventory } from './inventory.ts';
 
 const REPLACED_PREFIX = 'replaced-';
 

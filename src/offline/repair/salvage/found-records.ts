@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { uint64At, viewOf } from '../../../base/index.js';
+import { uint64At, viewOf } from '../../../base/index.ts';
 import {
   follows,
   type LogRecord,
@@ -8,10 +8,10 @@ import {
   RECORD_HEADER_BYTES,
   TRAILER_BYTES,
   tailAfter,
-} from '../../../codecs/index.js';
-import { readBatch, type StoredBatch } from '../../../event/index.js';
-import { traitsOf } from '../../../state-machines/index.js';
-import { piecesOfDatabase } from '../../../storage/level/index.js';
+} from '../../../codecs/index.ts';
+import { readBatch, type StoredBatch } from '../../../event/index.ts';
+import { traitsOf } from '../../../state-machines/index.ts';
+import { piecesOfDatabase } from '../../../storage/level/index.ts';
 
 /** A record found during salvage. If it is not intact, its headers are consistent but a batch body is corrupt. */
 export interface FoundRecord {

@@ -1,6 +1,6 @@
-import { type ActorId, counter, LIMITS } from '../../../base/index.js';
-import { type LogRecord, type LogTail, packBody, sealRecord } from '../../../codecs/index.js';
-import { BATCH_HEADER_BYTES, type BatchHeader, NO_PRODUCER, writeBatchHeader } from '../../../event/index.js';
+import { type ActorId, counter, LIMITS } from '../../../base/index.ts';
+import { type LogRecord, type LogTail, packBody, sealRecord } from '../../../codecs/index.ts';
+import { BATCH_HEADER_BYTES, type BatchHeader, NO_PRODUCER, writeBatchHeader } from '../../../event/index.ts';
 
 /** Each unreadable event is replaced with an empty event in this system namespace, so that its id stays a position. */
 export const LOST_NAMESPACE = '/$lost';

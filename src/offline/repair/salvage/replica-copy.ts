@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { type GroupId, logIndex } from '../../../base/index.js';
+import { type GroupId, logIndex } from '../../../base/index.ts';
 import {
   decodeMembership,
   EMPTY_LOG_TAIL,
@@ -7,14 +7,14 @@ import {
   type LogTail,
   type Membership,
   tailAfter,
-} from '../../../codecs/index.js';
-import { unlessDataLoss } from '../../../storage/disk/index.js';
-import { nodeDisk } from '../../../storage/level/index.js';
-import { type ContentsSummary, databasePath, readCheckpoint, termAt } from '../../../storage/segment/index.js';
-import { counterBefore } from '../../ancestry-record.js';
-import { contentOf, type GroupView, viewGroup } from '../../inspect/group-view.js';
-import { type FoundRecord, recordsInDatabase } from './found-records.js';
-import type { ReplicaFolder } from './replica-folder.js';
+} from '../../../codecs/index.ts';
+import { unlessDataLoss } from '../../../storage/disk/index.ts';
+import { nodeDisk } from '../../../storage/level/index.ts';
+import { type ContentsSummary, databasePath, readCheckpoint, termAt } from '../../../storage/segment/index.ts';
+import { counterBefore } from '../../ancestry-record.ts';
+import { contentOf, type GroupView, viewGroup } from '../../inspect/group-view.ts';
+import { type FoundRecord, recordsInDatabase } from './found-records.ts';
+import type { ReplicaFolder } from './replica-folder.ts';
 
 interface PlacedSegment {
   readonly directory: string;

@@ -1,6 +1,6 @@
 import { realpath } from 'node:fs/promises';
 import { basename, dirname, resolve } from 'node:path';
-import { type GroupId, invalidArgument } from '../../../base/index.js';
+import { type GroupId, invalidArgument } from '../../../base/index.ts';
 import {
   actorsIn,
   groupIdsAmong,
@@ -8,12 +8,12 @@ import {
   listQuarantineDirectories,
   readCurrentIdentity,
   readIdentity,
-} from '../../../storage/directory/index.js';
-import { unlessDataLoss } from '../../../storage/disk/index.js';
-import { nodeDisk, pathExists } from '../../../storage/level/index.js';
-import { readJournal, salvageJournal } from '../../../storage/log/index.js';
-import { withLockedNode } from '../../locked-node.js';
-import { examineRecord, type FoundRecord } from './found-records.js';
+} from '../../../storage/directory/index.ts';
+import { unlessDataLoss } from '../../../storage/disk/index.ts';
+import { nodeDisk, pathExists } from '../../../storage/level/index.ts';
+import { readJournal, salvageJournal } from '../../../storage/log/index.ts';
+import { withLockedNode } from '../../locked-node.ts';
+import { examineRecord, type FoundRecord } from './found-records.ts';
 
 /** A directory of replicas with their journal: a node's `groups/`, or one of its `damaged-N/`. */
 export interface ReplicaFolder {

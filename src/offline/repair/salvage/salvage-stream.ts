@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
-import { BackupFolder, BackupWriter, lockBackupFolder } from '../../../backup/directory/index.js';
-import { FlotillaError, type GroupId, groupId, invalidArgument } from '../../../base/index.js';
+import { BackupFolder, BackupWriter, lockBackupFolder } from '../../../backup/directory/index.ts';
+import { FlotillaError, type GroupId, groupId, invalidArgument } from '../../../base/index.ts';
 import {
   batchesOf,
   type EventJson,
@@ -10,18 +10,18 @@ import {
   eventToJson,
   SUPPORTED_VERSIONS,
   tailAfter,
-} from '../../../codecs/index.js';
-import { ERASED_NAMESPACE } from '../../../event/index.js';
-import { type CatalogueEntry, streamNamed, streamOf } from '../../../state-machines/cluster/index.js';
-import { LinkCollection } from '../../../stream/index.js';
-import { ancestryRecord } from '../../ancestry-record.js';
-import { type StoppedNodeAddress, withLockedNode } from '../../locked-node.js';
-import { LOST_NAMESPACE } from './placeholders.js';
-import { incarnationIn } from './replica-copy.js';
-import { type Sources, withSources } from './replica-folder.js';
-import type { SalvagedLog } from './salvaged-log.js';
-import { type Assessment, assess, checkpointOf, type StreamLoss } from './stream-loss.js';
-import { logOf, surveyCluster } from './survey.js';
+} from '../../../codecs/index.ts';
+import { ERASED_NAMESPACE } from '../../../event/index.ts';
+import { type CatalogueEntry, streamNamed, streamOf } from '../../../state-machines/cluster/index.ts';
+import { LinkCollection } from '../../../stream/index.ts';
+import { ancestryRecord } from '../../ancestry-record.ts';
+import { type StoppedNodeAddress, withLockedNode } from '../../locked-node.ts';
+import { LOST_NAMESPACE } from './placeholders.ts';
+import { incarnationIn } from './replica-copy.ts';
+import { type Sources, withSources } from './replica-folder.ts';
+import type { SalvagedLog } from './salvaged-log.ts';
+import { type Assessment, assess, checkpointOf, type StreamLoss } from './stream-loss.ts';
+import { logOf, surveyCluster } from './survey.ts';
 
 export interface SalvageOptions extends StoppedNodeAddress {
   /** The stream's name, or its Raft group id. */

@@ -1,14 +1,14 @@
-import { actorId, LIMITS, term } from '../../../base/index.js';
-import { follows, type LogRecord, type LogTail, tailAfter } from '../../../codecs/index.js';
-import { readBatch } from '../../../event/index.js';
-import type { Erased } from '../../../state-machines/stream/index.js';
-import { purgeRecord } from '../../../stream/index.js';
-import { ancestryRecord, counterBefore } from '../../ancestry-record.js';
-import { erasedBy } from '../../erased-data.js';
-import type { FoundRecord } from './found-records.js';
-import { placeholderRecord } from './placeholders.js';
-import type { LogStart, ReplicaCopy } from './replica-copy.js';
-import { type SalvagedRecord, salvagedAfter } from './salvaged-record.js';
+import { actorId, LIMITS, term } from '../../../base/index.ts';
+import { follows, type LogRecord, type LogTail, tailAfter } from '../../../codecs/index.ts';
+import { readBatch } from '../../../event/index.ts';
+import type { Erased } from '../../../state-machines/stream/index.ts';
+import { purgeRecord } from '../../../stream/index.ts';
+import { ancestryRecord, counterBefore } from '../../ancestry-record.ts';
+import { erasedBy } from '../../erased-data.ts';
+import type { FoundRecord } from './found-records.ts';
+import { placeholderRecord } from './placeholders.ts';
+import type { LogStart, ReplicaCopy } from './replica-copy.ts';
+import { type SalvagedRecord, salvagedAfter } from './salvaged-record.ts';
 
 /** The most complete log of one Raft group: its most up-to-date replica, with gaps filled from the other replicas. */
 export class SalvagedLog {

@@ -1,5 +1,5 @@
-import { asciiBytes } from '../../../base/index.js';
-import { follows, type LogRecord, type LogTail, partsOf } from '../../../codecs/index.js';
+import { asciiBytes } from '../../../base/index.ts';
+import { follows, type LogRecord, type LogTail, partsOf } from '../../../codecs/index.ts';
 import {
   BATCH_HEADER_BYTES,
   DIGESTS_FLAG,
@@ -13,10 +13,10 @@ import {
   SCHEDULE_FLAG,
   type StoredBatch,
   writeBatchHeader,
-} from '../../../event/index.js';
-import type { CounterRange } from '../../../state-machines/stream/index.js';
-import { type FoundRecord, isCorruptBatch } from './found-records.js';
-import { placeholderBatch, resealed } from './placeholders.js';
+} from '../../../event/index.ts';
+import type { CounterRange } from '../../../state-machines/stream/index.ts';
+import { type FoundRecord, isCorruptBatch } from './found-records.ts';
+import { placeholderBatch, resealed } from './placeholders.ts';
 
 /** A record of the salvaged log, with the events lost at its index. */
 export interface SalvagedRecord {

@@ -1,14 +1,14 @@
-import { logIndex } from '../../../base/index.js';
-import { type Checkpoint, type LogTail, sha256Hex } from '../../../codecs/index.js';
-import { encodeContent } from '../../../state-machines/cluster/index.js';
+import { logIndex } from '../../../base/index.ts';
+import { type Checkpoint, type LogTail, sha256Hex } from '../../../codecs/index.ts';
+import { encodeContent } from '../../../state-machines/cluster/index.ts';
 import {
   type Ancestry,
   type CounterRange,
   mergeRanges,
   StreamMachine,
   without,
-} from '../../../state-machines/stream/index.js';
-import type { SalvagedLog } from './salvaged-log.js';
+} from '../../../state-machines/stream/index.ts';
+import type { SalvagedLog } from './salvaged-log.ts';
 
 /** The data of a stream that no surviving replica can provide. */
 export interface StreamLoss {

@@ -1,8 +1,8 @@
 import { join } from 'node:path';
-import { actorId, type GroupId, groupId, LIMITS } from '../../../base/index.js';
-import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../../cluster/index.js';
-import type { LogRecord } from '../../../codecs/index.js';
-import { DEFAULT_STREAM } from '../../../event/index.js';
+import { actorId, type GroupId, groupId, LIMITS } from '../../../base/index.ts';
+import { CLUSTER_GROUP, CLUSTER_GROUP_NAME } from '../../../cluster/index.ts';
+import type { LogRecord } from '../../../codecs/index.ts';
+import { DEFAULT_STREAM } from '../../../event/index.ts';
 import {
   type Backups,
   type CatalogueEntry,
@@ -12,14 +12,14 @@ import {
   type NewStream,
   streamNamed,
   streamOf,
-} from '../../../state-machines/cluster/index.js';
-import { groupIdsAmong } from '../../../storage/directory/index.js';
-import { nodeDisk } from '../../../storage/level/index.js';
-import { DEFAULT_GROUP, incarnationOf } from '../../../stream/index.js';
-import { viewGroup } from '../../inspect/group-view.js';
-import { incarnationIn, ReplicaCopy } from './replica-copy.js';
-import type { Sources } from './replica-folder.js';
-import { SalvagedLog } from './salvaged-log.js';
+} from '../../../state-machines/cluster/index.ts';
+import { groupIdsAmong } from '../../../storage/directory/index.ts';
+import { nodeDisk } from '../../../storage/level/index.ts';
+import { DEFAULT_GROUP, incarnationOf } from '../../../stream/index.ts';
+import { viewGroup } from '../../inspect/group-view.ts';
+import { incarnationIn, ReplicaCopy } from './replica-copy.ts';
+import type { Sources } from './replica-folder.ts';
+import { SalvagedLog } from './salvaged-log.ts';
 
 /** The cluster's state according to all surviving copies of group 0. */
 export interface Survey {

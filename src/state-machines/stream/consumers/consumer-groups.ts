@@ -1,8 +1,8 @@
-import { type Counter, LIMITS, present } from '../../../base/index.js';
-import type { Sha256 } from '../../state-machine.js';
-import type { FilterOrigin } from '../channels.js';
-import type { Departure } from '../schedule/departures.js';
-import { type CounterRange, isIn, mergeRanges, without } from './counter-ranges.js';
+import { type Counter, LIMITS, present } from '../../../base/index.ts';
+import type { Sha256 } from '../../state-machine.ts';
+import type { FilterOrigin } from '../channels.ts';
+import type { Departure } from '../schedule/departures.ts';
+import { type CounterRange, isIn, mergeRanges, without } from './counter-ranges.ts';
 import {
   ALL_COUNTERS,
   type CounterTree,
@@ -12,8 +12,8 @@ import {
   withoutEntries,
   withoutRange,
   withRange,
-} from './counter-tree.js';
-import { dropsAfterReset, dropsAfterRetention, withDroppedCopies, withDroppedLedger } from './dropped-jobs.js';
+} from './counter-tree.ts';
+import { dropsAfterReset, dropsAfterRetention, withDroppedCopies, withDroppedLedger } from './dropped-jobs.ts';
 import {
   compacted,
   type LedgerSpan,
@@ -23,8 +23,8 @@ import {
   withLedger,
   withMissedDropped,
   withSettled,
-} from './filter-ledger.js';
-import type { GroupChange, GroupProgress, LedgerChange, Unparking, WorkersChange } from './group-records.js';
+} from './filter-ledger.ts';
+import type { GroupChange, GroupProgress, LedgerChange, Unparking, WorkersChange } from './group-records.ts';
 import {
   type ConsumerGroup,
   type FailedEvent,
@@ -36,13 +36,13 @@ import {
   rateLimitOf,
   settledThrough,
   type WebhookGroup,
-} from './group-state.js';
-import type { FailuresHeader } from './job-failures.js';
-import { Cursors } from './namespace-cursors.js';
-import { tenantRatesAfter, usageAfter } from './rate-usage.js';
-import { afterDepartures, withoutScheduledCancelled, withScheduledCancelled } from './scheduled-cancellations.js';
-import { type StoredGroup, storedOf, withLazyLists, withListsAt } from './stored-group.js';
-import { afterAttempts, type WebhookAttempt, withoutLastError, withoutResponse } from './webhooks.js';
+} from './group-state.ts';
+import type { FailuresHeader } from './job-failures.ts';
+import { Cursors } from './namespace-cursors.ts';
+import { tenantRatesAfter, usageAfter } from './rate-usage.ts';
+import { afterDepartures, withoutScheduledCancelled, withScheduledCancelled } from './scheduled-cancellations.ts';
+import { type StoredGroup, storedOf, withLazyLists, withListsAt } from './stored-group.ts';
+import { afterAttempts, type WebhookAttempt, withoutLastError, withoutResponse } from './webhooks.ts';
 
 /** The replicated state of all consumer groups of a stream. */
 export class ConsumerGroups {

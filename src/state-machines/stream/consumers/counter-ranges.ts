@@ -1,4 +1,4 @@
-import { firstWhere } from '../../../base/index.js';
+import { firstWhere } from '../../../base/index.ts';
 
 /** An inclusive range of event counters. */
 export type CounterRange = readonly [first: number, last: number];

@@ -1,4 +1,4 @@
-import type { CounterRange } from './counter-ranges.js';
+import type { CounterRange } from './counter-ranges.ts';
 
 /** A tuple that starts with an event counter. A tree may instead be sorted by names. */
 type Entry = readonly [key: number | string, ...rest: unknown[]];

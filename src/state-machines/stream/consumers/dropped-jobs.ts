@@ -1,8 +1,8 @@
 /** Remembers which jobs an operator dropped, because nothing else distinguishes them from acknowledged ones. */
-import { LIMITS } from '../../../base/index.js';
-import { type CounterRange, mergeRanges, without } from './counter-ranges.js';
-import { endOfEntries, type FilterLedger, retainedFrom } from './filter-ledger.js';
-import type { ConsumerGroup } from './group-state.js';
+import { LIMITS } from '../../../base/index.ts';
+import { type CounterRange, mergeRanges, without } from './counter-ranges.ts';
+import { endOfEntries, type FilterLedger, retainedFrom } from './filter-ledger.ts';
+import type { ConsumerGroup } from './group-state.ts';
 
 type Drops = Pick<ConsumerGroup, 'dropped' | 'droppedMissed' | 'ledger'>;
 

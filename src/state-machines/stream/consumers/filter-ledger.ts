@@ -1,8 +1,8 @@
-import { LIMITS } from '../../../base/index.js';
-import { type NamespacePatterns, type OrderRule, patternsWithout } from '../../../event/index.js';
-import type { StoredFilter } from '../channels.js';
-import { type CounterRange, mergeRanges } from './counter-ranges.js';
-import type { NamespaceCursor } from './namespace-cursors.js';
+import { LIMITS } from '../../../base/index.ts';
+import { type NamespacePatterns, type OrderRule, patternsWithout } from '../../../event/index.ts';
+import type { StoredFilter } from '../channels.ts';
+import { type CounterRange, mergeRanges } from './counter-ranges.ts';
+import type { NamespaceCursor } from './namespace-cursors.ts';
 
 /**
  * Records what happened to events under earlier filters and orders, which a position cannot express. An event starts

@@ -1,12 +1,12 @@
-import type { NamespacePatterns } from '../../../event/index.js';
-import { decodeContent, encodeContent, unknownContent } from '../../content.js';
-import type { SharedCheckpoint } from '../projections/projections.js';
-import type { CounterRange } from './counter-ranges.js';
-import type { KnownDefinitions, LedgerSpan } from './filter-ledger.js';
-import type { FailedEvent, GroupSettings, PlannedLoss, RecordedWorker } from './group-state.js';
-import type { NamespaceCursor } from './namespace-cursors.js';
-import type { RateUsage, TenantUsage } from './rate-usage.js';
-import type { AttemptReport, Webhook } from './webhooks.js';
+import type { NamespacePatterns } from '../../../event/index.ts';
+import { decodeContent, encodeContent, unknownContent } from '../../content.ts';
+import type { SharedCheckpoint } from '../projections/projections.ts';
+import type { CounterRange } from './counter-ranges.ts';
+import type { KnownDefinitions, LedgerSpan } from './filter-ledger.ts';
+import type { FailedEvent, GroupSettings, PlannedLoss, RecordedWorker } from './group-state.ts';
+import type { NamespaceCursor } from './namespace-cursors.ts';
+import type { RateUsage, TenantUsage } from './rate-usage.ts';
+import type { AttemptReport, Webhook } from './webhooks.ts';
 
 /** Replays or drops parked events. */
 export interface Unparking {

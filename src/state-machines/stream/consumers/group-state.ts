@@ -1,12 +1,12 @@
-import type { GroupOrder, GroupRateLimit, GroupSettingName } from '../../../base/index.js';
-import type { OrderRule } from '../../../event/index.js';
-import type { Ancestry } from '../ancestry.js';
-import type { FilterOrigin, StoredFilter } from '../channels.js';
-import type { CounterRange } from './counter-ranges.js';
-import type { FilterLedger, KnownDefinitions } from './filter-ledger.js';
-import { Cursors, type NamespaceCursor } from './namespace-cursors.js';
-import type { RateUsage, TenantRates } from './rate-usage.js';
-import type { Webhook, WebhookState } from './webhooks.js';
+import type { GroupOrder, GroupRateLimit, GroupSettingName } from '../../../base/index.ts';
+import type { OrderRule } from '../../../event/index.ts';
+import type { Ancestry } from '../ancestry.ts';
+import type { FilterOrigin, StoredFilter } from '../channels.ts';
+import type { CounterRange } from './counter-ranges.ts';
+import type { FilterLedger, KnownDefinitions } from './filter-ledger.ts';
+import { Cursors, type NamespaceCursor } from './namespace-cursors.ts';
+import type { RateUsage, TenantRates } from './rate-usage.ts';
+import type { Webhook, WebhookState } from './webhooks.ts';
 
 /** The settings of a consumer group. The numeric settings are defined in `GROUP_SETTINGS`. */
 export interface GroupSettings extends Readonly<Record<GroupSettingName, number>> {

@@ -1,6 +1,6 @@
 /** A `job-failures` record holds errors of one consumer group's jobs. Only the event index keeps track of them. */
-import { asciiBytes, asciiText, ByteSink, ByteSource } from '../../../base/index.js';
-import { unknownContent } from '../../content.js';
+import { asciiBytes, asciiText, ByteSink, ByteSource } from '../../../base/index.ts';
+import { unknownContent } from '../../content.ts';
 
 /** A failed attempt of a job. */
 export interface JobFailure {

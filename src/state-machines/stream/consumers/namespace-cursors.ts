@@ -1,6 +1,6 @@
-import { encodeContent } from '../../content.js';
-import type { Sha256 } from '../../state-machine.js';
-import { type CounterTree, entriesOf, entryAt, firstEntryOf, withEntry, withoutEntries } from './counter-tree.js';
+import { encodeContent } from '../../content.ts';
+import type { Sha256 } from '../../state-machine.ts';
+import { type CounterTree, entriesOf, entryAt, firstEntryOf, withEntry, withoutEntries } from './counter-tree.ts';
 
 /*
  * A namespace can be personal data, so a stream with erasures stores the cursors of its consumer groups under hashes.

@@ -1,5 +1,5 @@
-import { LIMITS } from '../../../base/index.js';
-import { type CounterTree, entriesOf, entryAt, treeOf, withEntry } from './counter-tree.js';
+import { LIMITS } from '../../../base/index.ts';
+import { type CounterTree, entriesOf, entryAt, treeOf, withEntry } from './counter-tree.ts';
 
 /** The starts within one such fraction of the period share an entry, which has the time of the last of them. */
 const ENTRIES_PER_PERIOD = 96;

@@ -1,7 +1,7 @@
 /** A scheduled job has no place in a consumer group until it is due, so its cancellation waits for the due copy. */
-import type { Departure } from '../schedule/departures.js';
-import { type CounterRange, isIn, mergeRanges, without } from './counter-ranges.js';
-import type { ConsumerGroup } from './group-state.js';
+import type { Departure } from '../schedule/departures.ts';
+import { type CounterRange, isIn, mergeRanges, without } from './counter-ranges.ts';
+import type { ConsumerGroup } from './group-state.ts';
 
 type Cancellations = Pick<ConsumerGroup, 'cancelled' | 'cancelledScheduled'>;
 

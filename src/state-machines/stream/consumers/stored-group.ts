@@ -1,8 +1,8 @@
-import type { CounterRange } from './counter-ranges.js';
-import { type CounterTree, entriesOf, type RangeTree, rangeAt, treeOf } from './counter-tree.js';
-import type { ConsumerGroup, FailedEvent } from './group-state.js';
-import { Cursors } from './namespace-cursors.js';
-import type { StoredTenantRates } from './rate-usage.js';
+import type { CounterRange } from './counter-ranges.ts';
+import { type CounterTree, entriesOf, type RangeTree, rangeAt, treeOf } from './counter-tree.ts';
+import type { ConsumerGroup, FailedEvent } from './group-state.ts';
+import { Cursors } from './namespace-cursors.ts';
+import type { StoredTenantRates } from './rate-usage.ts';
 
 type Lists = 'settled' | 'failed' | 'deferred' | 'tenantRates';
 

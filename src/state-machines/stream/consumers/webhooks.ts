@@ -1,4 +1,4 @@
-import { LIMITS } from '../../../base/index.js';
+import { LIMITS } from '../../../base/index.ts';
 
 /** The payload formats of a webhook: the JSON form of the HTTP API, or a CloudEvent. */
 export const WEBHOOK_FORMATS = ['json', 'cloudevents'] as const;

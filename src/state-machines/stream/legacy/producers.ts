@@ -1,7 +1,7 @@
-import { asciiBytes, ByteSink, present } from '../../../base/index.js';
-import type { BatchHeader } from '../../../event/index.js';
-import type { KnownBatch } from '../known-batches.js';
-import { type OpenProducer, type ProducerState, ProducerTable } from '../producers.js';
+import { asciiBytes, ByteSink, present } from '../../../base/index.ts';
+import type { BatchHeader } from '../../../event/index.ts';
+import type { KnownBatch } from '../known-batches.ts';
+import { type OpenProducer, type ProducerState, ProducerTable } from '../producers.ts';
 
 // These values are part of the stored format of 0.1.0a and must not follow LIMITS.
 const MAX_PRODUCERS = 512;

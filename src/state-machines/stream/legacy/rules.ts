@@ -1,5 +1,5 @@
-import { asciiText } from '../../../base/index.js';
-import type { CommittedRecord } from '../../state-machine.js';
+import { asciiText } from '../../../base/index.ts';
+import type { CommittedRecord } from '../../state-machine.ts';
 
 /*
  * Release 0.1.0a wrote the same producer records as later releases, but applied them by other rules. Records cannot be

@@ -1,8 +1,8 @@
-import { LIMITS, type LogIndex } from '../../../base/index.js';
-import { type OrderRule, parseEventId } from '../../../event/index.js';
-import { decodeContent, unknownContent } from '../../content.js';
-import type { FilterOrigin, StoredFilter } from '../channels.js';
-import type { FilterLedger, KnownDefinitions } from '../consumers/filter-ledger.js';
+import { LIMITS, type LogIndex } from '../../../base/index.ts';
+import { type OrderRule, parseEventId } from '../../../event/index.ts';
+import { decodeContent, unknownContent } from '../../content.ts';
+import type { FilterOrigin, StoredFilter } from '../channels.ts';
+import type { FilterLedger, KnownDefinitions } from '../consumers/filter-ledger.ts';
 
 /** The replicated state of a projection. Only the leader knows when its lease was last renewed. */
 export interface Projection extends FilterOrigin, Tracking {

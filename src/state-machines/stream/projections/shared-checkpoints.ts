@@ -3,10 +3,10 @@
  * stored format, `projection` records and the encoded state refer to the checkpoint without these. See
  * `Projection.recorded`.
  */
-import type { Term } from '../../../base/index.js';
-import { encodeContent } from '../../content.js';
-import type { Progress } from '../commands.js';
-import { isReplaying, type Projection, type SharedCheckpoint, withRecorded } from './projections.js';
+import type { Term } from '../../../base/index.ts';
+import { encodeContent } from '../../content.ts';
+import type { Progress } from '../commands.ts';
+import { isReplaying, type Projection, type SharedCheckpoint, withRecorded } from './projections.ts';
 
 export const NO_GROUP = '';
 

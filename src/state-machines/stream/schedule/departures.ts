@@ -1,5 +1,5 @@
-import { BATCH_HEADER_BYTES, readBatch, SCHEDULE_FLAG, schedulePartsIn } from '../../../event/index.js';
-import { decodeScheduleUpdate } from './schedule.js';
+import { BATCH_HEADER_BYTES, readBatch, SCHEDULE_FLAG, schedulePartsIn } from '../../../event/index.ts';
+import { decodeScheduleUpdate } from './schedule.ts';
 
 /** An event that leaves the schedule, and its due copy if it is released. */
 export type Departure = readonly [counter: number, copy?: number];

@@ -1,8 +1,8 @@
-import { type ActorId, CounterSet, counter, type LogIndex } from '../../../base/index.js';
-import { type EventId, readBatch, SCHEDULE_FLAG, schedulePartsIn } from '../../../event/index.js';
-import { decodeContent, encodeContent, unknownContent } from '../../content.js';
-import type { Command, CommittedRecord } from '../../state-machine.js';
-import { decodeScheduleUpdate, type RecurringRun } from './schedule.js';
+import { type ActorId, CounterSet, counter, type LogIndex } from '../../../base/index.ts';
+import { type EventId, readBatch, SCHEDULE_FLAG, schedulePartsIn } from '../../../event/index.ts';
+import { decodeContent, encodeContent, unknownContent } from '../../content.ts';
+import type { Command, CommittedRecord } from '../../state-machine.ts';
+import { decodeScheduleUpdate, type RecurringRun } from './schedule.ts';
 
 export type Timing = { readonly cron: string; readonly timeZone: string } | { readonly everyMs: number };
 

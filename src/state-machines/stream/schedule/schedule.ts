@@ -1,7 +1,7 @@
-import { FlotillaError, type LogIndex } from '../../../base/index.js';
-import { SCHEDULE_FLAG, type ScheduleKey, scheduledIn, schedulePartsIn } from '../../../event/index.js';
-import { decodeContent, encodeContent } from '../../content.js';
-import type { CommittedRecord, Decision } from '../../state-machine.js';
+import { FlotillaError, type LogIndex } from '../../../base/index.ts';
+import { SCHEDULE_FLAG, type ScheduleKey, scheduledIn, schedulePartsIn } from '../../../event/index.ts';
+import { decodeContent, encodeContent } from '../../content.ts';
+import type { CommittedRecord, Decision } from '../../state-machine.ts';
 
 /** Later than every delivery time. JSON has no Infinity. */
 export const NEVER_MS = Number.MAX_SAFE_INTEGER;

@@ -1,6 +1,6 @@
-import { withTimeout } from '../../../async/index.js';
-import { type CounterSet, LIMITS } from '../../../base/index.js';
-import type { Clock } from '../../../raft-group/index.js';
+import { withTimeout } from '../../../async/index.ts';
+import { type CounterSet, LIMITS } from '../../../base/index.ts';
+import type { Clock } from '../../../raft-group/index.ts';
 import {
   type ConsumerGroup,
   type GroupSettings,
@@ -9,13 +9,13 @@ import {
   mergeRanges,
   missedSpansOf,
   without,
-} from '../../../state-machines/stream/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import { missedFilter, openFilter } from '../base/group-filters.js';
-import { haveSameQueues, QueueClassifier } from '../base/job-queues.js';
-import { parkedNamespaces } from '../base/parked.js';
-import { QueueCounts } from '../base/queue-counts.js';
-import { type Count, type CountedLog, EventSet, EventTally, rangeOf, sumOf } from '../base/tally.js';
+} from '../../../state-machines/stream/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import { missedFilter, openFilter } from '../base/group-filters.ts';
+import { haveSameQueues, QueueClassifier } from '../base/job-queues.ts';
+import { parkedNamespaces } from '../base/parked.ts';
+import { QueueCounts } from '../base/queue-counts.ts';
+import { type Count, type CountedLog, EventSet, EventTally, rangeOf, sumOf } from '../base/tally.ts';
 
 export interface BacklogStats {
   /** Matching events that are retained and not settled, including replays. */

@@ -1,10 +1,10 @@
-import { FlotillaError, firstWhere, LIMITS } from '../../../base/index.js';
-import { Ordering, parkedEventOf } from '../../../event/index.js';
-import { type ConsumerGroup, groupCommand, isIn, type ParkedLoss } from '../../../state-machines/stream/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import { parkedNamespaces } from '../base/parked.js';
-import { type CountedLog, scanToCount } from '../base/tally.js';
-import { parkedEvents } from './backlog.js';
+import { FlotillaError, firstWhere, LIMITS } from '../../../base/index.ts';
+import { Ordering, parkedEventOf } from '../../../event/index.ts';
+import { type ConsumerGroup, groupCommand, isIn, type ParkedLoss } from '../../../state-machines/stream/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import { parkedNamespaces } from '../base/parked.ts';
+import { type CountedLog, scanToCount } from '../base/tally.ts';
+import { parkedEvents } from './backlog.ts';
 
 /** Returns the counter, at most `wanted`, before which no consumer group has too many waiting jobs to drop at once. */
 export function limitExpiringJobs({ group }: CountedLog, wanted: number): number {

@@ -1,9 +1,9 @@
-import { FlotillaError, LIMITS } from '../../../base/index.js';
-import { formatEventId } from '../../../event/index.js';
-import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import { type CountedLog, overlap, scanToCount } from '../base/tally.js';
-import { jobIdOf, unfinishedFilters, unfinishedSets } from './unfinished-events.js';
+import { FlotillaError, LIMITS } from '../../../base/index.ts';
+import { formatEventId } from '../../../event/index.ts';
+import type { ConsumerGroup } from '../../../state-machines/stream/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import { type CountedLog, overlap, scanToCount } from '../base/tally.ts';
+import { jobIdOf, unfinishedFilters, unfinishedSets } from './unfinished-events.ts';
 
 /** The unfinished jobs of one consumer group or webhook that a removal would delete. */
 export interface LostJobs {

@@ -1,12 +1,12 @@
-import { LIMITS } from '../../../base/index.js';
+import { LIMITS } from '../../../base/index.ts';
 import {
   compileNamespaces,
   type Event,
   type NamespacePatterns,
   patternsOf,
   patternsWithout,
-} from '../../../event/index.js';
-import type { Clock } from '../../../raft-group/index.js';
+} from '../../../event/index.ts';
+import type { Clock } from '../../../raft-group/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -15,12 +15,12 @@ import {
   type LedgerSpan,
   missedSpansOf,
   type StoredFilter,
-} from '../../../state-machines/stream/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import type { GroupFilter } from '../../lookup/due-copies.js';
-import { groupFilter } from '../base/group-filters.js';
-import { withOutcome } from '../base/ledger-filter.js';
-import { type CountedLog, EventSet, scanToCount } from '../base/tally.js';
+} from '../../../state-machines/stream/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import type { GroupFilter } from '../../lookup/due-copies.ts';
+import { groupFilter } from '../base/group-filters.ts';
+import { withOutcome } from '../base/ledger-filter.ts';
+import { type CountedLog, EventSet, scanToCount } from '../base/tally.ts';
 
 /** Kinds of event that a deployment has introduced. None has an event before the counter `first`. */
 export interface NewKinds {

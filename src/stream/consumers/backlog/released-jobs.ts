@@ -1,10 +1,10 @@
-import { FlotillaError, finish, LIMITS } from '../../../base/index.js';
-import { compileStoredFilter } from '../../../codecs/index.js';
-import { type Event, parkedEventOf } from '../../../event/index.js';
-import { type ConsumerGroup, isWebhook, type StoredFilter } from '../../../state-machines/stream/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import { type CountedLog, overlap, scanToCount } from '../base/tally.js';
-import { unfinishedFilters, unfinishedSets } from './unfinished-events.js';
+import { FlotillaError, finish, LIMITS } from '../../../base/index.ts';
+import { compileStoredFilter } from '../../../codecs/index.ts';
+import { type Event, parkedEventOf } from '../../../event/index.ts';
+import { type ConsumerGroup, isWebhook, type StoredFilter } from '../../../state-machines/stream/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import { type CountedLog, overlap, scanToCount } from '../base/tally.ts';
+import { unfinishedFilters, unfinishedSets } from './unfinished-events.ts';
 
 /** A change of a consumer group that can end its hold on jobs. */
 export type Release =

@@ -1,5 +1,5 @@
-import { FlotillaError } from '../../../base/index.js';
-import { DEFAULT_GLOB, isQuery } from '../../../event/index.js';
+import { FlotillaError } from '../../../base/index.ts';
+import { DEFAULT_GLOB, isQuery } from '../../../event/index.ts';
 import {
   type Ancestry,
   type ConsumerGroup,
@@ -11,10 +11,10 @@ import {
   isQueueName,
   mergeRanges,
   type StoredFilter,
-} from '../../../state-machines/stream/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import { openFilter } from '../base/group-filters.js';
-import { type CountedLog, EventSet, scanToCount } from '../base/tally.js';
+} from '../../../state-machines/stream/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import { openFilter } from '../base/group-filters.ts';
+import { type CountedLog, EventSet, scanToCount } from '../base/tally.ts';
 
 /** The unsettled events that retention is about to remove, read in advance so that the filter can be applied. */
 interface Preview {

@@ -1,13 +1,13 @@
-import { LIMITS, type UnfinishedState } from '../../../base/index.js';
-import { type Event, type EventId, parkedEventOf } from '../../../event/index.js';
-import type { Clock } from '../../../raft-group/index.js';
-import { type ConsumerGroup, groupKey, isWebhook, without } from '../../../state-machines/stream/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
-import { missedFilter, openFilter } from '../base/group-filters.js';
-import { parkedNamespaces } from '../base/parked.js';
-import { type CountedLog, EventSet, overlap, scanToCount } from '../base/tally.js';
-import { missedEvents, parkedEvents } from './backlog.js';
+import { LIMITS, type UnfinishedState } from '../../../base/index.ts';
+import { type Event, type EventId, parkedEventOf } from '../../../event/index.ts';
+import type { Clock } from '../../../raft-group/index.ts';
+import { type ConsumerGroup, groupKey, isWebhook, without } from '../../../state-machines/stream/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.ts';
+import { missedFilter, openFilter } from '../base/group-filters.ts';
+import { parkedNamespaces } from '../base/parked.ts';
+import { type CountedLog, EventSet, overlap, scanToCount } from '../base/tally.ts';
+import { missedEvents, parkedEvents } from './backlog.ts';
 
 export interface UnfinishedEvent {
   readonly group: string;

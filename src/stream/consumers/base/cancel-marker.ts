@@ -1,8 +1,8 @@
 /** The event that records a cancellation. It stays after the state has forgotten the cancelled job. */
 
-import { type PackedBody, packBody } from '../../../codecs/index.js';
-import { checkAttributes, type Event, type EventId } from '../../../event/index.js';
-import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
+import { type PackedBody, packBody } from '../../../codecs/index.ts';
+import { checkAttributes, type Event, type EventId } from '../../../event/index.ts';
+import type { ConsumerGroup } from '../../../state-machines/stream/index.ts';
 
 const GENERATION_KEY = 'cancelled-generation';
 

@@ -1,8 +1,8 @@
-import { FlotillaError } from '../../../base/index.js';
-import type { Event } from '../../../event/index.js';
-import type { Proposed } from '../../../state-machines/index.js';
-import type { AttemptReport, GroupSettings } from '../../../state-machines/stream/index.js';
-import type { SubmittedBatch } from '../../base/ports.js';
+import { FlotillaError } from '../../../base/index.ts';
+import type { Event } from '../../../event/index.ts';
+import type { Proposed } from '../../../state-machines/index.ts';
+import type { AttemptReport, GroupSettings } from '../../../state-machines/stream/index.ts';
+import type { SubmittedBatch } from '../../base/ports.ts';
 
 /** An event as a consumer receives it. */
 export interface Delivery {

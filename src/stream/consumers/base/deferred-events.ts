@@ -1,6 +1,6 @@
-import { LIMITS } from '../../../base/index.js';
-import { sha256Hex } from '../../../codecs/index.js';
-import { type Event, Ordering } from '../../../event/index.js';
+import { LIMITS } from '../../../base/index.ts';
+import { sha256Hex } from '../../../codecs/index.ts';
+import { type Event, Ordering } from '../../../event/index.ts';
 import {
   type ConsumerGroup,
   Cursors,
@@ -9,8 +9,8 @@ import {
   type QueueSettings,
   queueName,
   tenantHash,
-} from '../../../state-machines/stream/index.js';
-import { QueueClassifier } from './job-queues.js';
+} from '../../../state-machines/stream/index.ts';
+import { QueueClassifier } from './job-queues.ts';
 
 /** The events that are unsettled because the cursor of their ordering key or of their queue covers them. */
 export class DeferredEvents {

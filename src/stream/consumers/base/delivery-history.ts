@@ -1,7 +1,7 @@
-import { LIMITS } from '../../../base/index.js';
-import type { Clock } from '../../../raft-group/index.js';
-import type { FailedEvent } from '../../../state-machines/stream/index.js';
-import type { ConsumerState } from './consumer.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { Clock } from '../../../raft-group/index.ts';
+import type { FailedEvent } from '../../../state-machines/stream/index.ts';
+import type { ConsumerState } from './consumer.ts';
 
 /** Each time that an event is lost with its consumer again, its `batchLimit` is divided by this factor. */
 const NARROWING = 16;

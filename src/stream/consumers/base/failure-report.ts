@@ -1,5 +1,5 @@
-import { LIMITS } from '../../../base/index.js';
-import type { JobFailure, StoredFailure } from '../../../state-machines/stream/index.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { JobFailure, StoredFailure } from '../../../state-machines/stream/index.ts';
 
 /** A failed attempt, as its consumer or the loss of its lease reports it. */
 export interface FailureReport extends Pick<JobFailure, 'attempt' | 'consumer'> {

@@ -1,4 +1,4 @@
-import { compileStoredFilter, type Filter, type FilterTerms } from '../../../codecs/index.js';
+import { compileStoredFilter, type Filter, type FilterTerms } from '../../../codecs/index.ts';
 import {
   ANY_NAMESPACE,
   canonicalTags,
@@ -9,12 +9,12 @@ import {
   type Ordering,
   subtreeOf,
   tagOfKey,
-} from '../../../event/index.js';
-import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
-import { type GroupFilter, type QueuedEvent, withDueCopies } from '../../lookup/due-copies.js';
-import { viewed } from '../../lookup/selected.js';
-import { type JobQueue, namespacesOfPriority, SHARED_TENANT } from './job-queues.js';
-import { withOutcome } from './ledger-filter.js';
+} from '../../../event/index.ts';
+import type { ConsumerGroup } from '../../../state-machines/stream/index.ts';
+import { type GroupFilter, type QueuedEvent, withDueCopies } from '../../lookup/due-copies.ts';
+import { viewed } from '../../lookup/selected.ts';
+import { type JobQueue, namespacesOfPriority, SHARED_TENANT } from './job-queues.ts';
+import { withOutcome } from './ledger-filter.ts';
 
 export function groupFilter(terms: FilterTerms): GroupFilter {
   return withDueCopies(compileStoredFilter(terms));

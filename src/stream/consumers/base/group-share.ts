@@ -1,6 +1,6 @@
-import { LIMITS } from '../../../base/index.js';
-import type { GroupMemory } from '../../context/group-memory.js';
-import { type OpenEvent, weightOf } from './open-event.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { GroupMemory } from '../../context/group-memory.ts';
+import { type OpenEvent, weightOf } from './open-event.ts';
 
 /**
  * Why a consumer group wants to read events from the log. With `reserve`, it needs its next few events. With `ahead`,

@@ -1,5 +1,5 @@
-import { LIMITS } from '../../../base/index.js';
-import type { JobMap, OpenEvent } from './open-event.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { JobMap, OpenEvent } from './open-event.ts';
 
 /**
  * Finds the events in a consumer group's memory by `OpenEvent.jobCounter`. An entry in a large map costs more than all

@@ -1,5 +1,5 @@
-import { finish } from '../../../base/index.js';
-import { compileStoredFilter, overlookedBy, skipsDots } from '../../../codecs/index.js';
+import { finish } from '../../../base/index.ts';
+import { compileStoredFilter, overlookedBy, skipsDots } from '../../../codecs/index.ts';
 import {
   type Event,
   isDueNamespace,
@@ -9,9 +9,9 @@ import {
   originalOf,
   parkedEventOf,
   selectsNamespaces,
-} from '../../../event/index.js';
-import { type QueueSettings, queueRulesOf, type StoredFilter } from '../../../state-machines/stream/index.js';
-import type { QueuedEvent } from '../../lookup/due-copies.js';
+} from '../../../event/index.ts';
+import { type QueueSettings, queueRulesOf, type StoredFilter } from '../../../state-machines/stream/index.ts';
+import type { QueuedEvent } from '../../lookup/due-copies.ts';
 
 /** The tenant of the jobs that `fairness.by` does not match, and of all jobs if there is no such setting. */
 export const SHARED_TENANT = '';

@@ -1,7 +1,7 @@
-import type { JobReason, JobState, LISTED_JOB_STATES } from '../../../base/index.js';
-import { type EventId, formatEventId } from '../../../event/index.js';
-import type { JobFailure } from '../../../state-machines/stream/index.js';
-import type { OpenEvent } from './open-event.js';
+import type { JobReason, JobState, LISTED_JOB_STATES } from '../../../base/index.ts';
+import { type EventId, formatEventId } from '../../../event/index.ts';
+import type { JobFailure } from '../../../state-machines/stream/index.ts';
+import type { OpenEvent } from './open-event.ts';
 
 /**
  * A `retrying` job has failed, and waits for its backoff or for a consumer. A job is `declined` if no connected

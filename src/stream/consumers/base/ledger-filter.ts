@@ -1,13 +1,13 @@
-import { compileNamespaces, type Event } from '../../../event/index.js';
+import { compileNamespaces, type Event } from '../../../event/index.ts';
 import {
   Cursors,
   endOfEntries,
   type FilterLedger,
   isIn,
   type LedgerSpan,
-} from '../../../state-machines/stream/index.js';
-import type { GroupFilter } from '../../lookup/due-copies.js';
-import { DeferredEvents } from './deferred-events.js';
+} from '../../../state-machines/stream/index.ts';
+import type { GroupFilter } from '../../lookup/due-copies.ts';
+import { DeferredEvents } from './deferred-events.ts';
 
 type Outcome = LedgerSpan['outcome'] | 'open';
 type Covers = (event: Event) => boolean;

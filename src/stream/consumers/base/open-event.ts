@@ -1,10 +1,10 @@
-import { AssertionFailure, type Counter } from '../../../base/index.js';
-import { type Event, sizeOf, withOccurrence, withTags } from '../../../event/index.js';
-import type { CounterRange } from '../../../state-machines/stream/index.js';
-import type { QueuedEvent } from '../../lookup/due-copies.js';
-import type { Lease } from './consumer.js';
-import { DeliveryHistory } from './delivery-history.js';
-import { type DeliveryState, TRANSITIONS } from './delivery-state.js';
+import { AssertionFailure, type Counter } from '../../../base/index.ts';
+import { type Event, sizeOf, withOccurrence, withTags } from '../../../event/index.ts';
+import type { CounterRange } from '../../../state-machines/stream/index.ts';
+import type { QueuedEvent } from '../../lookup/due-copies.ts';
+import type { Lease } from './consumer.ts';
+import { DeliveryHistory } from './delivery-history.ts';
+import { type DeliveryState, TRANSITIONS } from './delivery-state.ts';
 
 /**
  * The approximate memory overhead of an event (excluding its strings and data), of each metadata pair and of each tag.

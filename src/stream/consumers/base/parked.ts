@@ -1,9 +1,9 @@
-import { type PackedBody, packBody } from '../../../codecs/index.js';
-import { type Event, type NamespaceFilter, PARKED_ROOT, parkedMetadata, subtreeOf } from '../../../event/index.js';
-import type { CounterRange } from '../../../state-machines/stream/index.js';
-import { namespaceBelow, shortReason } from '../../base/system-copy.js';
-import { type ScannedLog, scanLog } from '../../lookup/log-scan.js';
-import type { OpenEvent } from './open-event.js';
+import { type PackedBody, packBody } from '../../../codecs/index.ts';
+import { type Event, type NamespaceFilter, PARKED_ROOT, parkedMetadata, subtreeOf } from '../../../event/index.ts';
+import type { CounterRange } from '../../../state-machines/stream/index.ts';
+import { namespaceBelow, shortReason } from '../../base/system-copy.ts';
+import { type ScannedLog, scanLog } from '../../lookup/log-scan.ts';
+import type { OpenEvent } from './open-event.ts';
 
 /** The parent namespace of a consumer group's parked copies. Each copy's original namespace is appended to it. */
 function parkedNamespace(group: string): string {

@@ -1,6 +1,6 @@
-import { FlotillaError, ignoreFailure, LIMITS, type Term } from '../../../base/index.js';
-import { type PackedBody, sha256Hex } from '../../../codecs/index.js';
-import type { Proposed } from '../../../state-machines/index.js';
+import { FlotillaError, ignoreFailure, LIMITS, type Term } from '../../../base/index.ts';
+import { type PackedBody, sha256Hex } from '../../../codecs/index.ts';
+import type { Proposed } from '../../../state-machines/index.ts';
 import {
   type AttemptReport,
   type ConsumerGroup,
@@ -20,10 +20,10 @@ import {
   type TenantUsage,
   withoutRange,
   withRange,
-} from '../../../state-machines/stream/index.js';
-import type { DeferredProgress } from '../../base/deferred-progress.js';
-import type { SubmittedBatch } from '../../base/ports.js';
-import type { OpenEvent } from './open-event.js';
+} from '../../../state-machines/stream/index.ts';
+import type { DeferredProgress } from '../../base/deferred-progress.ts';
+import type { SubmittedBatch } from '../../base/ports.ts';
+import type { OpenEvent } from './open-event.ts';
 
 /** Appends a progress entry, optionally together with a batch. */
 export type AppendProgress = (progress: Progress, batch?: SubmittedBatch) => Promise<Proposed>;

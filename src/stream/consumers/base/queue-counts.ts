@@ -1,5 +1,5 @@
-import { LIMITS } from '../../../base/index.js';
-import type { JobQueue } from './job-queues.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { JobQueue } from './job-queues.ts';
 
 /** Anyone who can append can invent tenants, so a count keeps only the largest of them. */
 const TENANTS_MAX = 2 * LIMITS.groupTenants;

@@ -1,15 +1,15 @@
 /** Looks at one event as a consumer group's feed would, without reading the events around it. */
-import { runSliced } from '../../../async/index.js';
-import { counter } from '../../../base/index.js';
-import type { Clock, Timer } from '../../../raft-group/index.js';
-import { type ConsumerGroup, isIn } from '../../../state-machines/stream/index.js';
-import { retryIfOvertaken } from '../../base/stream-group.js';
-import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
-import { type EventLookup, holds, type LastBatch } from '../../lookup/event-lookup.js';
-import type { ScannedLog } from '../../lookup/log-scan.js';
-import { viewed } from '../../lookup/selected.js';
-import { DeferredEvents } from './deferred-events.js';
-import { outcomesIn } from './ledger-filter.js';
+import { runSliced } from '../../../async/index.ts';
+import { counter } from '../../../base/index.ts';
+import type { Clock, Timer } from '../../../raft-group/index.ts';
+import { type ConsumerGroup, isIn } from '../../../state-machines/stream/index.ts';
+import { retryIfOvertaken } from '../../base/stream-group.ts';
+import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.ts';
+import { type EventLookup, holds, type LastBatch } from '../../lookup/event-lookup.ts';
+import type { ScannedLog } from '../../lookup/log-scan.ts';
+import { viewed } from '../../lookup/selected.ts';
+import { DeferredEvents } from './deferred-events.ts';
+import { outcomesIn } from './ledger-filter.ts';
 
 /** A job has up to four places: its event, its due copy, a parked copy and a marker. */
 const OPEN_BATCHES = 4;

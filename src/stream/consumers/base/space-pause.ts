@@ -1,5 +1,5 @@
-import type { StreamGroup } from '../../base/stream-group.js';
-import type { OpenEvent } from './open-event.js';
+import type { StreamGroup } from '../../base/stream-group.ts';
+import type { OpenEvent } from './open-event.ts';
 
 type Need = 'events' | 'progress';
 

@@ -1,18 +1,18 @@
-import type { Semaphore } from '../../../async/index.js';
-import { type CounterSet, FlotillaError, firstWhere } from '../../../base/index.js';
-import type { Event } from '../../../event/index.js';
+import type { Semaphore } from '../../../async/index.ts';
+import { type CounterSet, FlotillaError, firstWhere } from '../../../base/index.ts';
+import type { Event } from '../../../event/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
   isIn,
   mergeRanges,
   without,
-} from '../../../state-machines/stream/index.js';
-import type { GroupFilter } from '../../lookup/due-copies.js';
-import { type ScannedLog, type ScanStep, scanLog } from '../../lookup/log-scan.js';
-import { DeferredEvents } from './deferred-events.js';
-import type { JobQueue } from './job-queues.js';
-import { QueueCounts } from './queue-counts.js';
+} from '../../../state-machines/stream/index.ts';
+import type { GroupFilter } from '../../lookup/due-copies.ts';
+import { type ScannedLog, type ScanStep, scanLog } from '../../lookup/log-scan.ts';
+import { DeferredEvents } from './deferred-events.ts';
+import type { JobQueue } from './job-queues.ts';
+import { QueueCounts } from './queue-counts.ts';
 
 /** A set of events. It contains the events in some counter ranges, and the deferred events from `first` to `end`. */
 export class EventSet {

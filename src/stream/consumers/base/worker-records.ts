@@ -1,17 +1,17 @@
 import { randomBytes } from 'node:crypto';
-import { SerialQueue } from '../../../async/index.js';
-import { FlotillaError, ignoreFailure, LIMITS, type Term } from '../../../base/index.js';
-import { type ActiveVersion, FEATURES } from '../../../operations/index.js';
-import type { Clock, Timer } from '../../../raft-group/index.js';
+import { SerialQueue } from '../../../async/index.ts';
+import { FlotillaError, ignoreFailure, LIMITS, type Term } from '../../../base/index.ts';
+import { type ActiveVersion, FEATURES } from '../../../operations/index.ts';
+import type { Clock, Timer } from '../../../raft-group/index.ts';
 import {
   type GroupSettings,
   groupCommand,
   type RecordedWorker,
   type WorkersChange,
-} from '../../../state-machines/stream/index.js';
-import type { StreamGroup } from '../../base/stream-group.js';
-import type { WorkerJoin } from './consumer.js';
-import type { OpenEvent } from './open-event.js';
+} from '../../../state-machines/stream/index.ts';
+import type { StreamGroup } from '../../base/stream-group.ts';
+import type { WorkerJoin } from './consumer.ts';
+import type { OpenEvent } from './open-event.ts';
 
 export interface WorkerRecordsOptions {
   readonly group: StreamGroup;

@@ -1,11 +1,11 @@
 /** A claim proves that a worker received a job, so that it can keep the job after a reconnect or a change of leader. */
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { actorId, counter, LIMITS } from '../../../base/index.js';
-import { ANY_NAMESPACE, type EventId, parkedEventOf } from '../../../event/index.js';
-import { type ConsumerGroup, isIn, type RecordedWorker } from '../../../state-machines/stream/index.js';
-import { groupFilter } from '../base/group-filters.js';
-import { EventCopier, type OpenEvent } from '../base/open-event.js';
-import { isUnsettled, type SingleEvents } from '../base/single-event.js';
+import { actorId, counter, LIMITS } from '../../../base/index.ts';
+import { ANY_NAMESPACE, type EventId, parkedEventOf } from '../../../event/index.ts';
+import { type ConsumerGroup, isIn, type RecordedWorker } from '../../../state-machines/stream/index.ts';
+import { groupFilter } from '../base/group-filters.ts';
+import { EventCopier, type OpenEvent } from '../base/open-event.ts';
+import { isUnsettled, type SingleEvents } from '../base/single-event.ts';
 
 export interface Claim {
   /** See `OpenEvent.key`. */

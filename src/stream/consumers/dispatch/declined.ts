@@ -1,7 +1,7 @@
-import { BoundedQueue } from '../../../base/index.js';
-import type { ConsumerState } from '../base/consumer.js';
-import type { OpenEvent } from '../base/open-event.js';
-import { takeFrom } from './lanes.js';
+import { BoundedQueue } from '../../../base/index.ts';
+import type { ConsumerState } from '../base/consumer.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import { takeFrom } from './lanes.ts';
 
 export interface DeclinedQueue {
   readonly by: readonly ConsumerState[];

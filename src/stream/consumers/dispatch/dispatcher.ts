@@ -1,14 +1,14 @@
-import { BoundedQueue, LIMITS, present } from '../../../base/index.js';
-import type { Clock, Timer } from '../../../raft-group/index.js';
-import type { GroupSettings } from '../../../state-machines/stream/index.js';
-import type { ConsumerState, Delivery, Lease } from '../base/consumer.js';
-import type { OpenEvent } from '../base/open-event.js';
-import { DeclinedEvents } from './declined.js';
-import { type Lanes, takeFrom } from './lanes.js';
-import type { DeliveryLeases } from './leases.js';
-import type { RateLimiter } from './rate-limiter.js';
-import type { TenantRates } from './tenant-rates.js';
-import type { Turns } from './turns.js';
+import { BoundedQueue, LIMITS, present } from '../../../base/index.ts';
+import type { Clock, Timer } from '../../../raft-group/index.ts';
+import type { GroupSettings } from '../../../state-machines/stream/index.ts';
+import type { ConsumerState, Delivery, Lease } from '../base/consumer.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import { DeclinedEvents } from './declined.ts';
+import { type Lanes, takeFrom } from './lanes.ts';
+import type { DeliveryLeases } from './leases.ts';
+import type { RateLimiter } from './rate-limiter.ts';
+import type { TenantRates } from './tenant-rates.ts';
+import type { Turns } from './turns.ts';
 
 export interface DeliveryDispatcherOptions {
   readonly clock: Clock;

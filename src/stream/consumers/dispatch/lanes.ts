@@ -1,8 +1,8 @@
-import { BoundedQueue, type GroupOrder, present } from '../../../base/index.js';
-import { type Event, Ordering } from '../../../event/index.js';
-import type { GroupSettings } from '../../../state-machines/stream/index.js';
-import type { Lane, OpenEvent } from '../base/open-event.js';
-import type { ParkedHolds } from './parked-holds.js';
+import { BoundedQueue, type GroupOrder, present } from '../../../base/index.ts';
+import { type Event, Ordering } from '../../../event/index.ts';
+import type { GroupSettings } from '../../../state-machines/stream/index.ts';
+import type { Lane, OpenEvent } from '../base/open-event.ts';
+import type { ParkedHolds } from './parked-holds.ts';
 
 /** Empty lanes are kept for reuse and dropped in bulk, because inserting into a large map is expensive. */
 const LANES_PER_BUSY_LANE = 6;

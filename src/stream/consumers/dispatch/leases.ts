@@ -1,6 +1,6 @@
-import { present } from '../../../base/index.js';
-import type { ConsumerState, Lease } from '../base/consumer.js';
-import type { OpenEvent } from '../base/open-event.js';
+import { present } from '../../../base/index.ts';
+import type { ConsumerState, Lease } from '../base/consumer.ts';
+import type { OpenEvent } from '../base/open-event.ts';
 
 /**
  * The number of consecutive deliveries that share one map entry. An entry in a large map costs more than all other work

@@ -1,9 +1,9 @@
-import { CoalescedTask } from '../../../async/index.js';
-import { LIMITS } from '../../../base/index.js';
-import type { Clock } from '../../../raft-group/index.js';
-import type { ConsumerState } from '../base/consumer.js';
-import type { ProgressCommitter } from '../base/progress-committer.js';
-import type { DeliveryDispatcher } from './dispatcher.js';
+import { CoalescedTask } from '../../../async/index.ts';
+import { LIMITS } from '../../../base/index.ts';
+import type { Clock } from '../../../raft-group/index.ts';
+import type { ConsumerState } from '../base/consumer.ts';
+import type { ProgressCommitter } from '../base/progress-committer.ts';
+import type { DeliveryDispatcher } from './dispatcher.ts';
 
 /** A consumer group that cannot keep up loses events at every check of retention. */
 const NOTICE_INTERVAL_MS = 3_600_000;

@@ -1,6 +1,6 @@
-import type { ConsumerState, Lease } from '../base/consumer.js';
-import type { OpenEvent } from '../base/open-event.js';
-import { type DeliveryLeases, leaseOf } from './leases.js';
+import type { ConsumerState, Lease } from '../base/consumer.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import { type DeliveryLeases, leaseOf } from './leases.ts';
 
 export type LossCause = 'timeout' | 'disconnect';
 

@@ -1,16 +1,16 @@
-import { CounterSet, firstWhere, LIMITS } from '../../../base/index.js';
-import type { Event } from '../../../event/index.js';
-import { parkedEventOf } from '../../../event/index.js';
+import { CounterSet, firstWhere, LIMITS } from '../../../base/index.ts';
+import type { Event } from '../../../event/index.ts';
+import { parkedEventOf } from '../../../event/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
   isIn,
   mergeRanges,
   without,
-} from '../../../state-machines/stream/index.js';
-import type { ScannedLog } from '../../lookup/log-scan.js';
-import { parkedCopies } from '../base/parked.js';
-import { rangeOf } from '../base/tally.js';
+} from '../../../state-machines/stream/index.ts';
+import type { ScannedLog } from '../../lookup/log-scan.ts';
+import { parkedCopies } from '../base/parked.ts';
+import { rangeOf } from '../base/tally.ts';
 
 /** The counters of a parked event and of its parked copy. */
 interface Hold {

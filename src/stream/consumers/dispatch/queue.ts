@@ -1,7 +1,7 @@
-import { BoundedQueue } from '../../../base/index.js';
-import type { DeliveryState } from '../base/delivery-state.js';
-import type { EventQueue, OpenEvent } from '../base/open-event.js';
-import type { RateLimiter } from './rate-limiter.js';
+import { BoundedQueue } from '../../../base/index.ts';
+import type { DeliveryState } from '../base/delivery-state.ts';
+import type { EventQueue, OpenEvent } from '../base/open-event.ts';
+import type { RateLimiter } from './rate-limiter.ts';
 
 /** A tenant that has jobs in memory or a deferred queue. */
 export class Tenant {

@@ -1,9 +1,9 @@
-import { type GroupRateLimit, LIMITS } from '../../../base/index.js';
-import type { Timer } from '../../../raft-group/index.js';
-import type { ConsumerState } from '../base/consumer.js';
-import type { OpenEvent } from '../base/open-event.js';
-import { RateReservations, type RateReservationsOptions } from './rate-reservations.js';
-import type { Slot } from './rate-window.js';
+import { type GroupRateLimit, LIMITS } from '../../../base/index.ts';
+import type { Timer } from '../../../raft-group/index.ts';
+import type { ConsumerState } from '../base/consumer.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import { RateReservations, type RateReservationsOptions } from './rate-reservations.ts';
+import type { Slot } from './rate-window.ts';
 
 interface RateLimiterOptions extends RateReservationsOptions {
   /** Schedules a dispatch. */

@@ -1,8 +1,8 @@
-import { FlotillaError, LIMITS } from '../../../base/index.js';
-import type { Clock, Timer } from '../../../raft-group/index.js';
-import type { Starts } from '../../../state-machines/stream/index.js';
-import { NO_CHANGES, type ProgressCommitter } from '../base/progress-committer.js';
-import type { RateWindow } from './rate-window.js';
+import { FlotillaError, LIMITS } from '../../../base/index.ts';
+import type { Clock, Timer } from '../../../raft-group/index.ts';
+import type { Starts } from '../../../state-machines/stream/index.ts';
+import { NO_CHANGES, type ProgressCommitter } from '../base/progress-committer.ts';
+import type { RateWindow } from './rate-window.ts';
 
 export interface RateReservationsOptions {
   readonly clock: Clock;

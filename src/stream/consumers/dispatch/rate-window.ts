@@ -1,6 +1,6 @@
-import { BoundedQueue, type GroupRateLimit, LIMITS } from '../../../base/index.js';
-import type { Clock } from '../../../raft-group/index.js';
-import type { RateUsage } from '../../../state-machines/stream/index.js';
+import { BoundedQueue, type GroupRateLimit, LIMITS } from '../../../base/index.ts';
+import type { Clock } from '../../../raft-group/index.ts';
+import type { RateUsage } from '../../../state-machines/stream/index.ts';
 
 /** The starts within one such fraction of the period share an entry, which limits the number of entries. */
 const ENTRIES_PER_PERIOD = 1024;

@@ -1,11 +1,11 @@
-import { type GroupRateLimit, LIMITS } from '../../../base/index.js';
-import type { Clock } from '../../../raft-group/index.js';
-import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
-import type { ConsumerState } from '../base/consumer.js';
-import type { OpenEvent } from '../base/open-event.js';
-import type { ProgressCommitter } from '../base/progress-committer.js';
-import { RateLimiter } from './rate-limiter.js';
-import { RateWindow } from './rate-window.js';
+import { type GroupRateLimit, LIMITS } from '../../../base/index.ts';
+import type { Clock } from '../../../raft-group/index.ts';
+import type { ConsumerGroup } from '../../../state-machines/stream/index.ts';
+import type { ConsumerState } from '../base/consumer.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import type { ProgressCommitter } from '../base/progress-committer.ts';
+import { RateLimiter } from './rate-limiter.ts';
+import { RateWindow } from './rate-window.ts';
 
 /** The recent starts of a consumer group's tenants, by hash. They outlive its runners. */
 export class TenantWindows {

@@ -1,6 +1,6 @@
-import { sha256Hex } from '../../../codecs/index.js';
-import { tenantHash } from '../../../state-machines/stream/index.js';
-import { Tenant } from './queue.js';
+import { sha256Hex } from '../../../codecs/index.ts';
+import { tenantHash } from '../../../state-machines/stream/index.ts';
+import { Tenant } from './queue.ts';
 
 /** Finds the tenants of a consumer group by name or by hash. */
 export class Tenants {

@@ -1,14 +1,14 @@
-import { BoundedQueue, present } from '../../../base/index.js';
-import type { Event } from '../../../event/index.js';
-import { type GroupSettings, parseQueueName, queueName } from '../../../state-machines/stream/index.js';
-import type { ConsumerState } from '../base/consumer.js';
-import { type JobQueue, QueueClassifier } from '../base/job-queues.js';
-import type { OpenEvent } from '../base/open-event.js';
-import { takeFrom } from './lanes.js';
-import { Queue, type QueueOwner, queueOf, type Tenant } from './queue.js';
-import type { RateLimiter } from './rate-limiter.js';
-import type { TenantRates } from './tenant-rates.js';
-import { Tenants } from './tenants.js';
+import { BoundedQueue, present } from '../../../base/index.ts';
+import type { Event } from '../../../event/index.ts';
+import { type GroupSettings, parseQueueName, queueName } from '../../../state-machines/stream/index.ts';
+import type { ConsumerState } from '../base/consumer.ts';
+import { type JobQueue, QueueClassifier } from '../base/job-queues.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import { takeFrom } from './lanes.ts';
+import { Queue, type QueueOwner, queueOf, type Tenant } from './queue.ts';
+import type { RateLimiter } from './rate-limiter.ts';
+import type { TenantRates } from './tenant-rates.ts';
+import { Tenants } from './tenants.ts';
 
 /** The queues of one priority. */
 export class Level {

@@ -1,17 +1,17 @@
 /** Derives a job's outcome from the log and the state, for a waiter that has not seen it commit. */
-import { FlotillaError, type JobState } from '../../../base/index.js';
-import { ANY_NAMESPACE, type EventId, formatEventId, isDueNamespace } from '../../../event/index.js';
-import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
-import { firstOf, isOvertaken } from '../../base/stream-group.js';
-import type { Descendant } from '../../lookup/descendant-search.js';
-import { childrenOf } from '../../lookup/descendants.js';
-import type { ScannedLog } from '../../lookup/log-scan.js';
-import { cancelledNamespace, generationOf } from '../base/cancel-marker.js';
-import { parkedNamespaces } from '../base/parked.js';
-import type { SingleEvents } from '../base/single-event.js';
-import { unknownGroup } from '../running/local-group.js';
-import { findResponse, type StoredResponse } from './job-responses.js';
-import type { FoundJob } from './job-search.js';
+import { FlotillaError, type JobState } from '../../../base/index.ts';
+import { ANY_NAMESPACE, type EventId, formatEventId, isDueNamespace } from '../../../event/index.ts';
+import type { ConsumerGroup } from '../../../state-machines/stream/index.ts';
+import { firstOf, isOvertaken } from '../../base/stream-group.ts';
+import type { Descendant } from '../../lookup/descendant-search.ts';
+import { childrenOf } from '../../lookup/descendants.ts';
+import type { ScannedLog } from '../../lookup/log-scan.ts';
+import { cancelledNamespace, generationOf } from '../base/cancel-marker.ts';
+import { parkedNamespaces } from '../base/parked.ts';
+import type { SingleEvents } from '../base/single-event.ts';
+import { unknownGroup } from '../running/local-group.ts';
+import { findResponse, type StoredResponse } from './job-responses.ts';
+import type { FoundJob } from './job-search.ts';
 
 export interface OutcomeSource {
   readonly log: ScannedLog;

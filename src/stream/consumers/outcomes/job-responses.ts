@@ -1,7 +1,7 @@
 /** Ties a response to its job in the log, and finds it again. */
-import { counter, LIMITS, type LogIndex, logIndex } from '../../../base/index.js';
-import { type LogRecord, openBody, type PackedBody, partsOf } from '../../../codecs/index.js';
-import { type EventId, KEY_FLAG, PROGRESS_FLAG } from '../../../event/index.js';
+import { counter, LIMITS, type LogIndex, logIndex } from '../../../base/index.ts';
+import { type LogRecord, openBody, type PackedBody, partsOf } from '../../../codecs/index.ts';
+import { type EventId, KEY_FLAG, PROGRESS_FLAG } from '../../../event/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -12,10 +12,10 @@ import {
   isIn,
   type Progress,
   type Responded,
-} from '../../../state-machines/stream/index.js';
-import { firstOf, indexKeptFrom, type StreamGroup } from '../../base/stream-group.js';
-import type { Descendant } from '../../lookup/descendant-search.js';
-import type { ScannedLog } from '../../lookup/log-scan.js';
+} from '../../../state-machines/stream/index.ts';
+import { firstOf, indexKeptFrom, type StreamGroup } from '../../base/stream-group.ts';
+import type { Descendant } from '../../lookup/descendant-search.ts';
+import type { ScannedLog } from '../../lookup/log-scan.ts';
 
 export interface StoredResponse {
   readonly events: CounterRange;

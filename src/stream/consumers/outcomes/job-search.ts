@@ -1,5 +1,5 @@
-import type { JobState } from '../../../base/index.js';
-import { compileStoredFilter } from '../../../codecs/index.js';
+import type { JobState } from '../../../base/index.ts';
+import { compileStoredFilter } from '../../../codecs/index.ts';
 import {
   ANY_NAMESPACE,
   cancelledGenerationsOf,
@@ -9,25 +9,25 @@ import {
   isDueNamespace,
   type ParkedEvent,
   parkedEventOf,
-} from '../../../event/index.js';
-import type { Clock } from '../../../raft-group/index.js';
-import { type ConsumerGroup, isIn } from '../../../state-machines/stream/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import { childrenOf } from '../../lookup/descendants.js';
-import type { QueuedEvent } from '../../lookup/due-copies.js';
-import type { EventLookup } from '../../lookup/event-lookup.js';
-import type { ScannedLog } from '../../lookup/log-scan.js';
-import { findUnlinkedCopy } from '../../schedule/find-due-copy.js';
-import { PendingEvents } from '../../schedule/pending-events.js';
-import { cancelledNamespace, generationOf } from '../base/cancel-marker.js';
-import { DeliveryHistory } from '../base/delivery-history.js';
-import { groupFilter } from '../base/group-filters.js';
-import type { JobInfo } from '../base/jobs.js';
-import { outcomesIn } from '../base/ledger-filter.js';
-import { parkedNamespaces } from '../base/parked.js';
-import { isUnsettled, type SingleEvents } from '../base/single-event.js';
-import type { Status } from '../running/job-list.js';
-import { unknownGroup } from '../running/local-group.js';
+} from '../../../event/index.ts';
+import type { Clock } from '../../../raft-group/index.ts';
+import { type ConsumerGroup, isIn } from '../../../state-machines/stream/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import { childrenOf } from '../../lookup/descendants.ts';
+import type { QueuedEvent } from '../../lookup/due-copies.ts';
+import type { EventLookup } from '../../lookup/event-lookup.ts';
+import type { ScannedLog } from '../../lookup/log-scan.ts';
+import { findUnlinkedCopy } from '../../schedule/find-due-copy.ts';
+import { PendingEvents } from '../../schedule/pending-events.ts';
+import { cancelledNamespace, generationOf } from '../base/cancel-marker.ts';
+import { DeliveryHistory } from '../base/delivery-history.ts';
+import { groupFilter } from '../base/group-filters.ts';
+import type { JobInfo } from '../base/jobs.ts';
+import { outcomesIn } from '../base/ledger-filter.ts';
+import { parkedNamespaces } from '../base/parked.ts';
+import { isUnsettled, type SingleEvents } from '../base/single-event.ts';
+import type { Status } from '../running/job-list.ts';
+import { unknownGroup } from '../running/local-group.ts';
 
 export interface JobSource {
   readonly log: ScannedLog;

@@ -1,4 +1,4 @@
-import { Semaphore, Wakeup, withTimeout } from '../../../async/index.js';
+import { Semaphore, Wakeup, withTimeout } from '../../../async/index.ts';
 import {
   type CounterSet,
   counter,
@@ -7,21 +7,21 @@ import {
   LIMITS,
   type Term,
   toFlotillaError,
-} from '../../../base/index.js';
-import { type Event, formatEventId, sizeOf } from '../../../event/index.js';
-import { FEATURES } from '../../../operations/index.js';
-import { type ConsumerGroup, groupKey } from '../../../state-machines/stream/index.js';
-import { firstOf, retryIfOvertaken } from '../../base/stream-group.js';
-import type { StreamOptions } from '../../context/stream-options.js';
-import { RETRIED } from '../../event-index/index.js';
-import type { EventLookup, LastBatch } from '../../lookup/event-lookup.js';
-import type { OpenEvent } from '../base/open-event.js';
-import type { OutcomeListener } from '../base/progress-committer.js';
-import type { CountedLog } from '../base/tally.js';
-import { unknownGroup } from '../running/local-group.js';
-import { type AwaitedJob, failed, findOutcome, type OutcomeSource } from './find-outcome.js';
-import { respondedTo, type StoredResponse } from './job-responses.js';
-import { JobWatch } from './job-watch.js';
+} from '../../../base/index.ts';
+import { type Event, formatEventId, sizeOf } from '../../../event/index.ts';
+import { FEATURES } from '../../../operations/index.ts';
+import { type ConsumerGroup, groupKey } from '../../../state-machines/stream/index.ts';
+import { firstOf, retryIfOvertaken } from '../../base/stream-group.ts';
+import type { StreamOptions } from '../../context/stream-options.ts';
+import { RETRIED } from '../../event-index/index.ts';
+import type { EventLookup, LastBatch } from '../../lookup/event-lookup.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import type { OutcomeListener } from '../base/progress-committer.ts';
+import type { CountedLog } from '../base/tally.ts';
+import { unknownGroup } from '../running/local-group.ts';
+import { type AwaitedJob, failed, findOutcome, type OutcomeSource } from './find-outcome.ts';
+import { respondedTo, type StoredResponse } from './job-responses.ts';
+import { JobWatch } from './job-watch.ts';
 
 interface JobWaitersOptions extends OutcomeSource, Pick<StreamOptions, 'clock' | 'activeVersion'> {
   readonly log: CountedLog;

@@ -1,6 +1,6 @@
-import { callerGone, type FlotillaError, ignoreFailure, type JobState } from '../../../base/index.js';
-import type { AwaitedJob, Finding, Knowledge } from './find-outcome.js';
-import type { StoredResponse } from './job-responses.js';
+import { callerGone, type FlotillaError, ignoreFailure, type JobState } from '../../../base/index.ts';
+import type { AwaitedJob, Finding, Knowledge } from './find-outcome.ts';
+import type { StoredResponse } from './job-responses.ts';
 
 /** One caller's wait for one job. */
 export class JobWatch {

@@ -1,7 +1,7 @@
-import type { Event } from '../../../event/index.js';
-import type { Clock, Timer } from '../../../raft-group/index.js';
-import type { GroupShare } from '../base/group-share.js';
-import type { OpenEvent } from '../base/open-event.js';
+import type { Event } from '../../../event/index.ts';
+import type { Clock, Timer } from '../../../raft-group/index.ts';
+import type { GroupShare } from '../base/group-share.ts';
+import type { OpenEvent } from '../base/open-event.ts';
 
 /**
  * The events in the state `backoff`, and their timers. If memory is short, they are *unloaded*: their data and metadata

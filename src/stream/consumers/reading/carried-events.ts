@@ -1,5 +1,5 @@
-import { type CounterRange, mergeRanges } from '../../../state-machines/stream/index.js';
-import type { OpenEvent } from '../base/open-event.js';
+import { type CounterRange, mergeRanges } from '../../../state-machines/stream/index.ts';
+import type { OpenEvent } from '../base/open-event.ts';
 
 /** Tracks the events that keep their leases while the log is read again (see `OpenEvent.isCarried`). */
 export class CarriedEvents {

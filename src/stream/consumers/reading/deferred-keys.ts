@@ -1,18 +1,18 @@
-import { LIMITS } from '../../../base/index.js';
-import { sha256Hex } from '../../../codecs/index.js';
-import type { Event } from '../../../event/index.js';
+import { LIMITS } from '../../../base/index.ts';
+import { sha256Hex } from '../../../codecs/index.ts';
+import type { Event } from '../../../event/index.ts';
 import {
   type ConsumerGroup,
   hashedName,
   isHashed,
   isQueueName,
   type NamespaceCursor,
-} from '../../../state-machines/stream/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import { type ScannedLog, scanLog } from '../../lookup/log-scan.js';
-import { keyFilter, openFilter } from '../base/group-filters.js';
-import { EventCopier, type Lane, type OpenEvent, weightOf } from '../base/open-event.js';
-import type { Lanes } from '../dispatch/lanes.js';
+} from '../../../state-machines/stream/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import { type ScannedLog, scanLog } from '../../lookup/log-scan.ts';
+import { keyFilter, openFilter } from '../base/group-filters.ts';
+import { EventCopier, type Lane, type OpenEvent, weightOf } from '../base/open-event.ts';
+import type { Lanes } from '../dispatch/lanes.ts';
 
 export interface Deferred {
   /** The ordering key, or its hash until the first event with that key is read. */

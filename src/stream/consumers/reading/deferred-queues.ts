@@ -1,22 +1,22 @@
-import { LIMITS } from '../../../base/index.js';
-import type { Event } from '../../../event/index.js';
-import type { Clock, Timer } from '../../../raft-group/index.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { Event } from '../../../event/index.ts';
+import type { Clock, Timer } from '../../../raft-group/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
   isQueueName,
   type NamespaceCursor,
-} from '../../../state-machines/stream/index.js';
-import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
-import type { ScannedLog } from '../../lookup/log-scan.js';
-import { openFilter } from '../base/group-filters.js';
-import type { GroupShare } from '../base/group-share.js';
-import { EventCopier, type OpenEvent } from '../base/open-event.js';
-import type { Pass } from '../base/progress-committer.js';
-import { type Queue, queueOf } from '../dispatch/queue.js';
-import type { Level, Turns } from '../dispatch/turns.js';
-import { QueueWindows } from './queue-windows.js';
-import { Recall, type RecallOptions } from './recall.js';
+} from '../../../state-machines/stream/index.ts';
+import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.ts';
+import type { ScannedLog } from '../../lookup/log-scan.ts';
+import { openFilter } from '../base/group-filters.ts';
+import type { GroupShare } from '../base/group-share.ts';
+import { EventCopier, type OpenEvent } from '../base/open-event.ts';
+import type { Pass } from '../base/progress-committer.ts';
+import { type Queue, queueOf } from '../dispatch/queue.ts';
+import type { Level, Turns } from '../dispatch/turns.ts';
+import { QueueWindows } from './queue-windows.ts';
+import { Recall, type RecallOptions } from './recall.ts';
 
 export interface DeferredQueuesOptions extends Pick<RecallOptions, 'hasDeferredKey' | 'isFeedWaiting'> {
   readonly log: ScannedLog;

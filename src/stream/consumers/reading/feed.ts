@@ -1,17 +1,17 @@
-import { runSliced } from '../../../async/index.js';
-import { advanced, firstWhere, type LogIndex, logIndex } from '../../../base/index.js';
-import type { Event } from '../../../event/index.js';
-import { type ConsumerGroup, type CounterRange, isIn } from '../../../state-machines/stream/index.js';
-import { firstOf, indexFrom, isOvertaken } from '../../base/stream-group.js';
-import { Search } from '../../event-index/index.js';
-import type { GroupFilter } from '../../lookup/due-copies.js';
-import { lastCounterOf, type ScannedLog } from '../../lookup/log-scan.js';
-import { selectedAs, viewed } from '../../lookup/selected.js';
-import type { CommitMatcher } from '../../matching/commit-matcher.js';
-import type { Match, MatchStep } from '../../matching/matches.js';
-import type { Subscription } from '../../matching/subscription.js';
-import { openFilter } from '../base/group-filters.js';
-import { EventCopier, type OpenEvent } from '../base/open-event.js';
+import { runSliced } from '../../../async/index.ts';
+import { advanced, firstWhere, type LogIndex, logIndex } from '../../../base/index.ts';
+import type { Event } from '../../../event/index.ts';
+import { type ConsumerGroup, type CounterRange, isIn } from '../../../state-machines/stream/index.ts';
+import { firstOf, indexFrom, isOvertaken } from '../../base/stream-group.ts';
+import { Search } from '../../event-index/index.ts';
+import type { GroupFilter } from '../../lookup/due-copies.ts';
+import { lastCounterOf, type ScannedLog } from '../../lookup/log-scan.ts';
+import { selectedAs, viewed } from '../../lookup/selected.ts';
+import type { CommitMatcher } from '../../matching/commit-matcher.ts';
+import type { Match, MatchStep } from '../../matching/matches.ts';
+import type { Subscription } from '../../matching/subscription.ts';
+import { openFilter } from '../base/group-filters.ts';
+import { EventCopier, type OpenEvent } from '../base/open-event.ts';
 
 export interface GroupFeedOptions {
   /**

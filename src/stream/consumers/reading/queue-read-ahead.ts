@@ -1,14 +1,14 @@
-import { ignoreFailure, LIMITS } from '../../../base/index.js';
-import type { Event } from '../../../event/index.js';
-import type { Timer } from '../../../raft-group/index.js';
-import { isQueueName, type NamespaceCursor } from '../../../state-machines/stream/index.js';
-import { type Lane, type OpenEvent, UNLOADED_BYTES, weightOf } from '../base/open-event.js';
-import { rangesOf } from '../base/progress-committer.js';
-import { type Queue, queueOf } from '../dispatch/queue.js';
-import type { Turns } from '../dispatch/turns.js';
-import { DeferredQueues } from './deferred-queues.js';
-import { GroupReadAhead, type GroupReadAheadOptions, REPLAY_ALLOWANCE } from './read-ahead.js';
-import { loadEvents, nextToLoad } from './unloaded-events.js';
+import { ignoreFailure, LIMITS } from '../../../base/index.ts';
+import type { Event } from '../../../event/index.ts';
+import type { Timer } from '../../../raft-group/index.ts';
+import { isQueueName, type NamespaceCursor } from '../../../state-machines/stream/index.ts';
+import { type Lane, type OpenEvent, UNLOADED_BYTES, weightOf } from '../base/open-event.ts';
+import { rangesOf } from '../base/progress-committer.ts';
+import { type Queue, queueOf } from '../dispatch/queue.ts';
+import type { Turns } from '../dispatch/turns.ts';
+import { DeferredQueues } from './deferred-queues.ts';
+import { GroupReadAhead, type GroupReadAheadOptions, REPLAY_ALLOWANCE } from './read-ahead.ts';
+import { loadEvents, nextToLoad } from './unloaded-events.ts';
 
 export interface QueueReadAheadOptions extends GroupReadAheadOptions {
   readonly turns: Turns;

@@ -1,8 +1,8 @@
-import { LIMITS } from '../../../base/index.js';
-import type { GroupShare } from '../base/group-share.js';
-import { UNLOADED_BYTES } from '../base/open-event.js';
-import type { Queue } from '../dispatch/queue.js';
-import type { Turns } from '../dispatch/turns.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { GroupShare } from '../base/group-share.ts';
+import { UNLOADED_BYTES } from '../base/open-event.ts';
+import type { Queue } from '../dispatch/queue.ts';
+import type { Turns } from '../dispatch/turns.ts';
 
 /** The windows together take this share of the memory. The rest is for jobs that run, fail or wait for a key. */
 const WINDOWS_SHARE = 0.6;

@@ -1,23 +1,23 @@
-import { Wakeup } from '../../../async/index.js';
-import { FlotillaError, LIMITS } from '../../../base/index.js';
-import type { Event } from '../../../event/index.js';
-import type { Clock, Timer } from '../../../raft-group/index.js';
-import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../../../state-machines/stream/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import type { ScannedLog } from '../../lookup/log-scan.js';
-import type { SkipCount } from '../backlog/skip-count.js';
-import type { Demand, GroupShare } from '../base/group-share.js';
-import { EventCopier, type OpenEvent, weightOf } from '../base/open-event.js';
-import type { ProgressCommitter } from '../base/progress-committer.js';
-import { rangeOf } from '../base/tally.js';
-import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
-import type { Lanes } from '../dispatch/lanes.js';
-import type { Backoffs } from './backoffs.js';
-import { DeferredKeys } from './deferred-keys.js';
-import type { Admission } from './deferred-queues.js';
-import { type FeedWaking, GroupFeed } from './feed.js';
-import { Replays } from './replays.js';
-import { loadEvents, nextToLoad } from './unloaded-events.js';
+import { Wakeup } from '../../../async/index.ts';
+import { FlotillaError, LIMITS } from '../../../base/index.ts';
+import type { Event } from '../../../event/index.ts';
+import type { Clock, Timer } from '../../../raft-group/index.ts';
+import { type ConsumerGroup, type CounterRange, mergeRanges, without } from '../../../state-machines/stream/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import type { ScannedLog } from '../../lookup/log-scan.ts';
+import type { SkipCount } from '../backlog/skip-count.ts';
+import type { Demand, GroupShare } from '../base/group-share.ts';
+import { EventCopier, type OpenEvent, weightOf } from '../base/open-event.ts';
+import type { ProgressCommitter } from '../base/progress-committer.ts';
+import { rangeOf } from '../base/tally.ts';
+import type { DeliveryDispatcher } from '../dispatch/dispatcher.ts';
+import type { Lanes } from '../dispatch/lanes.ts';
+import type { Backoffs } from './backoffs.ts';
+import { DeferredKeys } from './deferred-keys.ts';
+import type { Admission } from './deferred-queues.ts';
+import { type FeedWaking, GroupFeed } from './feed.ts';
+import { Replays } from './replays.ts';
+import { loadEvents, nextToLoad } from './unloaded-events.ts';
 
 export interface GroupReadAheadOptions {
   /** The consumer group's state when reading started. */

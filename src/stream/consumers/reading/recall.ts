@@ -1,15 +1,15 @@
-import { present } from '../../../base/index.js';
-import type { Event } from '../../../event/index.js';
-import type { ConsumerGroup } from '../../../state-machines/stream/index.js';
-import { firstOf, isOvertaken } from '../../base/stream-group.js';
-import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
-import { type ScannedLog, scanLog } from '../../lookup/log-scan.js';
-import { queueFilter } from '../base/group-filters.js';
-import { EventCopier, type OpenEvent } from '../base/open-event.js';
-import type { Queue } from '../dispatch/queue.js';
-import type { Turns } from '../dispatch/turns.js';
-import type { QueueWindows } from './queue-windows.js';
-import { RecordScan } from './record-scan.js';
+import { present } from '../../../base/index.ts';
+import type { Event } from '../../../event/index.ts';
+import type { ConsumerGroup } from '../../../state-machines/stream/index.ts';
+import { firstOf, isOvertaken } from '../../base/stream-group.ts';
+import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.ts';
+import { type ScannedLog, scanLog } from '../../lookup/log-scan.ts';
+import { queueFilter } from '../base/group-filters.ts';
+import { EventCopier, type OpenEvent } from '../base/open-event.ts';
+import type { Queue } from '../dispatch/queue.ts';
+import type { Turns } from '../dispatch/turns.ts';
+import type { QueueWindows } from './queue-windows.ts';
+import { RecordScan } from './record-scan.ts';
 
 export interface RecallOptions {
   readonly log: ScannedLog;

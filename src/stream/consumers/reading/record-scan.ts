@@ -1,12 +1,12 @@
-import { runSliced } from '../../../async/index.js';
-import { LIMITS, type LogIndex, logIndex, type Work } from '../../../base/index.js';
-import { type BodyReader, batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../../../codecs/index.js';
-import { ERASED_NAMESPACE } from '../../../event/index.js';
-import type { CounterRange } from '../../../state-machines/stream/index.js';
-import { indexFrom } from '../../base/stream-group.js';
-import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.js';
-import type { ScannedLog } from '../../lookup/log-scan.js';
-import { viewed } from '../../lookup/selected.js';
+import { runSliced } from '../../../async/index.ts';
+import { LIMITS, type LogIndex, logIndex, type Work } from '../../../base/index.ts';
+import { type BodyReader, batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../../../codecs/index.ts';
+import { ERASED_NAMESPACE } from '../../../event/index.ts';
+import type { CounterRange } from '../../../state-machines/stream/index.ts';
+import { indexFrom } from '../../base/stream-group.ts';
+import type { GroupFilter, QueuedEvent } from '../../lookup/due-copies.ts';
+import type { ScannedLog } from '../../lookup/log-scan.ts';
+import { viewed } from '../../lookup/selected.ts';
 
 /** The first record often has all the events that are wanted, so reads start with one record and grow. */
 const GROWTH = 4;

@@ -1,15 +1,15 @@
-import type { Event } from '../../../event/index.js';
-import { parkedEventOf } from '../../../event/index.js';
+import type { Event } from '../../../event/index.ts';
+import { parkedEventOf } from '../../../event/index.ts';
 import {
   type CounterRange,
   expiredReplaysOf,
   isIn,
   mergeRanges,
   without,
-} from '../../../state-machines/stream/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import type { ScannedLog } from '../../lookup/log-scan.js';
-import { parkedCopies } from '../base/parked.js';
+} from '../../../state-machines/stream/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import type { ScannedLog } from '../../lookup/log-scan.ts';
+import { parkedCopies } from '../base/parked.ts';
 
 /** A parked event to redeliver, and the counter range of parked copies that is settled with it. */
 export interface Replay {

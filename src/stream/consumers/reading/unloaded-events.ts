@@ -1,12 +1,12 @@
-import { runSliced } from '../../../async/index.js';
-import { counter, FlotillaError, LIMITS, type Work } from '../../../base/index.js';
-import { batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../../../codecs/index.js';
-import { ERASED_NAMESPACE, type Event, parkedEventOf } from '../../../event/index.js';
-import { firstOf, retryIfOvertaken } from '../../base/stream-group.js';
-import { queued } from '../../lookup/due-copies.js';
-import type { ScannedLog } from '../../lookup/log-scan.js';
-import type { OpenEvent } from '../base/open-event.js';
-import type { Backoffs } from './backoffs.js';
+import { runSliced } from '../../../async/index.ts';
+import { counter, FlotillaError, LIMITS, type Work } from '../../../base/index.ts';
+import { batchesOf, eventIn, type LogRecord, openingStoredBatch } from '../../../codecs/index.ts';
+import { ERASED_NAMESPACE, type Event, parkedEventOf } from '../../../event/index.ts';
+import { firstOf, retryIfOvertaken } from '../../base/stream-group.ts';
+import { queued } from '../../lookup/due-copies.ts';
+import type { ScannedLog } from '../../lookup/log-scan.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import type { Backoffs } from './backoffs.ts';
 
 const EVENTS_AT_ONCE = 256;
 

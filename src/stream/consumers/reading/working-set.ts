@@ -1,6 +1,6 @@
-import { withTimeout } from '../../../async/index.js';
-import { CounterSet, ignoreFailure, LIMITS } from '../../../base/index.js';
-import type { Event } from '../../../event/index.js';
+import { withTimeout } from '../../../async/index.ts';
+import { CounterSet, ignoreFailure, LIMITS } from '../../../base/index.ts';
+import type { Event } from '../../../event/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -10,23 +10,23 @@ import {
   jobExpiryMsOf,
   mergeRanges,
   without,
-} from '../../../state-machines/stream/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import { DeliveryHistory } from '../base/delivery-history.js';
-import { JobIndex } from '../base/job-index.js';
-import type { OpenEvent } from '../base/open-event.js';
-import type { ProgressCommitter } from '../base/progress-committer.js';
-import type { WorkerRecords } from '../base/worker-records.js';
-import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
-import { Lanes } from '../dispatch/lanes.js';
-import { ParkedHolds } from '../dispatch/parked-holds.js';
-import { isRunning, queueOf } from '../dispatch/queue.js';
-import { Turns } from '../dispatch/turns.js';
-import { Backoffs } from './backoffs.js';
-import { CarriedEvents } from './carried-events.js';
-import { QueueReadAhead } from './queue-read-ahead.js';
-import { QueueWindows } from './queue-windows.js';
-import { GroupReadAhead, type GroupReadAheadOptions } from './read-ahead.js';
+} from '../../../state-machines/stream/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import { DeliveryHistory } from '../base/delivery-history.ts';
+import { JobIndex } from '../base/job-index.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import type { ProgressCommitter } from '../base/progress-committer.ts';
+import type { WorkerRecords } from '../base/worker-records.ts';
+import type { DeliveryDispatcher } from '../dispatch/dispatcher.ts';
+import { Lanes } from '../dispatch/lanes.ts';
+import { ParkedHolds } from '../dispatch/parked-holds.ts';
+import { isRunning, queueOf } from '../dispatch/queue.ts';
+import { Turns } from '../dispatch/turns.ts';
+import { Backoffs } from './backoffs.ts';
+import { CarriedEvents } from './carried-events.ts';
+import { QueueReadAhead } from './queue-read-ahead.ts';
+import { QueueWindows } from './queue-windows.ts';
+import { GroupReadAhead, type GroupReadAheadOptions } from './read-ahead.ts';
 
 export type SourceOptions = Pick<
   GroupReadAheadOptions,

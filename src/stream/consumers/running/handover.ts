@@ -1,7 +1,7 @@
-import { withTimeout } from '../../../async/index.js';
-import { LIMITS } from '../../../base/index.js';
-import type { Clock } from '../../../raft-group/index.js';
-import type { Runner } from './runner.js';
+import { withTimeout } from '../../../async/index.ts';
+import { LIMITS } from '../../../base/index.ts';
+import type { Clock } from '../../../raft-group/index.ts';
+import type { Runner } from './runner.ts';
 
 const POLL_MS = 10;
 

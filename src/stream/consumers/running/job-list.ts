@@ -1,17 +1,17 @@
-import { withTimeout } from '../../../async/index.js';
-import { FlotillaError, type JobReason, LIMITS } from '../../../base/index.js';
-import { type Event, formatEventId, parkedEventOf, tagOfKey } from '../../../event/index.js';
-import type { Clock } from '../../../raft-group/index.js';
-import { type ConsumerGroup, type CounterRange, isIn, without } from '../../../state-machines/stream/index.js';
-import { keyFilter, openFilter } from '../base/group-filters.js';
-import type { Job } from '../base/jobs.js';
-import type { OpenEvent } from '../base/open-event.js';
-import { parkedNamespaces } from '../base/parked.js';
-import { type CountedLog, scanToCount } from '../base/tally.js';
-import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
-import type { DeliveryLeases } from '../dispatch/leases.js';
-import { queueOf } from '../dispatch/queue.js';
-import type { WorkingSet } from '../reading/working-set.js';
+import { withTimeout } from '../../../async/index.ts';
+import { FlotillaError, type JobReason, LIMITS } from '../../../base/index.ts';
+import { type Event, formatEventId, parkedEventOf, tagOfKey } from '../../../event/index.ts';
+import type { Clock } from '../../../raft-group/index.ts';
+import { type ConsumerGroup, type CounterRange, isIn, without } from '../../../state-machines/stream/index.ts';
+import { keyFilter, openFilter } from '../base/group-filters.ts';
+import type { Job } from '../base/jobs.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import { parkedNamespaces } from '../base/parked.ts';
+import { type CountedLog, scanToCount } from '../base/tally.ts';
+import type { DeliveryDispatcher } from '../dispatch/dispatcher.ts';
+import type { DeliveryLeases } from '../dispatch/leases.ts';
+import { queueOf } from '../dispatch/queue.ts';
+import type { WorkingSet } from '../reading/working-set.ts';
 
 export interface JobQuery {
   readonly group: ConsumerGroup;

@@ -1,10 +1,10 @@
-import { ignoreFailure, LIMITS } from '../../../base/index.js';
-import type { Clock, Timer } from '../../../raft-group/index.js';
-import type { RecordedWorker } from '../../../state-machines/stream/index.js';
-import type { ConsumerState, SessionWorker, WorkerJoin } from '../base/consumer.js';
-import type { OpenEvent } from '../base/open-event.js';
-import type { WorkerRecords } from '../base/worker-records.js';
-import type { DeliveryLeases } from '../dispatch/leases.js';
+import { ignoreFailure, LIMITS } from '../../../base/index.ts';
+import type { Clock, Timer } from '../../../raft-group/index.ts';
+import type { RecordedWorker } from '../../../state-machines/stream/index.ts';
+import type { ConsumerState, SessionWorker, WorkerJoin } from '../base/consumer.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import type { WorkerRecords } from '../base/worker-records.ts';
+import type { DeliveryLeases } from '../dispatch/leases.ts';
 
 export interface LateRecordOptions {
   readonly clock: Clock;

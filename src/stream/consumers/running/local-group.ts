@@ -1,29 +1,29 @@
-import { Semaphore } from '../../../async/index.js';
-import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term } from '../../../base/index.js';
-import { areSameRules } from '../../../event/index.js';
+import { Semaphore } from '../../../async/index.ts';
+import { type CounterSet, FlotillaError, ignoreFailure, LIMITS, type Term } from '../../../base/index.ts';
+import { areSameRules } from '../../../event/index.ts';
 import {
   type ConsumerGroup,
   expiredReplaysOf,
   type GroupSettings,
   lagOf,
   rateLimitOf,
-} from '../../../state-machines/stream/index.js';
-import type { DeferredProgress } from '../../base/deferred-progress.js';
-import { firstOf } from '../../base/stream-group.js';
-import type { StreamOptions } from '../../context/stream-options.js';
-import { Backlog, type CountedStats } from '../backlog/backlog.js';
-import { SkipCount } from '../backlog/skip-count.js';
-import type { FailureReport } from '../base/failure-report.js';
-import { GroupShare } from '../base/group-share.js';
-import { haveSameQueues } from '../base/job-queues.js';
-import type { AppendProgress } from '../base/progress-committer.js';
-import type { CountedLog } from '../base/tally.js';
-import { WorkerRecords } from '../base/worker-records.js';
-import { RateWindow } from '../dispatch/rate-window.js';
-import { TenantWindows } from '../dispatch/tenant-rates.js';
-import { PullConsumer, type PullConsumerOptions } from './pull-consumer.js';
-import { changedGroup, Runner, type RunnerOptions, type RunnerStats } from './runner.js';
-import type { Cancelling } from './settlements.js';
+} from '../../../state-machines/stream/index.ts';
+import type { DeferredProgress } from '../../base/deferred-progress.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import type { StreamOptions } from '../../context/stream-options.ts';
+import { Backlog, type CountedStats } from '../backlog/backlog.ts';
+import { SkipCount } from '../backlog/skip-count.ts';
+import type { FailureReport } from '../base/failure-report.ts';
+import { GroupShare } from '../base/group-share.ts';
+import { haveSameQueues } from '../base/job-queues.ts';
+import type { AppendProgress } from '../base/progress-committer.ts';
+import type { CountedLog } from '../base/tally.ts';
+import { WorkerRecords } from '../base/worker-records.ts';
+import { RateWindow } from '../dispatch/rate-window.ts';
+import { TenantWindows } from '../dispatch/tenant-rates.ts';
+import { PullConsumer, type PullConsumerOptions } from './pull-consumer.ts';
+import { changedGroup, Runner, type RunnerOptions, type RunnerStats } from './runner.ts';
+import type { Cancelling } from './settlements.ts';
 
 export interface LocalGroupOptions
   extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun' | 'activeVersion'> {

@@ -1,6 +1,6 @@
-import { type FlotillaError, LIMITS } from '../../../base/index.js';
-import type { Clock, Timer } from '../../../raft-group/index.js';
-import type { ConsumerHandle, ConsumerPort, Delivery } from '../base/consumer.js';
+import { type FlotillaError, LIMITS } from '../../../base/index.ts';
+import type { Clock, Timer } from '../../../raft-group/index.ts';
+import type { ConsumerHandle, ConsumerPort, Delivery } from '../base/consumer.ts';
 
 export interface PullLimits {
   /** The maximum number of events. */

@@ -1,7 +1,7 @@
-import type { TenantBacklog } from '../backlog/backlog.js';
-import type { OpenEvent } from '../base/open-event.js';
-import { queueOf } from '../dispatch/queue.js';
-import type { Turns } from '../dispatch/turns.js';
+import type { TenantBacklog } from '../backlog/backlog.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import { queueOf } from '../dispatch/queue.ts';
+import type { Turns } from '../dispatch/turns.ts';
 
 /** Adds what only the runner knows. */
 export function withDeliveries(turns: Turns, counted: TenantBacklog): TenantBacklog {

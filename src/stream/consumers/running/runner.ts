@@ -1,4 +1,4 @@
-import { CoalescedTask } from '../../../async/index.js';
+import { CoalescedTask } from '../../../async/index.ts';
 import {
   type CounterSet,
   FlotillaError,
@@ -7,44 +7,44 @@ import {
   present,
   type Term,
   toFlotillaError,
-} from '../../../base/index.js';
-import type { Event, EventId } from '../../../event/index.js';
-import type { Timer } from '../../../raft-group/index.js';
+} from '../../../base/index.ts';
+import type { Event, EventId } from '../../../event/index.ts';
+import type { Timer } from '../../../raft-group/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
   isIn,
   type RecordedWorker,
   rateLimitOf,
-} from '../../../state-machines/stream/index.js';
-import type { DeferredProgress } from '../../base/deferred-progress.js';
-import type { CountedStats } from '../backlog/backlog.js';
+} from '../../../state-machines/stream/index.ts';
+import type { DeferredProgress } from '../../base/deferred-progress.ts';
+import type { CountedStats } from '../backlog/backlog.ts';
 import {
   type ConsumerHandle,
   type ConsumerPort,
   ConsumerState,
   type SessionWorker,
   type WorkerJoin,
-} from '../base/consumer.js';
-import { type Job, selecting } from '../base/jobs.js';
-import type { OpenEvent } from '../base/open-event.js';
-import { type AppendProgress, type OutcomeListener, ProgressCommitter } from '../base/progress-committer.js';
-import { SpacePause } from '../base/space-pause.js';
-import { type WorkerRecords, workerLeaseMsOf } from '../base/worker-records.js';
-import { claimFor } from '../dispatch/claims.js';
-import { DeliveryDispatcher } from '../dispatch/dispatcher.js';
-import { Lanes } from '../dispatch/lanes.js';
-import { DeliveryLeases } from '../dispatch/leases.js';
-import { LossNotices } from '../dispatch/loss-notices.js';
-import { RateLimiter } from '../dispatch/rate-limiter.js';
-import type { RateWindow } from '../dispatch/rate-window.js';
-import { TenantRates, type TenantWindows } from '../dispatch/tenant-rates.js';
-import { loadEvents, nextToLoad } from '../reading/unloaded-events.js';
-import { type SourceOptions, WorkingSet } from '../reading/working-set.js';
-import { isTenantLimited, type JobQuery, listJobs, type Status, statusOf } from './job-list.js';
-import { throttledCountOf, unexcused, withDeliveries } from './queue-stats.js';
-import { Settlements, type SettlementsOptions } from './settlements.js';
-import { type Claimed, WorkerLeases } from './worker-leases.js';
+} from '../base/consumer.ts';
+import { type Job, selecting } from '../base/jobs.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import { type AppendProgress, type OutcomeListener, ProgressCommitter } from '../base/progress-committer.ts';
+import { SpacePause } from '../base/space-pause.ts';
+import { type WorkerRecords, workerLeaseMsOf } from '../base/worker-records.ts';
+import { claimFor } from '../dispatch/claims.ts';
+import { DeliveryDispatcher } from '../dispatch/dispatcher.ts';
+import { Lanes } from '../dispatch/lanes.ts';
+import { DeliveryLeases } from '../dispatch/leases.ts';
+import { LossNotices } from '../dispatch/loss-notices.ts';
+import { RateLimiter } from '../dispatch/rate-limiter.ts';
+import type { RateWindow } from '../dispatch/rate-window.ts';
+import { TenantRates, type TenantWindows } from '../dispatch/tenant-rates.ts';
+import { loadEvents, nextToLoad } from '../reading/unloaded-events.ts';
+import { type SourceOptions, WorkingSet } from '../reading/working-set.ts';
+import { isTenantLimited, type JobQuery, listJobs, type Status, statusOf } from './job-list.ts';
+import { throttledCountOf, unexcused, withDeliveries } from './queue-stats.ts';
+import { Settlements, type SettlementsOptions } from './settlements.ts';
+import { type Claimed, WorkerLeases } from './worker-leases.ts';
 
 export interface RunnerOptions extends SourceOptions {
   readonly term: Term;

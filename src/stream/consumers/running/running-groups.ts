@@ -1,8 +1,8 @@
-import { type FlotillaError, LIMITS } from '../../../base/index.js';
-import type { Timer } from '../../../raft-group/index.js';
-import { firstOf } from '../../base/stream-group.js';
-import type { StreamOptions } from '../../context/stream-options.js';
-import type { LocalGroup } from './local-group.js';
+import { type FlotillaError, LIMITS } from '../../../base/index.ts';
+import type { Timer } from '../../../raft-group/index.ts';
+import { firstOf } from '../../base/stream-group.ts';
+import type { StreamOptions } from '../../context/stream-options.ts';
+import type { LocalGroup } from './local-group.ts';
 
 /** Keeps a stream's runners up to date, at a cost per commit that does not depend on their number. */
 export class RunningGroups {

@@ -1,20 +1,20 @@
-import { FlotillaError, ignoreFailure, invalidArgument, LIMITS, present } from '../../../base/index.js';
-import type { Clock, Timer } from '../../../raft-group/index.js';
-import type { Proposed } from '../../../state-machines/index.js';
-import type { AttemptReport } from '../../../state-machines/stream/index.js';
-import type { StreamGroup } from '../../base/stream-group.js';
-import { shortReason } from '../../base/system-copy.js';
-import { type ConsumerState, ExpiredDeliveries, type Nack, type Settlement } from '../base/consumer.js';
-import type { FailureReport } from '../base/failure-report.js';
-import type { OpenEvent } from '../base/open-event.js';
-import { parkedCopy } from '../base/parked.js';
-import { NO_CHANGES, type ProgressCommitter } from '../base/progress-committer.js';
-import { suggestsRefusedAppend } from '../base/reported-errors.js';
-import type { SpacePause } from '../base/space-pause.js';
-import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
-import { type DeliveryLeases, leaseOf } from '../dispatch/leases.js';
-import { endLostLeases, LOSS_ERRORS, type LossCause } from '../dispatch/lost-leases.js';
-import type { WorkingSet, WorkingSetOptions } from '../reading/working-set.js';
+import { FlotillaError, ignoreFailure, invalidArgument, LIMITS, present } from '../../../base/index.ts';
+import type { Clock, Timer } from '../../../raft-group/index.ts';
+import type { Proposed } from '../../../state-machines/index.ts';
+import type { AttemptReport } from '../../../state-machines/stream/index.ts';
+import type { StreamGroup } from '../../base/stream-group.ts';
+import { shortReason } from '../../base/system-copy.ts';
+import { type ConsumerState, ExpiredDeliveries, type Nack, type Settlement } from '../base/consumer.ts';
+import type { FailureReport } from '../base/failure-report.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import { parkedCopy } from '../base/parked.ts';
+import { NO_CHANGES, type ProgressCommitter } from '../base/progress-committer.ts';
+import { suggestsRefusedAppend } from '../base/reported-errors.ts';
+import type { SpacePause } from '../base/space-pause.ts';
+import type { DeliveryDispatcher } from '../dispatch/dispatcher.ts';
+import { type DeliveryLeases, leaseOf } from '../dispatch/leases.ts';
+import { endLostLeases, LOSS_ERRORS, type LossCause } from '../dispatch/lost-leases.ts';
+import type { WorkingSet, WorkingSetOptions } from '../reading/working-set.ts';
 
 /** The jobs whose cancellation is being committed. They may be neither acknowledged nor parked until that has ended. */
 export interface Cancelling {

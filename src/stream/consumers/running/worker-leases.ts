@@ -1,14 +1,14 @@
-import { GROUP_SETTINGS } from '../../../base/index.js';
-import { type ConsumerGroup, Cursors, type RecordedWorker } from '../../../state-machines/stream/index.js';
-import type { ConsumerHandle, ConsumerState, Lease, WorkerJoin } from '../base/consumer.js';
-import type { OpenEvent } from '../base/open-event.js';
-import type { LostLease } from '../base/worker-records.js';
-import { type Claim, type ClaimedJob, isLater, isUnfinished } from '../dispatch/claims.js';
-import type { DeliveryDispatcher } from '../dispatch/dispatcher.js';
-import { leaseOf } from '../dispatch/leases.js';
-import type { WorkingSet } from '../reading/working-set.js';
-import { LateRecord, type LateRecordOptions } from './late-record.js';
-import type { Settlements } from './settlements.js';
+import { GROUP_SETTINGS } from '../../../base/index.ts';
+import { type ConsumerGroup, Cursors, type RecordedWorker } from '../../../state-machines/stream/index.ts';
+import type { ConsumerHandle, ConsumerState, Lease, WorkerJoin } from '../base/consumer.ts';
+import type { OpenEvent } from '../base/open-event.ts';
+import type { LostLease } from '../base/worker-records.ts';
+import { type Claim, type ClaimedJob, isLater, isUnfinished } from '../dispatch/claims.ts';
+import type { DeliveryDispatcher } from '../dispatch/dispatcher.ts';
+import { leaseOf } from '../dispatch/leases.ts';
+import type { WorkingSet } from '../reading/working-set.ts';
+import { LateRecord, type LateRecordOptions } from './late-record.ts';
+import type { Settlements } from './settlements.ts';
 
 interface WorkerLeasesOptions extends LateRecordOptions {
   readonly dispatcher: DeliveryDispatcher;

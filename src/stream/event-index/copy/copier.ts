@@ -1,15 +1,15 @@
-import { type ActorId, FlotillaError, ignoreFailure } from '../../../base/index.js';
-import type { OfferedRun } from '../../base/index-transport.js';
-import { tableBytesOf } from '../tree/budget.js';
-import { IndexFault } from '../tree/folder.js';
-import type { IndexTree } from '../tree/index-tree.js';
-import type { EventIndexOptions } from '../upkeep/index-options.js';
-import type { IndexStatus } from '../upkeep/index-status.js';
-import type { IndexTasks } from '../upkeep/index-tasks.js';
-import { BUILD_COST, type CopyPlan, planCopy } from './copy-plan.js';
-import { CorruptRun, FileGone, FileTransfer } from './file-transfer.js';
-import type { PeerIndexes } from './peer-indexes.js';
-import { RunCopy } from './run-copy.js';
+import { type ActorId, FlotillaError, ignoreFailure } from '../../../base/index.ts';
+import type { OfferedRun } from '../../base/index-transport.ts';
+import { tableBytesOf } from '../tree/budget.ts';
+import { IndexFault } from '../tree/folder.ts';
+import type { IndexTree } from '../tree/index-tree.ts';
+import type { EventIndexOptions } from '../upkeep/index-options.ts';
+import type { IndexStatus } from '../upkeep/index-status.ts';
+import type { IndexTasks } from '../upkeep/index-tasks.ts';
+import { BUILD_COST, type CopyPlan, planCopy } from './copy-plan.ts';
+import { CorruptRun, FileGone, FileTransfer } from './file-transfer.ts';
+import type { PeerIndexes } from './peer-indexes.ts';
+import { RunCopy } from './run-copy.ts';
 
 /** The plans that one peer may outdate in a row. Purges wait for a copy, so it must end. */
 const PLANS_MAX = 8;

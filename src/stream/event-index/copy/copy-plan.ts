@@ -1,4 +1,4 @@
-import type { OfferedRun } from '../../base/index-transport.js';
+import type { OfferedRun } from '../../base/index-transport.ts';
 
 /** Indexing a record costs at least this many times as much as copying its postings. */
 export const BUILD_COST = 8;

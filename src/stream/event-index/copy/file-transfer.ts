@@ -1,8 +1,8 @@
-import { type ActorId, type GroupId, LIMITS, present } from '../../../base/index.js';
-import { type FileEntry, IndexFault, type IndexFolder } from '../tree/folder.js';
-import { Run } from '../tree/run.js';
-import { RunFile } from '../tree/run-file.js';
-import type { PeerIndexes } from './peer-indexes.js';
+import { type ActorId, type GroupId, LIMITS, present } from '../../../base/index.ts';
+import { type FileEntry, IndexFault, type IndexFolder } from '../tree/folder.ts';
+import { Run } from '../tree/run.ts';
+import { RunFile } from '../tree/run-file.ts';
+import type { PeerIndexes } from './peer-indexes.ts';
 
 /** A merge or a purge on the peer has deleted a file that its manifest listed. */
 export class FileGone extends IndexFault {

@@ -1,7 +1,7 @@
-import { LIMITS } from '../../../base/index.js';
-import { type IndexRequest, type IndexResponse, NOTHING_TO_COPY } from '../../base/index-transport.js';
-import { IndexFault, type IndexFolder } from '../tree/folder.js';
-import type { IndexTree } from '../tree/index-tree.js';
+import { LIMITS } from '../../../base/index.ts';
+import { type IndexRequest, type IndexResponse, NOTHING_TO_COPY } from '../../base/index-transport.ts';
+import { IndexFault, type IndexFolder } from '../tree/folder.ts';
+import type { IndexTree } from '../tree/index-tree.ts';
 
 /** Answers a peer that copies this index. Nothing is kept for it, so no copy delays a merge or a purge here. */
 export async function offerFrom(

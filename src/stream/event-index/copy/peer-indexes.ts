@@ -1,7 +1,7 @@
-import { Semaphore, withTimeout } from '../../../async/index.js';
-import { type ActorId, FlotillaError, type GroupId, LIMITS } from '../../../base/index.js';
-import type { Clock } from '../../../raft-group/index.js';
-import type { IndexRequest, IndexResponse, IndexTransport, OfferedRun } from '../../base/index-transport.js';
+import { Semaphore, withTimeout } from '../../../async/index.ts';
+import { type ActorId, FlotillaError, type GroupId, LIMITS } from '../../../base/index.ts';
+import type { Clock } from '../../../raft-group/index.ts';
+import type { IndexRequest, IndexResponse, IndexTransport, OfferedRun } from '../../base/index-transport.ts';
 
 /** A peer that has timed out is not asked for this long, or each of a node's streams would wait for it in turn. */
 const AVOIDED_MS = 10_000;

@@ -1,13 +1,13 @@
-import type { Semaphore } from '../../../async/index.js';
-import { FlotillaError } from '../../../base/index.js';
-import { isSamePosition } from '../../../codecs/index.js';
-import { type FileEntry, IndexFault } from '../tree/folder.js';
-import type { IndexTree } from '../tree/index-tree.js';
-import { coverageOf, type Run, type RunHeader } from '../tree/run.js';
-import type { IndexedLog } from '../upkeep/index-options.js';
-import { fillTable, type Reindexing, tailAt } from '../upkeep/reindexing.js';
-import type { CopyPlan } from './copy-plan.js';
-import { CorruptRun, type FileTransfer } from './file-transfer.js';
+import type { Semaphore } from '../../../async/index.ts';
+import { FlotillaError } from '../../../base/index.ts';
+import { isSamePosition } from '../../../codecs/index.ts';
+import { type FileEntry, IndexFault } from '../tree/folder.ts';
+import type { IndexTree } from '../tree/index-tree.ts';
+import { coverageOf, type Run, type RunHeader } from '../tree/run.ts';
+import type { IndexedLog } from '../upkeep/index-options.ts';
+import { fillTable, type Reindexing, tailAt } from '../upkeep/reindexing.ts';
+import type { CopyPlan } from './copy-plan.ts';
+import { CorruptRun, type FileTransfer } from './file-transfer.ts';
 
 export interface RunCopyOptions extends Reindexing {
   readonly log: IndexedLog;

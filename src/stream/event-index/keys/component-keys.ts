@@ -1,5 +1,5 @@
-import { ERASED_NAMESPACE } from '../../../event/index.js';
-import { KEY_KINDS } from './keys.js';
+import { ERASED_NAMESPACE } from '../../../event/index.ts';
+import { KEY_KINDS } from './keys.ts';
 
 /*
  * An event has one component key for each non-empty component of its namespace:

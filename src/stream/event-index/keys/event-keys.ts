@@ -1,8 +1,8 @@
-import { type Event, NO_TAGS } from '../../../event/index.js';
-import { componentKeysOf, UNLISTED_COMPONENTS } from './component-keys.js';
-import { counterKey, KEY_KINDS, keyOf, tagKey, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';
-import { suffixOfTags } from './tag-names.js';
-import { templateKeyOf } from './template-keys.js';
+import { type Event, NO_TAGS } from '../../../event/index.ts';
+import { componentKeysOf, UNLISTED_COMPONENTS } from './component-keys.ts';
+import { counterKey, KEY_KINDS, keyOf, tagKey, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.ts';
+import { suffixOfTags } from './tag-names.ts';
+import { templateKeyOf } from './template-keys.ts';
 
 /** Every key that may list an event, apart from its id page and link keys. The event must not have its added tags. */
 export function keysOfEvent({ namespace, type = '', tags = NO_TAGS, parentId }: Event): string[] {

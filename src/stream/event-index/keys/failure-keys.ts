@@ -1,8 +1,8 @@
-import type { LogRecord } from '../../../codecs/index.js';
-import { failedJobsIn, failuresHeaderOf, type StoredFailure } from '../../../state-machines/stream/index.js';
-import { decodeFailures } from '../../base/stored-failures.js';
-import { counterKey, KEY_KINDS } from './keys.js';
-import { type IndexPart, type Posting, type PostingSink, type Span, writeRecordPosting } from './posting.js';
+import type { LogRecord } from '../../../codecs/index.ts';
+import { failedJobsIn, failuresHeaderOf, type StoredFailure } from '../../../state-machines/stream/index.ts';
+import { decodeFailures } from '../../base/stored-failures.ts';
+import { counterKey, KEY_KINDS } from './keys.ts';
+import { type IndexPart, type Posting, type PostingSink, type Span, writeRecordPosting } from './posting.ts';
 
 /**
  * Failures lie in the range of the snapshot keys, all of which every purge removes. The prefix is as long as a

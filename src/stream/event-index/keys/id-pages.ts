@@ -1,5 +1,5 @@
-import { ByteSink, ByteSource } from '../../../base/index.js';
-import { FORMS, type Posting, writePosting } from './posting.js';
+import { ByteSink, ByteSource } from '../../../base/index.ts';
+import { FORMS, type Posting, writePosting } from './posting.ts';
 
 /*
  * Id pages support reads by event id. A page covers consecutive events of one record and one actor. The index stores

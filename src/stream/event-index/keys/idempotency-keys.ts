@@ -1,7 +1,7 @@
-import type { LogRecord } from '../../../codecs/index.js';
-import { idempotencyKeysIn } from '../../../event/index.js';
-import { hashKey, KEY_KINDS } from './keys.js';
-import { firstPosting, type IndexPart, type PostingSink, type Span, writeRecordPosting } from './posting.js';
+import type { LogRecord } from '../../../codecs/index.ts';
+import { idempotencyKeysIn } from '../../../event/index.ts';
+import { hashKey, KEY_KINDS } from './keys.ts';
+import { firstPosting, type IndexPart, type PostingSink, type Span, writeRecordPosting } from './posting.ts';
 
 export function addIdempotencyKeys(record: LogRecord, sink: PostingSink): void {
   for (const hash of idempotencyKeysIn(record))

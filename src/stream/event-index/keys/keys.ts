@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { NAME_END, type NamespaceFilter } from '../../../event/index.js';
+import { NAME_END, type NamespaceFilter } from '../../../event/index.ts';
 
 /*
  * A key is a string with one byte per character, so string comparison gives byte order. A namespace is its own key, in

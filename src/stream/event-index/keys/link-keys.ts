@@ -1,15 +1,15 @@
-import type { TimeSlices } from '../../../async/index.js';
-import { ByteSink, type Work } from '../../../base/index.js';
-import { type LogRecord, plainSizeOf, writeRow, writeRowNamespace } from '../../../codecs/index.js';
-import { type Event, NO_TAGS } from '../../../event/index.js';
-import { linkHeaderOf } from '../../../state-machines/stream/index.js';
-import { type CountedLog, eventsAt } from '../links/events-at.js';
-import { decodeLinks, withAdded } from '../links/links.js';
-import { componentKeysOf } from './component-keys.js';
-import { KEY_KINDS, keyOf, linkKey, tagKey, typeHashOf, typeKey } from './keys.js';
-import { type EventSink, FORMS, writeIdsPosting, writeRowsPosting } from './posting.js';
-import { BYTES_PER_ID, COPIED_TAGS, FEW_IDS, LOG_BYTES, LOG_SHARE } from './record-keys.js';
-import { hasTagNamed, tagNameOf } from './tag-names.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import { ByteSink, type Work } from '../../../base/index.ts';
+import { type LogRecord, plainSizeOf, writeRow, writeRowNamespace } from '../../../codecs/index.ts';
+import { type Event, NO_TAGS } from '../../../event/index.ts';
+import { linkHeaderOf } from '../../../state-machines/stream/index.ts';
+import { type CountedLog, eventsAt } from '../links/events-at.ts';
+import { decodeLinks, withAdded } from '../links/links.ts';
+import { componentKeysOf } from './component-keys.ts';
+import { KEY_KINDS, keyOf, linkKey, tagKey, typeHashOf, typeKey } from './keys.ts';
+import { type EventSink, FORMS, writeIdsPosting, writeRowsPosting } from './posting.ts';
+import { BYTES_PER_ID, COPIED_TAGS, FEW_IDS, LOG_BYTES, LOG_SHARE } from './record-keys.ts';
+import { hasTagNamed, tagNameOf } from './tag-names.ts';
 
 /*
  * A link record indexes its events again, with all their tags, under link keys. These postings have the log index of

@@ -1,7 +1,7 @@
-import { andThen } from '../../../async/index.js';
-import { ByteSink, ByteSource } from '../../../base/index.js';
-import { type LogTail, readRowBounds } from '../../../codecs/index.js';
-import type { TagNames } from './tag-names.js';
+import { andThen } from '../../../async/index.ts';
+import { ByteSink, ByteSource } from '../../../base/index.ts';
+import { type LogTail, readRowBounds } from '../../../codecs/index.ts';
+import type { TagNames } from './tag-names.ts';
 
 /*
  * A posting lists the events of one index key in one log record. Its encoding starts with the log index, the number of

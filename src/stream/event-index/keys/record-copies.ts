@@ -1,7 +1,7 @@
-import { ByteSink } from '../../../base/index.js';
-import { type BodyReader, eventIn, type LogRecord, writeRow, writeRowNamespace } from '../../../codecs/index.js';
-import type { StoredBatch } from '../../../event/index.js';
-import { type EventSink, writeRowsPosting } from './posting.js';
+import { ByteSink } from '../../../base/index.ts';
+import { type BodyReader, eventIn, type LogRecord, writeRow, writeRowNamespace } from '../../../codecs/index.ts';
+import type { StoredBatch } from '../../../event/index.ts';
+import { type EventSink, writeRowsPosting } from './posting.ts';
 
 /** A key in three parts, and its events in ascending order. */
 interface CopiedKey {

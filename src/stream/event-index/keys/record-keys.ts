@@ -1,12 +1,12 @@
-import { consecutive, firstWhere, LIMITS, present, type Work } from '../../../base/index.js';
-import { type BodyReader, batchesOf, type LogRecord, openingStoredBatch, plainSizeOf } from '../../../codecs/index.js';
-import type { StoredBatch } from '../../../event/index.js';
-import { componentKeysOf, isKindKey, UNLISTED_COMPONENTS } from './component-keys.js';
-import { PAGE_EVENTS, writePage } from './id-pages.js';
-import { counterKey, KEY_KINDS, keyOf, TAG_END, TAG_PREFIX, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.js';
-import { type EventSink, FORMS, type Form, writeIdsPosting } from './posting.js';
-import { RecordCopies } from './record-copies.js';
-import { idPositionIn, nameTestOf, templateKeyOf } from './template-keys.js';
+import { consecutive, firstWhere, LIMITS, present, type Work } from '../../../base/index.ts';
+import { type BodyReader, batchesOf, type LogRecord, openingStoredBatch, plainSizeOf } from '../../../codecs/index.ts';
+import type { StoredBatch } from '../../../event/index.ts';
+import { componentKeysOf, isKindKey, UNLISTED_COMPONENTS } from './component-keys.ts';
+import { PAGE_EVENTS, writePage } from './id-pages.ts';
+import { counterKey, KEY_KINDS, keyOf, TAG_END, TAG_PREFIX, typeHashOf, typeKey, UNLISTED_TAGS } from './keys.ts';
+import { type EventSink, FORMS, type Form, writeIdsPosting } from './posting.ts';
+import { RecordCopies } from './record-copies.ts';
+import { idPositionIn, nameTestOf, templateKeyOf } from './template-keys.ts';
 
 /**
  * The events of a key are copied into the index, unless they make up at least this fraction of their record and at

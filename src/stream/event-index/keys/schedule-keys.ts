@@ -1,17 +1,17 @@
-import type { TimeSlices } from '../../../async/index.js';
-import { firstWhere, LIMITS, logIndex } from '../../../base/index.js';
-import type { LogRecord } from '../../../codecs/index.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import { firstWhere, LIMITS, logIndex } from '../../../base/index.ts';
+import type { LogRecord } from '../../../codecs/index.ts';
 import {
   SCHEDULE_FLAG,
   type ScheduleKey,
   type StoredBatch,
   scheduledIn,
   schedulePartsIn,
-} from '../../../event/index.js';
-import { decodeErasure, decodeScheduleUpdate } from '../../../state-machines/stream/index.js';
-import type { CommittedLog } from '../../base/ports.js';
-import { KEY_KINDS, keyAfter } from './keys.js';
-import type { KeyCursor, Span } from './posting.js';
+} from '../../../event/index.ts';
+import { decodeErasure, decodeScheduleUpdate } from '../../../state-machines/stream/index.ts';
+import type { CommittedLog } from '../../base/ports.ts';
+import { KEY_KINDS, keyAfter } from './keys.ts';
+import type { KeyCursor, Span } from './posting.ts';
 
 /*
  * A scheduled event has two index keys, one ordered by delivery time and one by counter. Each consists of the key kind,

@@ -1,6 +1,6 @@
-import { ByteSink, ByteSource } from '../../../base/index.js';
-import { isDefaultGlob } from '../../../event/index.js';
-import { KEY_KINDS } from './keys.js';
+import { ByteSink, ByteSource } from '../../../base/index.ts';
+import { isDefaultGlob } from '../../../event/index.ts';
+import { KEY_KINDS } from './keys.ts';
 import {
   type Coverage,
   type KeyCursor,
@@ -8,7 +8,7 @@ import {
   type PostingSink,
   WHOLE_LOG,
   writeRecordPosting,
-} from './posting.js';
+} from './posting.ts';
 
 /*
  * A tag has one key per type, and the namespaces of one type usually differ only in their ids. Each part of the index

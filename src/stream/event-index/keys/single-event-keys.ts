@@ -1,11 +1,11 @@
-import { ByteSink } from '../../../base/index.js';
-import { batchesOf, type LogRecord, transcodeRow, writeRowNamespace } from '../../../codecs/index.js';
-import { NO_TAGS } from '../../../event/index.js';
-import { componentKeysOf } from './component-keys.js';
-import { writePage } from './id-pages.js';
-import { counterKey, KEY_KINDS, keyOf, TAG_END, TAG_PREFIX, typeHashOf, typeKey } from './keys.js';
-import { type EventSink, FORMS, writePosting, writeRowsPosting } from './posting.js';
-import { COPIED_TAGS, LOG_BYTES } from './record-keys.js';
+import { ByteSink } from '../../../base/index.ts';
+import { batchesOf, type LogRecord, transcodeRow, writeRowNamespace } from '../../../codecs/index.ts';
+import { NO_TAGS } from '../../../event/index.ts';
+import { componentKeysOf } from './component-keys.ts';
+import { writePage } from './id-pages.ts';
+import { counterKey, KEY_KINDS, keyOf, TAG_END, TAG_PREFIX, typeHashOf, typeKey } from './keys.ts';
+import { type EventSink, FORMS, writePosting, writeRowsPosting } from './posting.ts';
+import { COPIED_TAGS, LOG_BYTES } from './record-keys.ts';
 
 const [row, name] = [new ByteSink(), new ByteSink()];
 

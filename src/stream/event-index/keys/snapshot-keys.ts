@@ -1,12 +1,12 @@
-import { LIMITS } from '../../../base/index.js';
-import type { LogRecord } from '../../../codecs/index.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { LogRecord } from '../../../codecs/index.ts';
 import {
   type AggregateSnapshot,
   decodeAggregateSnapshot,
   isPurgedSnapshot,
-} from '../../../state-machines/stream/index.js';
-import { hashKey, KEY_KINDS } from './keys.js';
-import { firstPosting, type IndexPart, type PostingSink, type Span, writeRecordPosting } from './posting.js';
+} from '../../../state-machines/stream/index.ts';
+import { hashKey, KEY_KINDS } from './keys.ts';
+import { firstPosting, type IndexPart, type PostingSink, type Span, writeRecordPosting } from './posting.ts';
 
 /** Indexes a record if it is an aggregate snapshot. The posting's counter is that of the first event in the state. */
 export function addSnapshotKey({ kind, index, payload }: LogRecord, sink: PostingSink): void {

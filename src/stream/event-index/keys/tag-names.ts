@@ -1,4 +1,4 @@
-import { typeHashOf } from './keys.js';
+import { typeHashOf } from './keys.ts';
 
 /*
  * The name of the tag `customer:7` is `customer`. Type keys and component keys end with the hashes of their events' tag

@@ -1,4 +1,4 @@
-import { KEY_KINDS, keyOf, textOf } from './keys.js';
+import { KEY_KINDS, keyOf, textOf } from './keys.ts';
 
 /*
  * A bulk import names a different aggregate in each event, so a component key per id would double its postings. If many

@@ -1,4 +1,4 @@
-import { runSliced, type TimeSlices } from '../../../async/index.js';
+import { runSliced, type TimeSlices } from '../../../async/index.ts';
 import {
   type Counter,
   counter,
@@ -8,7 +8,7 @@ import {
   type LogIndex,
   logIndex,
   type Work,
-} from '../../../base/index.js';
+} from '../../../base/index.ts';
 import {
   batchesOf,
   eventIn,
@@ -17,9 +17,9 @@ import {
   openingStoredBatch,
   plainSizeOf,
   tailAfter,
-} from '../../../codecs/index.js';
-import { ERASED_NAMESPACE, type Event } from '../../../event/index.js';
-import type { CommittedLog } from '../../base/ports.js';
+} from '../../../codecs/index.ts';
+import { ERASED_NAMESPACE, type Event } from '../../../event/index.ts';
+import type { CommittedLog } from '../../base/ports.ts';
 
 export interface CountedLog extends CommittedLog {
   readonly begin: LogTail;

@@ -1,9 +1,9 @@
-import type { TimeSlices } from '../../../async/index.js';
-import { FlotillaError, LIMITS, logIndex } from '../../../base/index.js';
-import type { LogRecord, LogTail } from '../../../codecs/index.js';
-import { type LinkDirectory, type LinkHeader, linkHeaderOf } from '../../../state-machines/stream/index.js';
-import type { CommittedLog } from '../../base/ports.js';
-import { decodeLinks, type Links } from './links.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import { FlotillaError, LIMITS, logIndex } from '../../../base/index.ts';
+import type { LogRecord, LogTail } from '../../../codecs/index.ts';
+import { type LinkDirectory, type LinkHeader, linkHeaderOf } from '../../../state-machines/stream/index.ts';
+import type { CommittedLog } from '../../base/ports.ts';
+import { decodeLinks, type Links } from './links.ts';
 
 interface LinkedLog extends CommittedLog {
   readonly begin: LogTail;

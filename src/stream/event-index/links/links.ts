@@ -1,6 +1,6 @@
-import { ByteSink } from '../../../base/index.js';
-import { canonicalTags, type Event, withTags } from '../../../event/index.js';
-import { type LinkDirectory, passFor, visitLinks, writeLinkHeader } from '../../../state-machines/stream/index.js';
+import { ByteSink } from '../../../base/index.ts';
+import { canonicalTags, type Event, withTags } from '../../../event/index.ts';
+import { type LinkDirectory, passFor, visitLinks, writeLinkHeader } from '../../../state-machines/stream/index.ts';
 
 /** All tags that have been added to each event, by its counter. A later link for an event replaces the earlier one. */
 export type Links = Map<number, readonly string[]>;

@@ -1,6 +1,6 @@
 /** Applies added tags to the records of a scan. */
-import { runSliced, type TimeSlices } from '../../../async/index.js';
-import type { Work } from '../../../base/index.js';
+import { runSliced, type TimeSlices } from '../../../async/index.ts';
+import type { Work } from '../../../base/index.ts';
 import {
   batchesOf,
   eventIn,
@@ -9,7 +9,7 @@ import {
   packBody,
   plainSizeOf,
   queriedFieldsOf,
-} from '../../../codecs/index.js';
+} from '../../../codecs/index.ts';
 import {
   BATCH_HEADER_BYTES,
   ERASED_NAMESPACE,
@@ -19,10 +19,10 @@ import {
   type Query,
   type StoredBatch,
   writeBatchHeader,
-} from '../../../event/index.js';
-import type { LogMatches } from '../../base/ports.js';
-import type { LinkReader } from './link-reader.js';
-import { type Links, withAdded } from './links.js';
+} from '../../../event/index.ts';
+import type { LogMatches } from '../../base/ports.ts';
+import type { LinkReader } from './link-reader.ts';
+import { type Links, withAdded } from './links.ts';
 
 type ScannedRecords = LogMatches & { readonly kind: 'records' };
 

@@ -1,7 +1,7 @@
-import { ignoreFailure } from '../../../base/index.js';
-import type { NamespaceFilter } from '../../../event/index.js';
-import { keyRangesOf } from '../keys/keys.js';
-import type { IndexTree } from '../tree/index-tree.js';
+import { ignoreFailure } from '../../../base/index.ts';
+import type { NamespaceFilter } from '../../../event/index.ts';
+import { keyRangesOf } from '../keys/keys.ts';
+import type { IndexTree } from '../tree/index-tree.ts';
 
 /** This limit keeps a check short enough to run without time slices. */
 const RANGES_MAX = 4;

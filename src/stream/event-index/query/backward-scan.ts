@@ -1,7 +1,7 @@
-import { assert, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../../base/index.js';
-import { type LogRecord, plainSizeOf } from '../../../codecs/index.js';
-import type { CommittedLog } from '../../base/ports.js';
-import type { Span } from '../keys/posting.js';
+import { assert, FlotillaError, LIMITS, type LogIndex, logIndex } from '../../../base/index.ts';
+import { type LogRecord, plainSizeOf } from '../../../codecs/index.ts';
+import type { CommittedLog } from '../../base/ports.ts';
+import type { Span } from '../keys/posting.ts';
 
 /** Most backward reads want only the newest few events. */
 const FIRST_RECORDS = 16;

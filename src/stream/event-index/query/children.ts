@@ -1,5 +1,5 @@
-import { counterIn, counterKey, KEY_KINDS } from '../keys/keys.js';
-import type { IndexPart, Posting, Span } from '../keys/posting.js';
+import { counterIn, counterKey, KEY_KINDS } from '../keys/keys.ts';
+import type { IndexPart, Posting, Span } from '../keys/posting.ts';
 
 /** The events whose children are searched for. Both properties may change as children are found. */
 export interface Parents {

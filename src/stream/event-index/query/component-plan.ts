@@ -1,9 +1,9 @@
-import type { TimeSlices } from '../../../async/index.js';
-import { globListsOf, type NamespaceFilter } from '../../../event/index.js';
-import { ComponentPattern, type Literal, UNLISTED_COMPONENTS } from '../keys/component-keys.js';
-import { keyAfter, textOf } from '../keys/keys.js';
-import { FORMS, type KeyCursor, type Span } from '../keys/posting.js';
-import { namespaceKeyFrom, TEMPLATE_PREFIX } from '../keys/template-keys.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import { globListsOf, type NamespaceFilter } from '../../../event/index.ts';
+import { ComponentPattern, type Literal, UNLISTED_COMPONENTS } from '../keys/component-keys.ts';
+import { keyAfter, textOf } from '../keys/keys.ts';
+import { FORMS, type KeyCursor, type Span } from '../keys/posting.ts';
+import { namespaceKeyFrom, TEMPLATE_PREFIX } from '../keys/template-keys.ts';
 
 /** Keys of one part, and the number of their events in a span. */
 export interface CountedKeys {

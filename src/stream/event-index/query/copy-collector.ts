@@ -1,12 +1,12 @@
-import { andThen } from '../../../async/index.js';
-import type { ActorId, Counter, CounterSet } from '../../../base/index.js';
-import { type EventRow, splitRows } from '../../../codecs/index.js';
-import { ERASED_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
-import { isKindKey } from '../keys/component-keys.js';
-import { namespaceKeyIn } from '../keys/id-pages.js';
-import { isLinkKey, isNamespaceKey, linkKey, passIn, textOf } from '../keys/keys.js';
-import { FORMS, firstPosting, type IndexPart, idsOf, type KeyCursor, type Posting } from '../keys/posting.js';
-import { pageAt, rowOf } from '../tree/point-lookup.js';
+import { andThen } from '../../../async/index.ts';
+import type { ActorId, Counter, CounterSet } from '../../../base/index.ts';
+import { type EventRow, splitRows } from '../../../codecs/index.ts';
+import { ERASED_NAMESPACE, type NamespaceFilter } from '../../../event/index.ts';
+import { isKindKey } from '../keys/component-keys.ts';
+import { namespaceKeyIn } from '../keys/id-pages.ts';
+import { isLinkKey, isNamespaceKey, linkKey, passIn, textOf } from '../keys/keys.ts';
+import { FORMS, firstPosting, type IndexPart, idsOf, type KeyCursor, type Posting } from '../keys/posting.ts';
+import { pageAt, rowOf } from '../tree/point-lookup.ts';
 
 export interface CopyTerms {
   readonly namespaces: NamespaceFilter;

@@ -1,10 +1,10 @@
 /** Finds the indexed names with a leading dot. Such names are rare, and no key lists them. */
-import type { TimeSlices } from '../../../async/index.js';
-import { LEADING_DOT, type NamespaceFilter } from '../../../event/index.js';
-import { isNamespaceKey, keyRangesOf, textOf } from '../keys/keys.js';
-import type { IndexTree } from '../tree/index-tree.js';
-import type { MemoryTable } from '../tree/memory-table.js';
-import type { RunFile } from '../tree/run-file.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import { LEADING_DOT, type NamespaceFilter } from '../../../event/index.ts';
+import { isNamespaceKey, keyRangesOf, textOf } from '../keys/keys.ts';
+import type { IndexTree } from '../tree/index-tree.ts';
+import type { MemoryTable } from '../tree/memory-table.ts';
+import type { RunFile } from '../tree/run-file.ts';
 
 const POSTINGS_AT_ONCE = 1024;
 const NAMES_MAX = 1024;

@@ -1,7 +1,7 @@
-import { LIMITS, logIndex } from '../../../base/index.js';
-import { type LogRecord, plainSizeOf } from '../../../codecs/index.js';
-import type { CommittedLog } from '../../base/ports.js';
-import type { Span } from '../keys/posting.js';
+import { LIMITS, logIndex } from '../../../base/index.ts';
+import { type LogRecord, plainSizeOf } from '../../../codecs/index.ts';
+import type { CommittedLog } from '../../base/ports.ts';
+import type { Span } from '../keys/posting.ts';
 
 /** Many reads want only one page of events, so steps start small and grow. */
 const FIRST_RECORDS = 64;

@@ -1,24 +1,24 @@
-import { andThen, type TimeSlices } from '../../../async/index.js';
-import { type ActorId, actorId, type CounterSet, type LogIndex, logIndex } from '../../../base/index.js';
-import type { EventRow, LogTail } from '../../../codecs/index.js';
-import { ANY_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
-import type { Redaction } from '../../../raft-group/index.js';
-import type { AggregateSnapshot, StoredFailure } from '../../../state-machines/stream/index.js';
-import { indexedFailures } from '../keys/failure-keys.js';
-import { recordWithKey } from '../keys/idempotency-keys.js';
-import type { Posting, Span } from '../keys/posting.js';
-import { type SchedulePage, type ScheduleQuery, type Seeker, schedulePage } from '../keys/schedule-keys.js';
-import { newestSnapshot } from '../keys/snapshot-keys.js';
-import { IndexFault } from '../tree/folder.js';
-import type { IndexTree } from '../tree/index-tree.js';
-import { copyOf, type Found, pageOf } from '../tree/point-lookup.js';
-import { isAbsent } from './absence.js';
-import { childPostings, type Parents } from './children.js';
-import { CopyCollector, type CopyTerms, isErased } from './copy-collector.js';
-import { dottedNames } from './dotted-names.js';
-import { type CountedNamespaces, countNamespaces, type NamespacePage } from './namespace-counts.js';
-import { PostingWindow, type WindowLimits, type WindowQuery } from './posting-window.js';
-import { type UntaggedRecords, UntaggedSearch, type UntaggedTerms } from './untagged-records.js';
+import { andThen, type TimeSlices } from '../../../async/index.ts';
+import { type ActorId, actorId, type CounterSet, type LogIndex, logIndex } from '../../../base/index.ts';
+import type { EventRow, LogTail } from '../../../codecs/index.ts';
+import { ANY_NAMESPACE, type NamespaceFilter } from '../../../event/index.ts';
+import type { Redaction } from '../../../raft-group/index.ts';
+import type { AggregateSnapshot, StoredFailure } from '../../../state-machines/stream/index.ts';
+import { indexedFailures } from '../keys/failure-keys.ts';
+import { recordWithKey } from '../keys/idempotency-keys.ts';
+import type { Posting, Span } from '../keys/posting.ts';
+import { type SchedulePage, type ScheduleQuery, type Seeker, schedulePage } from '../keys/schedule-keys.ts';
+import { newestSnapshot } from '../keys/snapshot-keys.ts';
+import { IndexFault } from '../tree/folder.ts';
+import type { IndexTree } from '../tree/index-tree.ts';
+import { copyOf, type Found, pageOf } from '../tree/point-lookup.ts';
+import { isAbsent } from './absence.ts';
+import { childPostings, type Parents } from './children.ts';
+import { CopyCollector, type CopyTerms, isErased } from './copy-collector.ts';
+import { dottedNames } from './dotted-names.ts';
+import { type CountedNamespaces, countNamespaces, type NamespacePage } from './namespace-counts.ts';
+import { PostingWindow, type WindowLimits, type WindowQuery } from './posting-window.ts';
+import { type UntaggedRecords, UntaggedSearch, type UntaggedTerms } from './untagged-records.ts';
 
 /** An event's record, and its copy unless only the log has the event. */
 export interface IndexedEvent {

@@ -1,14 +1,14 @@
-import { andThen, everyInTurn } from '../../../async/index.js';
-import { ByteSink } from '../../../base/index.js';
-import { type EventRow, type EventRows, eventOfRow, joinRows, writeRowNamespace } from '../../../codecs/index.js';
-import { ANY_NAMESPACE, ERASED_NAMESPACE, matchesQuery, type Query } from '../../../event/index.js';
-import { UNSLICED } from '../../base/ports.js';
-import { isLinkKey, isNamespaceKey, KEY_KINDS, textOf } from '../keys/keys.js';
-import { FORMS, type Posting, type Span } from '../keys/posting.js';
-import type { Found } from '../tree/point-lookup.js';
-import type { CopyTerms } from './copy-collector.js';
-import type { IndexView } from './index-view.js';
-import { planOf } from './query-plan.js';
+import { andThen, everyInTurn } from '../../../async/index.ts';
+import { ByteSink } from '../../../base/index.ts';
+import { type EventRow, type EventRows, eventOfRow, joinRows, writeRowNamespace } from '../../../codecs/index.ts';
+import { ANY_NAMESPACE, ERASED_NAMESPACE, matchesQuery, type Query } from '../../../event/index.ts';
+import { UNSLICED } from '../../base/ports.ts';
+import { isLinkKey, isNamespaceKey, KEY_KINDS, textOf } from '../keys/keys.ts';
+import { FORMS, type Posting, type Span } from '../keys/posting.ts';
+import type { Found } from '../tree/point-lookup.ts';
+import type { CopyTerms } from './copy-collector.ts';
+import type { IndexView } from './index-view.ts';
+import { planOf } from './query-plan.ts';
 
 /** These limits keep a load short enough to run without time slices. */
 const POSTINGS_MAX = 1024;

@@ -1,10 +1,10 @@
-import type { TimeSlices } from '../../../async/index.js';
-import { LIMITS } from '../../../base/index.js';
-import { ERASED_NAMESPACE, type NamespaceFilter } from '../../../event/index.js';
-import type { NamespaceCount } from '../../base/ports.js';
-import { compareKeys, keyAfter, keyOf, keyRangesOf, textOf } from '../keys/keys.js';
-import type { IndexPart, Span } from '../keys/posting.js';
-import { type EventCount, type Hidden, VisibleCounts } from './visible-counts.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import { LIMITS } from '../../../base/index.ts';
+import { ERASED_NAMESPACE, type NamespaceFilter } from '../../../event/index.ts';
+import type { NamespaceCount } from '../../base/ports.ts';
+import { compareKeys, keyAfter, keyOf, keyRangesOf, textOf } from '../keys/keys.ts';
+import type { IndexPart, Span } from '../keys/posting.ts';
+import { type EventCount, type Hidden, VisibleCounts } from './visible-counts.ts';
 
 const BLANKS_KEY = keyOf(ERASED_NAMESPACE);
 

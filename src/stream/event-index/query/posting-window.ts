@@ -1,8 +1,8 @@
-import { andThen, everyInTurn, type TimeSlices } from '../../../async/index.js';
-import { exactRange, keyAfter, LINK_PREFIX } from '../keys/keys.js';
-import { FORMS, type IndexPart, type KeyCursor, type PartShapes, type Posting, type Span } from '../keys/posting.js';
-import type { Found } from '../tree/point-lookup.js';
-import { type CountedKeys, KeyCounter } from './component-plan.js';
+import { andThen, everyInTurn, type TimeSlices } from '../../../async/index.ts';
+import { exactRange, keyAfter, LINK_PREFIX } from '../keys/keys.ts';
+import { FORMS, type IndexPart, type KeyCursor, type PartShapes, type Posting, type Span } from '../keys/posting.ts';
+import type { Found } from '../tree/point-lookup.ts';
+import { type CountedKeys, KeyCounter } from './component-plan.ts';
 import {
   type Choice,
   type ChosenKeys,
@@ -14,7 +14,7 @@ import {
   linkChoicesOf,
   type QueryPlan,
   UNLISTED_CHOICE,
-} from './query-plan.js';
+} from './query-plan.ts';
 
 export interface WindowQuery {
   readonly plan: QueryPlan;

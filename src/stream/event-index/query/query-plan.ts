@@ -1,5 +1,5 @@
-import type { TimeSlices } from '../../../async/index.js';
-import { type ItemMatcher, type NamespaceFilter, narrowed, type Query } from '../../../event/index.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import { type ItemMatcher, type NamespaceFilter, narrowed, type Query } from '../../../event/index.ts';
 import {
   compareKeys,
   exactRange,
@@ -15,10 +15,10 @@ import {
   typeHashOf,
   typeKey,
   UNLISTED_TAGS,
-} from '../keys/keys.js';
-import type { IndexPart, KeyCursor, PartShapes, Span } from '../keys/posting.js';
-import { type Shape, shapeOfGlob } from '../keys/shapes.js';
-import { ComponentPlan } from './component-plan.js';
+} from '../keys/keys.ts';
+import type { IndexPart, KeyCursor, PartShapes, Span } from '../keys/posting.ts';
+import { type Shape, shapeOfGlob } from '../keys/shapes.ts';
+import { ComponentPlan } from './component-plan.ts';
 
 /** A set of index keys whose postings include all events that match one item of a query. */
 export interface KeySet {

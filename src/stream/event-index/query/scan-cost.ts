@@ -1,6 +1,6 @@
-import { FORMS, type Posting } from '../keys/posting.js';
-import { BYTES_PER_ID } from '../keys/record-keys.js';
-import type { IndexedLog } from '../upkeep/index-options.js';
+import { FORMS, type Posting } from '../keys/posting.ts';
+import { BYTES_PER_ID } from '../keys/record-keys.ts';
+import type { IndexedLog } from '../upkeep/index-options.ts';
 
 /* Costs are in bytes of scanned log. */
 

@@ -1,18 +1,18 @@
-import { runSliced, type TimeSlices, type Waiter } from '../../../async/index.js';
-import { firstWhere, LIMITS, type LogIndex, logIndex, present, type Work } from '../../../base/index.js';
-import { batchesOf, type EventRow, eventOfRow, type LogRecord, namespacesIn } from '../../../codecs/index.js';
-import { type Event, matchesQuery, type NamespaceFilter, type Query } from '../../../event/index.js';
-import { type LogMatches, UNSLICED } from '../../base/ports.js';
-import type { EventIndex } from '../event-index.js';
-import { FORMS, type Posting, type Span } from '../keys/posting.js';
-import { applyAddedTags } from '../links/tagged-records.js';
-import { BackwardScan } from './backward-scan.js';
-import { ForwardScan } from './forward-scan.js';
-import type { IndexView } from './index-view.js';
-import { inOrder } from './load.js';
-import type { PostingWindow, WindowQuery } from './posting-window.js';
-import { planOf } from './query-plan.js';
-import { BYTES_PER_RECORD, gapRecordsOf, isScanCheaper } from './scan-cost.js';
+import { runSliced, type TimeSlices, type Waiter } from '../../../async/index.ts';
+import { firstWhere, LIMITS, type LogIndex, logIndex, present, type Work } from '../../../base/index.ts';
+import { batchesOf, type EventRow, eventOfRow, type LogRecord, namespacesIn } from '../../../codecs/index.ts';
+import { type Event, matchesQuery, type NamespaceFilter, type Query } from '../../../event/index.ts';
+import { type LogMatches, UNSLICED } from '../../base/ports.ts';
+import type { EventIndex } from '../event-index.ts';
+import { FORMS, type Posting, type Span } from '../keys/posting.ts';
+import { applyAddedTags } from '../links/tagged-records.ts';
+import { BackwardScan } from './backward-scan.ts';
+import { ForwardScan } from './forward-scan.ts';
+import type { IndexView } from './index-view.ts';
+import { inOrder } from './load.ts';
+import type { PostingWindow, WindowQuery } from './posting-window.ts';
+import { planOf } from './query-plan.ts';
+import { BYTES_PER_RECORD, gapRecordsOf, isScanCheaper } from './scan-cost.ts';
 
 export interface SearchOptions {
   readonly backwards?: boolean;

@@ -1,7 +1,7 @@
-import type { TimeSlices } from '../../../async/index.js';
-import type { CounterSet } from '../../../base/index.js';
-import { ANY_NAMESPACE, type ItemMatcher, type Query } from '../../../event/index.js';
-import { COMPONENT_PREFIX_BYTES } from '../keys/component-keys.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import type { CounterSet } from '../../../base/index.ts';
+import { ANY_NAMESPACE, type ItemMatcher, type Query } from '../../../event/index.ts';
+import { COMPONENT_PREFIX_BYTES } from '../keys/component-keys.ts';
 import {
   isNamespaceKey,
   KEY_KINDS,
@@ -11,10 +11,10 @@ import {
   TYPE_HASH_BYTES,
   typeHashOf,
   typeKey,
-} from '../keys/keys.js';
-import type { IndexPart, KeyCursor, Span } from '../keys/posting.js';
-import { suffixHasName } from '../keys/tag-names.js';
-import { ComponentPlan, type CountedKeys, KeyCounter } from './component-plan.js';
+} from '../keys/keys.ts';
+import type { IndexPart, KeyCursor, Span } from '../keys/posting.ts';
+import { suffixHasName } from '../keys/tag-names.ts';
+import { ComponentPlan, type CountedKeys, KeyCounter } from './component-plan.ts';
 
 export interface UntaggedTerms {
   readonly query: Query;

@@ -1,10 +1,10 @@
 /** Corrects the stored counts of namespaces for erased events that the index still holds. */
-import type { TimeSlices } from '../../../async/index.js';
-import { actorId, type CounterSet, counter } from '../../../base/index.js';
-import { ERASED_NAMESPACE, type EventId } from '../../../event/index.js';
-import type { NamespaceCount } from '../../base/ports.js';
-import { namespaceKeyIn } from '../keys/id-pages.js';
-import { counterKey, KEY_KINDS } from '../keys/keys.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import { actorId, type CounterSet, counter } from '../../../base/index.ts';
+import { ERASED_NAMESPACE, type EventId } from '../../../event/index.ts';
+import type { NamespaceCount } from '../../base/ports.ts';
+import { namespaceKeyIn } from '../keys/id-pages.ts';
+import { counterKey, KEY_KINDS } from '../keys/keys.ts';
 import {
   FORMS,
   firstPosting,
@@ -16,8 +16,8 @@ import {
   type PostingVisitor,
   type Span,
   WHOLE_LOG,
-} from '../keys/posting.js';
-import { rowsIn } from '../tree/point-lookup.js';
+} from '../keys/posting.ts';
+import { rowsIn } from '../tree/point-lookup.ts';
 
 export type EventCount = Omit<NamespaceCount, 'name'>;
 

@@ -1,7 +1,7 @@
-import type { CounterRange } from '../../../state-machines/stream/index.js';
-import { counterKey, isLinkKey, isNamespaceKey, KEY_KINDS, type KeyRange } from '../keys/keys.js';
-import { FORMS, type Posting, type PostingSink, writeIdsPosting, writePosting } from '../keys/posting.js';
-import { rowsIn } from './point-lookup.js';
+import type { CounterRange } from '../../../state-machines/stream/index.ts';
+import { counterKey, isLinkKey, isNamespaceKey, KEY_KINDS, type KeyRange } from '../keys/keys.ts';
+import { FORMS, type Posting, type PostingSink, writeIdsPosting, writePosting } from '../keys/posting.ts';
+import { rowsIn } from './point-lookup.ts';
 
 /*
  * A purge derives an event's keys from its copy, because the log no longer has the event by then. Back references cover

@@ -1,6 +1,6 @@
-import { LIMITS } from '../../../base/index.js';
-import { Block, CHECKSUM_BYTES } from './block.js';
-import type { BlockCache } from './run-file.js';
+import { LIMITS } from '../../../base/index.ts';
+import { Block, CHECKSUM_BYTES } from './block.ts';
+import type { BlockCache } from './run-file.ts';
 
 /** The memory overhead of a cached block's JavaScript objects. */
 const BLOCK_OVERHEAD_BYTES = 300;

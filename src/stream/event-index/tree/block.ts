@@ -1,9 +1,9 @@
 import { crc32 } from '@node-rs/crc32';
 import { compressSync, uncompressSync } from 'snappy';
-import { ByteSink, ByteSource, messageOf, uint32At, viewOf } from '../../../base/index.js';
-import { relatedLength } from '../keys/keys.js';
-import { compareKeyAt, copyOfKey, haveSameKey, keyAt, keyEnd, type SortedEntries } from './entries.js';
-import { IndexFault } from './folder.js';
+import { ByteSink, ByteSource, messageOf, uint32At, viewOf } from '../../../base/index.ts';
+import { relatedLength } from '../keys/keys.ts';
+import { compareKeyAt, copyOfKey, haveSameKey, keyAt, keyEnd, type SortedEntries } from './entries.ts';
+import { IndexFault } from './folder.ts';
 
 /*
  * A block is a node of a file's B-tree. It is stored as its content, an encoding byte and a CRC-32. Its rows are sorted

@@ -1,7 +1,7 @@
-import { Semaphore, TimeSlicer } from '../../../async/index.js';
-import { LIMITS } from '../../../base/index.js';
-import type { Clock, Timer } from '../../../raft-group/index.js';
-import { BlockQueues } from './block-cache.js';
+import { Semaphore, TimeSlicer } from '../../../async/index.ts';
+import { LIMITS } from '../../../base/index.ts';
+import type { Clock, Timer } from '../../../raft-group/index.ts';
+import { BlockQueues } from './block-cache.ts';
 
 /** An index that is in use. */
 export interface BudgetUser {

@@ -1,4 +1,4 @@
-import { type ByteSink, finish, type Work } from '../../../base/index.js';
+import { type ByteSink, finish, type Work } from '../../../base/index.ts';
 
 /*
  * An entry is a key's length (2 bytes), the key, and a value. Blocks and memory tables both hold entries in one buffer

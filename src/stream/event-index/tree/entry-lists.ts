@@ -1,5 +1,5 @@
-import type { Work } from '../../../base/index.js';
-import { insertEntry, lowerBound, mergeEntries, type SortedEntries, sortEntries, sortingEntries } from './entries.js';
+import type { Work } from '../../../base/index.ts';
+import { insertEntry, lowerBound, mergeEntries, type SortedEntries, sortEntries, sortingEntries } from './entries.ts';
 
 /** Each sorted group of entries is at least this many times as long as the next. */
 const GROUP_RATIO = 32;

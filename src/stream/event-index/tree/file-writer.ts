@@ -1,9 +1,9 @@
-import type { ByteSink } from '../../../base/index.js';
-import { holdsCopies, KEY_KINDS, mayRepeatRecord } from '../keys/keys.js';
-import { appendChecksum, type Block, BlockBuilder, blockSeed, type KeyedEntry } from './block.js';
-import { copyOfKey, haveSameKey, keyAt, keyEnd } from './entries.js';
-import type { FileRange, TreeLayout } from './folder.js';
-import { KeyedPostings } from './keyed-postings.js';
+import type { ByteSink } from '../../../base/index.ts';
+import { holdsCopies, KEY_KINDS, mayRepeatRecord } from '../keys/keys.ts';
+import { appendChecksum, type Block, BlockBuilder, blockSeed, type KeyedEntry } from './block.ts';
+import { copyOfKey, haveSameKey, keyAt, keyEnd } from './entries.ts';
+import type { FileRange, TreeLayout } from './folder.ts';
+import { KeyedPostings } from './keyed-postings.ts';
 
 /** A key with more postings than fit here continues in another row. */
 const ROW_BYTES = 1024;

@@ -1,11 +1,11 @@
-import type { TimeSlices } from '../../../async/index.js';
-import { uint32At, type Work } from '../../../base/index.js';
-import { UNSLICED } from '../../base/ports.js';
-import { holdsCopies } from '../keys/keys.js';
-import { keyEnd, sortEntries } from './entries.js';
-import type { FileEntry, FlushJob, IndexFolder, RunTarget, TableContent } from './folder.js';
-import { KeyedPostings } from './keyed-postings.js';
-import { type RunWriter, writeRun } from './run-writer.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import { uint32At, type Work } from '../../../base/index.ts';
+import { UNSLICED } from '../../base/ports.ts';
+import { holdsCopies } from '../keys/keys.ts';
+import { keyEnd, sortEntries } from './entries.ts';
+import type { FileEntry, FlushJob, IndexFolder, RunTarget, TableContent } from './folder.ts';
+import { KeyedPostings } from './keyed-postings.ts';
+import { type RunWriter, writeRun } from './run-writer.ts';
 
 /** The size of an entry's value, which is the offset of its posting. */
 const VALUE_BYTES = 4;

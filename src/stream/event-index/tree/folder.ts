@@ -1,5 +1,5 @@
-import type { CounterRange } from '../../../state-machines/stream/index.js';
-import type { Coverage } from '../keys/posting.js';
+import type { CounterRange } from '../../../state-machines/stream/index.ts';
+import type { Coverage } from '../keys/posting.ts';
 
 /** A file that is being written. */
 export interface IndexOutput {

@@ -1,5 +1,5 @@
-import { IndexFault, type IndexReader } from './folder.js';
-import { compareRuns, isRunName, Run } from './run.js';
+import { IndexFault, type IndexReader } from './folder.ts';
+import { compareRuns, isRunName, Run } from './run.ts';
 
 export interface CheckedIndex {
   /** Retention has removed the records up to this log index. */

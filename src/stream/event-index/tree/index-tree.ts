@@ -1,20 +1,20 @@
-import type { Semaphore, TimeSlices } from '../../../async/index.js';
-import { LIMITS, present } from '../../../base/index.js';
-import type { LogTail } from '../../../codecs/index.js';
-import type { IndexPart } from '../keys/posting.js';
-import { COPIED_TAGS } from '../keys/record-keys.js';
-import { type IndexBudget, tableBytesOf } from './budget.js';
-import { writeSliced } from './flush.js';
-import { type FileEntry, IndexFault, type IndexFolder, type MergeJob, type Purge, type RunTarget } from './folder.js';
-import { MemoryTable } from './memory-table.js';
-import { mergeRuns } from './merge.js';
-import { type MergeTerms, plainBytesOf, runsToMerge } from './merge-policy.js';
-import { purgeOf } from './purge.js';
-import { PurgePlan } from './purge-plan.js';
-import { coverageOf, type Run, type RunHeader } from './run.js';
-import type { RunFile } from './run-file.js';
-import { RunStore } from './run-store.js';
-import { filesForCopies } from './tag-copies.js';
+import type { Semaphore, TimeSlices } from '../../../async/index.ts';
+import { LIMITS, present } from '../../../base/index.ts';
+import type { LogTail } from '../../../codecs/index.ts';
+import type { IndexPart } from '../keys/posting.ts';
+import { COPIED_TAGS } from '../keys/record-keys.ts';
+import { type IndexBudget, tableBytesOf } from './budget.ts';
+import { writeSliced } from './flush.ts';
+import { type FileEntry, IndexFault, type IndexFolder, type MergeJob, type Purge, type RunTarget } from './folder.ts';
+import { MemoryTable } from './memory-table.ts';
+import { mergeRuns } from './merge.ts';
+import { type MergeTerms, plainBytesOf, runsToMerge } from './merge-policy.ts';
+import { purgeOf } from './purge.ts';
+import { PurgePlan } from './purge-plan.ts';
+import { coverageOf, type Run, type RunHeader } from './run.ts';
+import type { RunFile } from './run-file.ts';
+import { RunStore } from './run-store.ts';
+import { filesForCopies } from './tag-copies.ts';
 
 export interface TreeOptions {
   readonly folder: IndexFolder;

@@ -1,7 +1,7 @@
-import { ByteSource } from '../../../base/index.js';
-import { postingExtent } from '../keys/posting.js';
-import type { Block } from './block.js';
-import { keyEnd } from './entries.js';
+import { ByteSource } from '../../../base/index.ts';
+import { postingExtent } from '../keys/posting.ts';
+import type { Block } from './block.ts';
+import { keyEnd } from './entries.ts';
 
 const NO_BYTES: Buffer = Buffer.alloc(0);
 

@@ -1,9 +1,9 @@
-import { assert, ByteSink, ByteSource, uint32At, type Work } from '../../../base/index.js';
-import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../../codecs/index.js';
-import { addFailureKeys } from '../keys/failure-keys.js';
-import { addIdempotencyKeys } from '../keys/idempotency-keys.js';
-import { KEY_KINDS, NAMESPACE_KIND, UNLISTED_TAGS } from '../keys/keys.js';
-import { addingLinkKeys, type LinkedEvents } from '../keys/link-keys.js';
+import { assert, ByteSink, ByteSource, uint32At, type Work } from '../../../base/index.ts';
+import { follows, type LogRecord, type LogTail, plainSizeOf, tailAfter } from '../../../codecs/index.ts';
+import { addFailureKeys } from '../keys/failure-keys.ts';
+import { addIdempotencyKeys } from '../keys/idempotency-keys.ts';
+import { KEY_KINDS, NAMESPACE_KIND, UNLISTED_TAGS } from '../keys/keys.ts';
+import { addingLinkKeys, type LinkedEvents } from '../keys/link-keys.ts';
 import {
   type EventSink,
   type IndexPart,
@@ -13,19 +13,19 @@ import {
   readPosting,
   type Span,
   writeRecordPosting,
-} from '../keys/posting.js';
-import { RecordKeys } from '../keys/record-keys.js';
-import { scheduleKeysOf } from '../keys/schedule-keys.js';
-import { Shapes } from '../keys/shapes.js';
-import { addSingleEvent } from '../keys/single-event-keys.js';
-import { addSnapshotKey } from '../keys/snapshot-keys.js';
-import { TagNames } from '../keys/tag-names.js';
-import { addBackReference } from './back-references.js';
-import { compareKeyAt, keyAt, keyEnd, memoryOf } from './entries.js';
-import { EntryLists, type EntryMemory } from './entry-lists.js';
-import { writingEntries } from './flush.js';
-import type { TableContent } from './folder.js';
-import type { RunWriter } from './run-writer.js';
+} from '../keys/posting.ts';
+import { RecordKeys } from '../keys/record-keys.ts';
+import { scheduleKeysOf } from '../keys/schedule-keys.ts';
+import { Shapes } from '../keys/shapes.ts';
+import { addSingleEvent } from '../keys/single-event-keys.ts';
+import { addSnapshotKey } from '../keys/snapshot-keys.ts';
+import { TagNames } from '../keys/tag-names.ts';
+import { addBackReference } from './back-references.ts';
+import { compareKeyAt, keyAt, keyEnd, memoryOf } from './entries.ts';
+import { EntryLists, type EntryMemory } from './entry-lists.ts';
+import { writingEntries } from './flush.ts';
+import type { TableContent } from './folder.ts';
+import type { RunWriter } from './run-writer.ts';
 
 /** The memory per entry for its offset and the sort arrays. */
 const ENTRY_OVERHEAD_BYTES = 48;

@@ -1,4 +1,4 @@
-import type { Run } from './run.js';
+import type { Run } from './run.ts';
 
 const MiB = 1024 * 1024;
 const INPUTS_MIN = 4;

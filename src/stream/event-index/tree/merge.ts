@@ -1,15 +1,15 @@
-import type { TimeSlices } from '../../../async/index.js';
-import { present } from '../../../base/index.js';
-import { UNSLICED } from '../../base/ports.js';
-import { type Posting, readPosting } from '../keys/posting.js';
-import type { Block } from './block.js';
-import { compareEntries } from './entries.js';
-import type { FileEntry, IndexFolder, MergeJob } from './folder.js';
-import { KeyedPostings } from './keyed-postings.js';
-import { purged } from './purge.js';
-import { chunksOf, RunFile, type RunSource } from './run-file.js';
-import { type RunWriter, writeRun } from './run-writer.js';
-import { copyUnderTags } from './tag-copies.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import { present } from '../../../base/index.ts';
+import { UNSLICED } from '../../base/ports.ts';
+import { type Posting, readPosting } from '../keys/posting.ts';
+import type { Block } from './block.ts';
+import { compareEntries } from './entries.ts';
+import type { FileEntry, IndexFolder, MergeJob } from './folder.ts';
+import { KeyedPostings } from './keyed-postings.ts';
+import { purged } from './purge.ts';
+import { chunksOf, RunFile, type RunSource } from './run-file.ts';
+import { type RunWriter, writeRun } from './run-writer.ts';
+import { copyUnderTags } from './tag-copies.ts';
 
 /** The leaves from one read. */
 type Chunk = Iterator<Block, void>;

@@ -1,8 +1,8 @@
-import { andThen } from '../../../async/index.js';
-import { type EventRow, splitRows } from '../../../codecs/index.js';
-import { namespaceKeyIn } from '../keys/id-pages.js';
-import { counterKey, isNamespaceKey, KEY_KINDS, textOf } from '../keys/keys.js';
-import { FORMS, firstPosting, type IndexPart, type KeyCursor, type Posting, WHOLE_LOG } from '../keys/posting.js';
+import { andThen } from '../../../async/index.ts';
+import { type EventRow, splitRows } from '../../../codecs/index.ts';
+import { namespaceKeyIn } from '../keys/id-pages.ts';
+import { counterKey, isNamespaceKey, KEY_KINDS, textOf } from '../keys/keys.ts';
+import { FORMS, firstPosting, type IndexPart, type KeyCursor, type Posting, WHOLE_LOG } from '../keys/posting.ts';
 
 interface Parts {
   /** Oldest first. */

@@ -1,19 +1,19 @@
-import type { TimeSlices } from '../../../async/index.js';
-import { eventOfRow, type LogTail } from '../../../codecs/index.js';
-import { ERASED_NAMESPACE } from '../../../event/index.js';
-import { type CounterRange, isIn } from '../../../state-machines/stream/index.js';
-import { keysOfEvent } from '../keys/event-keys.js';
-import { namespaceKeyIn } from '../keys/id-pages.js';
-import { counterKey, KEY_KINDS, keyAfter } from '../keys/keys.js';
-import { FORMS, firstPosting, idsOf, type KeyCursor, type Posting, WHOLE_LOG } from '../keys/posting.js';
-import { backReferenceRanges, referencedKey } from './back-references.js';
-import type { Purge } from './folder.js';
-import { rowsIn } from './point-lookup.js';
-import { rangesBetween } from './purge.js';
-import type { Run } from './run.js';
-import { RunCursor } from './run-cursor.js';
-import type { RunFile } from './run-file.js';
-import { fileAt } from './split-cursor.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import { eventOfRow, type LogTail } from '../../../codecs/index.ts';
+import { ERASED_NAMESPACE } from '../../../event/index.ts';
+import { type CounterRange, isIn } from '../../../state-machines/stream/index.ts';
+import { keysOfEvent } from '../keys/event-keys.ts';
+import { namespaceKeyIn } from '../keys/id-pages.ts';
+import { counterKey, KEY_KINDS, keyAfter } from '../keys/keys.ts';
+import { FORMS, firstPosting, idsOf, type KeyCursor, type Posting, WHOLE_LOG } from '../keys/posting.ts';
+import { backReferenceRanges, referencedKey } from './back-references.ts';
+import type { Purge } from './folder.ts';
+import { rowsIn } from './point-lookup.ts';
+import { rangesBetween } from './purge.ts';
+import type { Run } from './run.ts';
+import { RunCursor } from './run-cursor.ts';
+import type { RunFile } from './run-file.ts';
+import { fileAt } from './split-cursor.ts';
 
 /** Finding the files of one event costs about as much as purging this many bytes of a run. */
 const BYTES_PER_EVENT = 8192;

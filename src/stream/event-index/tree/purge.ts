@@ -1,8 +1,8 @@
-import { ByteSink, firstWhere } from '../../../base/index.js';
-import { joinRows } from '../../../codecs/index.js';
-import { type CounterRange, isIn } from '../../../state-machines/stream/index.js';
-import { namespaceKeyIn, writePage } from '../keys/id-pages.js';
-import { isNamespaceKey, KEY_KINDS, textOf } from '../keys/keys.js';
+import { ByteSink, firstWhere } from '../../../base/index.ts';
+import { joinRows } from '../../../codecs/index.ts';
+import { type CounterRange, isIn } from '../../../state-machines/stream/index.ts';
+import { namespaceKeyIn, writePage } from '../keys/id-pages.ts';
+import { isNamespaceKey, KEY_KINDS, textOf } from '../keys/keys.ts';
 import {
   awaitsCopies,
   FORMS,
@@ -11,10 +11,10 @@ import {
   type Posting,
   writeIdsPosting,
   writeRowsPosting,
-} from '../keys/posting.js';
-import { hasSnapshots } from '../keys/snapshot-keys.js';
-import type { Purge } from './folder.js';
-import { rowsIn } from './point-lookup.js';
+} from '../keys/posting.ts';
+import { hasSnapshots } from '../keys/snapshot-keys.ts';
+import type { Purge } from './folder.ts';
+import { rowsIn } from './point-lookup.ts';
 
 /** Narrows a purge to one part of an index. Returns undefined if the part has nothing to remove. */
 export async function purgeOf(part: IndexPart, { through, counters }: Purge): Promise<Purge | undefined> {

@@ -1,4 +1,4 @@
-import { ByteSource } from '../../../base/index.js';
+import { ByteSource } from '../../../base/index.ts';
 import {
   firstPosting,
   type KeyCursor,
@@ -7,9 +7,9 @@ import {
   type Posting,
   type PostingVisitor,
   type Span,
-} from '../keys/posting.js';
-import { Block, type Row } from './block.js';
-import { lowerBound } from './entries.js';
+} from '../keys/posting.ts';
+import { Block, type Row } from './block.ts';
+import { lowerBound } from './entries.ts';
 
 /** The B-tree of a file. */
 interface Tree {

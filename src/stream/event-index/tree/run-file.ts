@@ -1,6 +1,6 @@
-import { firstWhere, present } from '../../../base/index.js';
-import { Block, blockSeed, CHECKSUM_BYTES, type Row, verified } from './block.js';
-import type { FileEntry, IndexFolder } from './folder.js';
+import { firstWhere, present } from '../../../base/index.ts';
+import { Block, blockSeed, CHECKSUM_BYTES, type Row, verified } from './block.ts';
+import type { FileEntry, IndexFolder } from './folder.ts';
 
 /** Limits the memory that the cached blocks of all runs use. */
 export interface BlockCache {

@@ -1,8 +1,8 @@
-import { LIMITS } from '../../../base/index.js';
-import { type FileEntry, IndexFault, type IndexFolder, type RunTarget } from './folder.js';
-import { faultOf } from './index-check.js';
-import { compareRuns, coverageOf, encodeManifest, isRunName, Run, type RunHeader, runName } from './run.js';
-import { type BlockCache, RunFile } from './run-file.js';
+import { LIMITS } from '../../../base/index.ts';
+import { type FileEntry, IndexFault, type IndexFolder, type RunTarget } from './folder.ts';
+import { faultOf } from './index-check.ts';
+import { compareRuns, coverageOf, encodeManifest, isRunName, Run, type RunHeader, runName } from './run.ts';
+import { type BlockCache, RunFile } from './run-file.ts';
 
 /** Writes the files of a new run. The result may also name files of the run that it replaces. */
 export type RunContent = (target: RunTarget) => Promise<readonly (FileEntry | RunFile)[]>;

@@ -1,11 +1,11 @@
 import { crc32 } from 'node:zlib';
-import { ByteSink, ignoreFailure } from '../../../base/index.js';
-import type { Block } from './block.js';
-import { FileWriter } from './file-writer.js';
-import type { FileEntry, IndexFolder, RunTarget } from './folder.js';
-import type { KeyedPostings } from './keyed-postings.js';
-import { seedOf } from './run.js';
-import { StreamedFile } from './streamed-file.js';
+import { ByteSink, ignoreFailure } from '../../../base/index.ts';
+import type { Block } from './block.ts';
+import { FileWriter } from './file-writer.ts';
+import type { FileEntry, IndexFolder, RunTarget } from './folder.ts';
+import type { KeyedPostings } from './keyed-postings.ts';
+import { seedOf } from './run.ts';
+import { StreamedFile } from './streamed-file.ts';
 
 /** Blocks are written while they are still in the CPU's cache. */
 const WRITE_BYTES = 256 * 1024;

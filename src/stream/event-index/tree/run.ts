@@ -1,12 +1,12 @@
-import { asciiText, ByteSink } from '../../../base/index.js';
-import type { LogTail } from '../../../codecs/index.js';
-import type { Coverage, IndexPart, KeyCursor } from '../keys/posting.js';
-import { Shapes } from '../keys/shapes.js';
-import { appendChecksum, verified } from './block.js';
-import { type FileEntry, IndexFault, type RunCoverage } from './folder.js';
-import { RunCursor } from './run-cursor.js';
-import { type BlockCache, RunFile, type RunSource } from './run-file.js';
-import { SplitCursor } from './split-cursor.js';
+import { asciiText, ByteSink } from '../../../base/index.ts';
+import type { LogTail } from '../../../codecs/index.ts';
+import type { Coverage, IndexPart, KeyCursor } from '../keys/posting.ts';
+import { Shapes } from '../keys/shapes.ts';
+import { appendChecksum, verified } from './block.ts';
+import { type FileEntry, IndexFault, type RunCoverage } from './folder.ts';
+import { RunCursor } from './run-cursor.ts';
+import { type BlockCache, RunFile, type RunSource } from './run-file.ts';
+import { SplitCursor } from './split-cursor.ts';
 
 /*
  * The file that names a run is its manifest: a header, a JSON array with the `ENTRY_FIELDS` of each of the run's files,

@@ -1,9 +1,9 @@
-import { andThen, everyInTurn } from '../../../async/index.js';
-import { firstWhere, present } from '../../../base/index.js';
-import type { KeyCursor, KeySummary, PostingVisitor, Span } from '../keys/posting.js';
-import type { FileRange } from './folder.js';
-import { RunCursor } from './run-cursor.js';
-import type { RunFile } from './run-file.js';
+import { andThen, everyInTurn } from '../../../async/index.ts';
+import { firstWhere, present } from '../../../base/index.ts';
+import type { KeyCursor, KeySummary, PostingVisitor, Span } from '../keys/posting.ts';
+import type { FileRange } from './folder.ts';
+import { RunCursor } from './run-cursor.ts';
+import type { RunFile } from './run-file.ts';
 
 export function endsBefore({ lastKey, lastIndex }: FileRange, key: string, index: number): boolean {
   return lastKey < key || (lastIndex < index && lastKey === key);

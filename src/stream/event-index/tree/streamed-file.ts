@@ -1,5 +1,5 @@
-import { present } from '../../../base/index.js';
-import type { IndexFolder, IndexOutput } from './folder.js';
+import { present } from '../../../base/index.ts';
+import type { IndexFolder, IndexOutput } from './folder.ts';
 
 /** Keeps a call of `IndexFolder.write` open for several appends. End it with `finish` or `abandon`. */
 export class StreamedFile {

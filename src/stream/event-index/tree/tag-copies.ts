@@ -1,15 +1,15 @@
-import type { TimeSlices } from '../../../async/index.js';
-import { ByteSink, ByteSource } from '../../../base/index.js';
-import { splitRows, writeRowNamespace } from '../../../codecs/index.js';
-import { KEY_KINDS, NAMESPACE_KIND, textOf } from '../keys/keys.js';
-import { awaitsCopies, FORMS, idsOf, nextPosting, type Posting, writeRowsPosting } from '../keys/posting.js';
-import type { Block } from './block.js';
-import { memoryOf } from './entries.js';
-import type { FileEntry, MergeJob, RunCoverage } from './folder.js';
-import { KeyedPostings } from './keyed-postings.js';
-import type { Run } from './run.js';
-import { chunksOf, type RunFile, type RunSource } from './run-file.js';
-import type { RunWriter } from './run-writer.js';
+import type { TimeSlices } from '../../../async/index.ts';
+import { ByteSink, ByteSource } from '../../../base/index.ts';
+import { splitRows, writeRowNamespace } from '../../../codecs/index.ts';
+import { KEY_KINDS, NAMESPACE_KIND, textOf } from '../keys/keys.ts';
+import { awaitsCopies, FORMS, idsOf, nextPosting, type Posting, writeRowsPosting } from '../keys/posting.ts';
+import type { Block } from './block.ts';
+import { memoryOf } from './entries.ts';
+import type { FileEntry, MergeJob, RunCoverage } from './folder.ts';
+import { KeyedPostings } from './keyed-postings.ts';
+import type { Run } from './run.ts';
+import { chunksOf, type RunFile, type RunSource } from './run-file.ts';
+import type { RunWriter } from './run-writer.ts';
 
 /*
  * During an import, a memory table and its run hold one copy of an event, under its namespace, and only its id under

@@ -1,5 +1,5 @@
-import { LIMITS } from '../../../base/index.js';
-import type { EventIndexOptions } from './index-options.js';
+import { LIMITS } from '../../../base/index.ts';
+import type { EventIndexOptions } from './index-options.ts';
 
 /** A failing disk may corrupt every replacement, so repeated corruptions lead to ever longer pauses. */
 const CORRUPTIONS = {

@@ -1,11 +1,11 @@
-import { LIMITS } from '../../../base/index.js';
-import { IndexFault } from '../tree/folder.js';
-import type { IndexTree } from '../tree/index-tree.js';
-import { plainBytesOf } from '../tree/merge-policy.js';
-import type { Run } from '../tree/run.js';
-import type { EventIndexOptions } from './index-options.js';
-import type { IndexStatus } from './index-status.js';
-import type { IndexTasks, Task } from './index-tasks.js';
+import { LIMITS } from '../../../base/index.ts';
+import { IndexFault } from '../tree/folder.ts';
+import type { IndexTree } from '../tree/index-tree.ts';
+import { plainBytesOf } from '../tree/merge-policy.ts';
+import type { Run } from '../tree/run.ts';
+import type { EventIndexOptions } from './index-options.ts';
+import type { IndexStatus } from './index-status.ts';
+import type { IndexTasks, Task } from './index-tasks.ts';
 
 const QUIET_TICKS = 2;
 /** Half of the time after which an unused index closes. */

@@ -1,15 +1,15 @@
-import type { LogRecord } from '../../../codecs/index.js';
-import { ERASED_NAMESPACE } from '../../../event/index.js';
-import { namespaceKeyIn } from '../keys/id-pages.js';
-import { KEY_KINDS, keyOf } from '../keys/keys.js';
-import { type Posting, readPosting, type Span } from '../keys/posting.js';
-import { referencedKey } from '../tree/back-references.js';
-import type { FileEntry } from '../tree/folder.js';
-import { MemoryTable } from '../tree/memory-table.js';
-import type { Run } from '../tree/run.js';
-import type { RunFile } from '../tree/run-file.js';
-import { endsBefore, startsAfter } from '../tree/split-cursor.js';
-import { fillTable, type Reindexing, tailAt } from './reindexing.js';
+import type { LogRecord } from '../../../codecs/index.ts';
+import { ERASED_NAMESPACE } from '../../../event/index.ts';
+import { namespaceKeyIn } from '../keys/id-pages.ts';
+import { KEY_KINDS, keyOf } from '../keys/keys.ts';
+import { type Posting, readPosting, type Span } from '../keys/posting.ts';
+import { referencedKey } from '../tree/back-references.ts';
+import type { FileEntry } from '../tree/folder.ts';
+import { MemoryTable } from '../tree/memory-table.ts';
+import type { Run } from '../tree/run.ts';
+import type { RunFile } from '../tree/run-file.ts';
+import { endsBefore, startsAfter } from '../tree/split-cursor.ts';
+import { fillTable, type Reindexing, tailAt } from './reindexing.ts';
 
 const BLANKS_KEY = keyOf(ERASED_NAMESPACE);
 

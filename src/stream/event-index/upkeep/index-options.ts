@@ -1,12 +1,12 @@
-import type { ActorId, GroupId, LogIndex } from '../../../base/index.js';
-import type { LogRecord } from '../../../codecs/index.js';
-import type { Clock, CurrentRedaction, GroupLog } from '../../../raft-group/index.js';
-import type { Ancestry, LinkDirectory } from '../../../state-machines/stream/index.js';
-import type { PeerIndexes } from '../copy/peer-indexes.js';
-import type { CountedLog } from '../links/events-at.js';
-import type { IndexBudget } from '../tree/budget.js';
-import type { IndexFolder } from '../tree/folder.js';
-import type { BuildKind } from './build-progress.js';
+import type { ActorId, GroupId, LogIndex } from '../../../base/index.ts';
+import type { LogRecord } from '../../../codecs/index.ts';
+import type { Clock, CurrentRedaction, GroupLog } from '../../../raft-group/index.ts';
+import type { Ancestry, LinkDirectory } from '../../../state-machines/stream/index.ts';
+import type { PeerIndexes } from '../copy/peer-indexes.ts';
+import type { CountedLog } from '../links/events-at.ts';
+import type { IndexBudget } from '../tree/budget.ts';
+import type { IndexFolder } from '../tree/folder.ts';
+import type { BuildKind } from './build-progress.ts';
 
 /** The parts of a stream's Raft group that its index uses. */
 export interface IndexedLog extends CountedLog {

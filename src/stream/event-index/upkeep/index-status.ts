@@ -1,13 +1,13 @@
-import { type ActorId, LIMITS } from '../../../base/index.js';
-import type { Span } from '../keys/posting.js';
-import { LinkReader } from '../links/link-reader.js';
-import type { IndexTree } from '../tree/index-tree.js';
-import { Backoff } from './backoff.js';
-import { type BuildKind, BuildProgress } from './build-progress.js';
-import type { EventIndexOptions, IndexedLog } from './index-options.js';
-import type { IndexState, Need } from './index-state.js';
-import type { IndexTasks } from './index-tasks.js';
-import type { Rebuilder } from './rebuild.js';
+import { type ActorId, LIMITS } from '../../../base/index.ts';
+import type { Span } from '../keys/posting.ts';
+import { LinkReader } from '../links/link-reader.ts';
+import type { IndexTree } from '../tree/index-tree.ts';
+import { Backoff } from './backoff.ts';
+import { type BuildKind, BuildProgress } from './build-progress.ts';
+import type { EventIndexOptions, IndexedLog } from './index-options.ts';
+import type { IndexState, Need } from './index-state.ts';
+import type { IndexTasks } from './index-tasks.ts';
+import type { Rebuilder } from './rebuild.ts';
 
 const REPORT_MS = 10_000;
 

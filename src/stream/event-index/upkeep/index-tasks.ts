@@ -1,5 +1,5 @@
-import type { Rewrite } from '../tree/index-tree.js';
-import type { EventIndexOptions } from './index-options.js';
+import type { Rewrite } from '../tree/index-tree.ts';
+import type { EventIndexOptions } from './index-options.ts';
 
 export type Task = 'update' | 'flush' | 'compact' | 'consolidate' | 'purge' | 'rebuild' | 'discard' | 'copy';
 

@@ -1,9 +1,9 @@
-import type { Waiter } from '../../../async/index.js';
-import { type ActorId, callerGone, FlotillaError, LIMITS } from '../../../base/index.js';
-import type { Clock, Timer } from '../../../raft-group/index.js';
-import type { EventIndexOptions, IndexedLog } from './index-options.js';
-import { ACTIONS, type Action, type Caller, type Need } from './index-state.js';
-import type { IndexStatus } from './index-status.js';
+import type { Waiter } from '../../../async/index.ts';
+import { type ActorId, callerGone, FlotillaError, LIMITS } from '../../../base/index.ts';
+import type { Clock, Timer } from '../../../raft-group/index.ts';
+import type { EventIndexOptions, IndexedLog } from './index-options.ts';
+import { ACTIONS, type Action, type Caller, type Need } from './index-state.ts';
+import type { IndexStatus } from './index-status.ts';
 
 /** A request needs records that this replica has not indexed yet. It had no effect. */
 export class IndexNotReady extends FlotillaError {

@@ -1,14 +1,14 @@
-import { runSliced } from '../../../async/index.js';
-import { FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../../base/index.js';
-import { isSamePosition, type LogRecord, type LogTail } from '../../../codecs/index.js';
-import { type GroupLog, systemClock } from '../../../raft-group/index.js';
-import { type Ancestry, StreamMachine } from '../../../state-machines/stream/index.js';
-import { type LinkedEvents, readLinked } from '../keys/link-keys.js';
-import { IndexBudget, tableBytesOf } from '../tree/budget.js';
-import { IndexFault, type IndexFolder } from '../tree/folder.js';
-import { IndexTree } from '../tree/index-tree.js';
-import { plainBytesOf } from '../tree/merge-policy.js';
-import type { Run } from '../tree/run.js';
+import { runSliced } from '../../../async/index.ts';
+import { FlotillaError, LIMITS, type LogIndex, logIndex, type Work } from '../../../base/index.ts';
+import { isSamePosition, type LogRecord, type LogTail } from '../../../codecs/index.ts';
+import { type GroupLog, systemClock } from '../../../raft-group/index.ts';
+import { type Ancestry, StreamMachine } from '../../../state-machines/stream/index.ts';
+import { type LinkedEvents, readLinked } from '../keys/link-keys.ts';
+import { IndexBudget, tableBytesOf } from '../tree/budget.ts';
+import { IndexFault, type IndexFolder } from '../tree/folder.ts';
+import { IndexTree } from '../tree/index-tree.ts';
+import { plainBytesOf } from '../tree/merge-policy.ts';
+import type { Run } from '../tree/run.ts';
 
 /** Larger tables than a node's let ten million commands fit into `WAITING_RUNS` runs that were merged only once. */
 const TABLE_SCALE = 2;

@@ -1,14 +1,14 @@
-import type { Semaphore } from '../../../async/index.js';
-import type { CurrentRedaction } from '../../../raft-group/index.js';
-import type { CountedLog } from '../links/events-at.js';
-import { IndexFault } from '../tree/folder.js';
-import type { IndexTree, Rewrite, TreeOptions } from '../tree/index-tree.js';
-import { MemoryTable } from '../tree/memory-table.js';
-import { plainBytesOf, runsToMerge } from '../tree/merge-policy.js';
-import type { Run } from '../tree/run.js';
-import type { RunFile } from '../tree/run-file.js';
-import { FileRepair } from './file-repair.js';
-import { fillTable, type Reindexing, tailAt } from './reindexing.js';
+import type { Semaphore } from '../../../async/index.ts';
+import type { CurrentRedaction } from '../../../raft-group/index.ts';
+import type { CountedLog } from '../links/events-at.ts';
+import { IndexFault } from '../tree/folder.ts';
+import type { IndexTree, Rewrite, TreeOptions } from '../tree/index-tree.ts';
+import { MemoryTable } from '../tree/memory-table.ts';
+import { plainBytesOf, runsToMerge } from '../tree/merge-policy.ts';
+import type { Run } from '../tree/run.ts';
+import type { RunFile } from '../tree/run-file.ts';
+import { FileRepair } from './file-repair.ts';
+import { fillTable, type Reindexing, tailAt } from './reindexing.ts';
 
 export interface RebuildOptions extends Pick<TreeOptions, 'folder' | 'budget' | 'logPurgedThrough'> {
   readonly log: CountedLog & {

@@ -1,10 +1,10 @@
-import { runSliced, type TimeSlices } from '../../../async/index.js';
-import { logIndex, present } from '../../../base/index.js';
-import { type LogRecord, type LogTail, tailAfter } from '../../../codecs/index.js';
-import { readLinked } from '../keys/link-keys.js';
-import type { CountedLog } from '../links/events-at.js';
-import { IndexFault } from '../tree/folder.js';
-import type { MemoryTable } from '../tree/memory-table.js';
+import { runSliced, type TimeSlices } from '../../../async/index.ts';
+import { logIndex, present } from '../../../base/index.ts';
+import { type LogRecord, type LogTail, tailAfter } from '../../../codecs/index.ts';
+import { readLinked } from '../keys/link-keys.ts';
+import type { CountedLog } from '../links/events-at.ts';
+import { IndexFault } from '../tree/folder.ts';
+import type { MemoryTable } from '../tree/memory-table.ts';
 
 /** The source and the limits of a pass over records that were indexed before. */
 export interface Reindexing {

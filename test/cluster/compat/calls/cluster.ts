@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
-import type { defineEvents, FlotillaClient } from '../../../../src/client/index.js';
-import { parseEventId } from '../../../../src/event/index.js';
-import type { ClusterNode } from '../../../support/processes/cluster-node.js';
-import { until } from '../../../support/until.js';
-import { get } from './http.js';
-import { useStream } from './streams.js';
+import type { defineEvents, FlotillaClient } from '../../../../src/client/index.ts';
+import { parseEventId } from '../../../../src/event/index.ts';
+import type { ClusterNode } from '../../../support/processes/cluster-node.ts';
+import { until } from '../../../support/until.ts';
+import { get } from './http.ts';
+import { useStream } from './streams.ts';
 
 export interface Roles {
   /** Receives the client's calls. */

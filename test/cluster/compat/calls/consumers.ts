@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { FlotillaClient } from '../../../../src/client/index.js';
-import { until } from '../../../support/until.js';
-import { get, post } from './http.js';
+import type { FlotillaClient } from '../../../../src/client/index.ts';
+import { until } from '../../../support/until.ts';
+import { get, post } from './http.ts';
 
 /** `url` is the stream's address in the HTTP API. The stream must have no consumer groups or projections. */
 export async function useConsumers(client: FlotillaClient, url: string): Promise<void> {

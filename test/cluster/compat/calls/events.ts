@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
-import type { defineEvents, FlotillaClient } from '../../../../src/client/index.js';
-import { parseEventId } from '../../../../src/event/index.js';
-import { until } from '../../../support/until.js';
+import type { defineEvents, FlotillaClient } from '../../../../src/client/index.ts';
+import { parseEventId } from '../../../../src/event/index.ts';
+import { until } from '../../../support/until.ts';
 
 const tags = ['customer:7'];
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { FlotillaClient } from '../../../../src/client/index.js';
+import type { FlotillaClient } from '../../../../src/client/index.ts';
 
 export async function useSchedules(client: FlotillaClient): Promise<void> {
   await useScheduledEvents(client);

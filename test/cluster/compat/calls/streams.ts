@@ -1,12 +1,12 @@
 /** Uses every feature of a stream. If the client's node has no replica of it, the node relays each call. */
 import assert from 'node:assert/strict';
-import type { defineEvents, FlotillaClient } from '../../../../src/client/index.js';
-import { Receiver } from '../../../support/clients/receiver.js';
-import { until } from '../../../support/until.js';
-import { useConsumers } from './consumers.js';
-import { useEventFeatures } from './events.js';
-import { post } from './http.js';
-import { useSchedules } from './schedules.js';
+import type { defineEvents, FlotillaClient } from '../../../../src/client/index.ts';
+import { Receiver } from '../../../support/clients/receiver.ts';
+import { until } from '../../../support/until.ts';
+import { useConsumers } from './consumers.ts';
+import { useEventFeatures } from './events.ts';
+import { post } from './http.ts';
+import { useSchedules } from './schedules.ts';
 
 const ATTRIBUTES = { type: 'paid', contentType: 'text/plain', metadata: { key: 'value' } };
 

@@ -6,8 +6,8 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
-import { Filter } from "./event_service.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
+import { Filter } from "./event_service.ts";
 
 export interface SaveSnapshotRequest {
   stream: string;

@@ -6,14 +6,18 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
 
-export enum NodeRole {
-  UNSPECIFIED = 0,
-  LEADER = 1,
-  FOLLOWER = 2,
-  CANDIDATE = 3,
-  LEARNER = 4,
+export const NodeRole = { UNSPECIFIED: 0, LEADER: 1, FOLLOWER: 2, CANDIDATE: 3, LEARNER: 4 } as const;
+
+export type NodeRole = typeof NodeRole[keyof typeof NodeRole];
+
+export namespace NodeRole {
+  export type UNSPECIFIED = typeof NodeRole.UNSPECIFIED;
+  export type LEADER = typeof NodeRole.LEADER;
+  export type FOLLOWER = typeof NodeRole.FOLLOWER;
+  export type CANDIDATE = typeof NodeRole.CANDIDATE;
+  export type LEARNER = typeof NodeRole.LEARNER;
 }
 
 export interface ListMembersRequest {

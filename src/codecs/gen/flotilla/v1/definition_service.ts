@@ -6,8 +6,8 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
-import { Event } from "./event.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
+import { Event } from "./event.ts";
 
 export interface ListDefinitionsRequest {
   stream: string;

@@ -6,8 +6,8 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
-import { MemberAddress } from "./cluster_service.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
+import { MemberAddress } from "./cluster_service.ts";
 
 export interface GetDiagnosticsRequest {
   stalledAfterMs: number;

@@ -6,9 +6,9 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
-import { StreamAncestry } from "./event.js";
-import { Filter } from "./event_service.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
+import { StreamAncestry } from "./event.ts";
+import { Filter } from "./event_service.ts";
 
 export interface EraseRequest {
   stream: string;

@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
 import {
   AppendCondition,
   ContentDigest,
@@ -17,12 +17,16 @@ import {
   ProducerStamp,
   QueryItem,
   Receipt,
-} from "./event.js";
+} from "./event.ts";
 
-export enum Consistency {
-  UNSPECIFIED = 0,
-  CONFIRMED = 1,
-  LOCAL = 2,
+export const Consistency = { UNSPECIFIED: 0, CONFIRMED: 1, LOCAL: 2 } as const;
+
+export type Consistency = typeof Consistency[keyof typeof Consistency];
+
+export namespace Consistency {
+  export type UNSPECIFIED = typeof Consistency.UNSPECIFIED;
+  export type CONFIRMED = typeof Consistency.CONFIRMED;
+  export type LOCAL = typeof Consistency.LOCAL;
 }
 
 export interface AppendRequest {

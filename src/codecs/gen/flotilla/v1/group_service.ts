@@ -6,51 +6,91 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
-import { Event, Receipt } from "./event.js";
-import { AppendRequest, Failure, Filter } from "./event_service.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
+import { Event, Receipt } from "./event.ts";
+import { AppendRequest, Failure, Filter } from "./event_service.ts";
 
-export enum GroupOrder {
-  UNSPECIFIED = 0,
-  NAMESPACE = 1,
-  ALL = 2,
-  NONE = 3,
+export const GroupOrder = { UNSPECIFIED: 0, NAMESPACE: 1, ALL: 2, NONE: 3 } as const;
+
+export type GroupOrder = typeof GroupOrder[keyof typeof GroupOrder];
+
+export namespace GroupOrder {
+  export type UNSPECIFIED = typeof GroupOrder.UNSPECIFIED;
+  export type NAMESPACE = typeof GroupOrder.NAMESPACE;
+  export type ALL = typeof GroupOrder.ALL;
+  export type NONE = typeof GroupOrder.NONE;
 }
 
-export enum HoldOnPark {
-  UNSPECIFIED = 0,
-  ON = 1,
-  OFF = 2,
+export const HoldOnPark = { UNSPECIFIED: 0, ON: 1, OFF: 2 } as const;
+
+export type HoldOnPark = typeof HoldOnPark[keyof typeof HoldOnPark];
+
+export namespace HoldOnPark {
+  export type UNSPECIFIED = typeof HoldOnPark.UNSPECIFIED;
+  export type ON = typeof HoldOnPark.ON;
+  export type OFF = typeof HoldOnPark.OFF;
 }
 
-export enum TenantLimit {
-  UNSPECIFIED = 0,
-  MAX_IN_FLIGHT = 1,
-  RATE_LIMIT = 2,
+export const TenantLimit = { UNSPECIFIED: 0, MAX_IN_FLIGHT: 1, RATE_LIMIT: 2 } as const;
+
+export type TenantLimit = typeof TenantLimit[keyof typeof TenantLimit];
+
+export namespace TenantLimit {
+  export type UNSPECIFIED = typeof TenantLimit.UNSPECIFIED;
+  export type MAX_IN_FLIGHT = typeof TenantLimit.MAX_IN_FLIGHT;
+  export type RATE_LIMIT = typeof TenantLimit.RATE_LIMIT;
 }
 
-export enum JobState {
-  UNSPECIFIED = 0,
-  RUNNING = 1,
-  RETRYING = 2,
-  DECLINED = 3,
-  WAITING = 4,
-  SCHEDULED = 5,
-  PARKED = 6,
-  MISSED = 7,
-  CANCELLED = 8,
-  FINISHED = 9,
+export const JobState = {
+  UNSPECIFIED: 0,
+  RUNNING: 1,
+  RETRYING: 2,
+  DECLINED: 3,
+  WAITING: 4,
+  SCHEDULED: 5,
+  PARKED: 6,
+  MISSED: 7,
+  CANCELLED: 8,
+  FINISHED: 9,
+} as const;
+
+export type JobState = typeof JobState[keyof typeof JobState];
+
+export namespace JobState {
+  export type UNSPECIFIED = typeof JobState.UNSPECIFIED;
+  export type RUNNING = typeof JobState.RUNNING;
+  export type RETRYING = typeof JobState.RETRYING;
+  export type DECLINED = typeof JobState.DECLINED;
+  export type WAITING = typeof JobState.WAITING;
+  export type SCHEDULED = typeof JobState.SCHEDULED;
+  export type PARKED = typeof JobState.PARKED;
+  export type MISSED = typeof JobState.MISSED;
+  export type CANCELLED = typeof JobState.CANCELLED;
+  export type FINISHED = typeof JobState.FINISHED;
 }
 
-export enum JobReason {
-  UNSPECIFIED = 0,
-  BACKOFF = 1,
-  POSTPONED = 2,
-  RATE_LIMIT = 3,
-  PARKED = 4,
-  PAUSED = 5,
-  CONSUMER = 6,
-  TENANT_LIMIT = 7,
+export const JobReason = {
+  UNSPECIFIED: 0,
+  BACKOFF: 1,
+  POSTPONED: 2,
+  RATE_LIMIT: 3,
+  PARKED: 4,
+  PAUSED: 5,
+  CONSUMER: 6,
+  TENANT_LIMIT: 7,
+} as const;
+
+export type JobReason = typeof JobReason[keyof typeof JobReason];
+
+export namespace JobReason {
+  export type UNSPECIFIED = typeof JobReason.UNSPECIFIED;
+  export type BACKOFF = typeof JobReason.BACKOFF;
+  export type POSTPONED = typeof JobReason.POSTPONED;
+  export type RATE_LIMIT = typeof JobReason.RATE_LIMIT;
+  export type PARKED = typeof JobReason.PARKED;
+  export type PAUSED = typeof JobReason.PAUSED;
+  export type CONSUMER = typeof JobReason.CONSUMER;
+  export type TENANT_LIMIT = typeof JobReason.TENANT_LIMIT;
 }
 
 export interface GroupSettings {

@@ -6,9 +6,9 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
-import { NewEvent, PackedBody, Receipt } from "./event.js";
-import { Filter } from "./event_service.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
+import { NewEvent, PackedBody, Receipt } from "./event.ts";
+import { Filter } from "./event_service.ts";
 
 export interface NamedImport {
   name: string;

@@ -6,14 +6,18 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
-import { Permission } from "./access_service.js";
-import { AppendCondition, ContentDigest, JobTerms, PackedBody, ProducerStamp } from "./event.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
+import { Permission } from "./access_service.ts";
+import { AppendCondition, ContentDigest, JobTerms, PackedBody, ProducerStamp } from "./event.ts";
 
-export enum DiskPressure {
-  UNSPECIFIED = 0,
-  LOW = 1,
-  FULL = 2,
+export const DiskPressure = { UNSPECIFIED: 0, LOW: 1, FULL: 2 } as const;
+
+export type DiskPressure = typeof DiskPressure[keyof typeof DiskPressure];
+
+export namespace DiskPressure {
+  export type UNSPECIFIED = typeof DiskPressure.UNSPECIFIED;
+  export type LOW = typeof DiskPressure.LOW;
+  export type FULL = typeof DiskPressure.FULL;
 }
 
 export interface Proof {

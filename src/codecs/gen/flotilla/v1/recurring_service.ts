@@ -6,8 +6,8 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
-import { NewEvent, Receipt } from "./event.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
+import { NewEvent, Receipt } from "./event.ts";
 
 export interface RecurringSchedule {
   name: string;

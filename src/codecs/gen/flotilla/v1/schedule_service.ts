@@ -6,14 +6,18 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
-import { Event } from "./event.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
+import { Event } from "./event.ts";
 
-export enum ScheduledState {
-  UNSPECIFIED = 0,
-  PENDING = 1,
-  DUE = 2,
-  CANCELLED = 3,
+export const ScheduledState = { UNSPECIFIED: 0, PENDING: 1, DUE: 2, CANCELLED: 3 } as const;
+
+export type ScheduledState = typeof ScheduledState[keyof typeof ScheduledState];
+
+export namespace ScheduledState {
+  export type UNSPECIFIED = typeof ScheduledState.UNSPECIFIED;
+  export type PENDING = typeof ScheduledState.PENDING;
+  export type DUE = typeof ScheduledState.DUE;
+  export type CANCELLED = typeof ScheduledState.CANCELLED;
 }
 
 export interface ListScheduledRequest {

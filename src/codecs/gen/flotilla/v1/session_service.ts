@@ -6,29 +6,50 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
 
-export enum FrameKind {
-  UNSPECIFIED = 0,
-  MESSAGE = 1,
-  PART = 2,
-  END = 3,
-  ABORT = 4,
+export const FrameKind = { UNSPECIFIED: 0, MESSAGE: 1, PART: 2, END: 3, ABORT: 4 } as const;
+
+export type FrameKind = typeof FrameKind[keyof typeof FrameKind];
+
+export namespace FrameKind {
+  export type UNSPECIFIED = typeof FrameKind.UNSPECIFIED;
+  export type MESSAGE = typeof FrameKind.MESSAGE;
+  export type PART = typeof FrameKind.PART;
+  export type END = typeof FrameKind.END;
+  export type ABORT = typeof FrameKind.ABORT;
 }
 
-export enum SessionMethod {
-  UNSPECIFIED = 0,
-  GET = 1,
-  READ = 2,
-  PRODUCE = 3,
-  CONSUME = 4,
-  ACQUIRE_PROJECTION = 5,
-  UPDATE_PROJECTION = 6,
-  GET_PROJECTION = 7,
-  SAVE_SNAPSHOT = 8,
-  LIST_MEMBERS = 9,
-  FIND_RECEIPT = 10,
-  WAIT_FOR_JOBS = 11,
+export const SessionMethod = {
+  UNSPECIFIED: 0,
+  GET: 1,
+  READ: 2,
+  PRODUCE: 3,
+  CONSUME: 4,
+  ACQUIRE_PROJECTION: 5,
+  UPDATE_PROJECTION: 6,
+  GET_PROJECTION: 7,
+  SAVE_SNAPSHOT: 8,
+  LIST_MEMBERS: 9,
+  FIND_RECEIPT: 10,
+  WAIT_FOR_JOBS: 11,
+} as const;
+
+export type SessionMethod = typeof SessionMethod[keyof typeof SessionMethod];
+
+export namespace SessionMethod {
+  export type UNSPECIFIED = typeof SessionMethod.UNSPECIFIED;
+  export type GET = typeof SessionMethod.GET;
+  export type READ = typeof SessionMethod.READ;
+  export type PRODUCE = typeof SessionMethod.PRODUCE;
+  export type CONSUME = typeof SessionMethod.CONSUME;
+  export type ACQUIRE_PROJECTION = typeof SessionMethod.ACQUIRE_PROJECTION;
+  export type UPDATE_PROJECTION = typeof SessionMethod.UPDATE_PROJECTION;
+  export type GET_PROJECTION = typeof SessionMethod.GET_PROJECTION;
+  export type SAVE_SNAPSHOT = typeof SessionMethod.SAVE_SNAPSHOT;
+  export type LIST_MEMBERS = typeof SessionMethod.LIST_MEMBERS;
+  export type FIND_RECEIPT = typeof SessionMethod.FIND_RECEIPT;
+  export type WAIT_FOR_JOBS = typeof SessionMethod.WAIT_FOR_JOBS;
 }
 
 export interface SessionRequest {

@@ -6,20 +6,28 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
-import { StreamAncestry } from "./event.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
+import { StreamAncestry } from "./event.ts";
 
-export enum KeepUnfinished {
-  UNSPECIFIED = 0,
-  ON = 1,
-  OFF = 2,
-  DEFAULT = 3,
+export const KeepUnfinished = { UNSPECIFIED: 0, ON: 1, OFF: 2, DEFAULT: 3 } as const;
+
+export type KeepUnfinished = typeof KeepUnfinished[keyof typeof KeepUnfinished];
+
+export namespace KeepUnfinished {
+  export type UNSPECIFIED = typeof KeepUnfinished.UNSPECIFIED;
+  export type ON = typeof KeepUnfinished.ON;
+  export type OFF = typeof KeepUnfinished.OFF;
+  export type DEFAULT = typeof KeepUnfinished.DEFAULT;
 }
 
-export enum ViolationPolicy {
-  UNSPECIFIED = 0,
-  REFUSE = 1,
-  DEAD_LETTER = 2,
+export const ViolationPolicy = { UNSPECIFIED: 0, REFUSE: 1, DEAD_LETTER: 2 } as const;
+
+export type ViolationPolicy = typeof ViolationPolicy[keyof typeof ViolationPolicy];
+
+export namespace ViolationPolicy {
+  export type UNSPECIFIED = typeof ViolationPolicy.UNSPECIFIED;
+  export type REFUSE = typeof ViolationPolicy.REFUSE;
+  export type DEAD_LETTER = typeof ViolationPolicy.DEAD_LETTER;
 }
 
 export interface StreamSettings {

@@ -6,7 +6,7 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
 
 export interface TraceRequest {
   stream: string;

@@ -6,26 +6,38 @@
 
 /* eslint-disable */
 import { BinaryWriter } from "@bufbuild/protobuf/wire";
-import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.js";
-import { Filter } from "./event_service.js";
-import { Group, GroupFairness, GroupOrder, GroupPriorities, GroupStart, OrderRule } from "./group_service.js";
+import { MessageReader as BinaryReader } from "../../../protobuf/message-reader.ts";
+import { Filter } from "./event_service.ts";
+import { Group, GroupFairness, GroupOrder, GroupPriorities, GroupStart, OrderRule } from "./group_service.ts";
 
-export enum WebhookFormat {
-  UNSPECIFIED = 0,
-  JSON = 1,
-  CLOUDEVENTS = 2,
+export const WebhookFormat = { UNSPECIFIED: 0, JSON: 1, CLOUDEVENTS: 2 } as const;
+
+export type WebhookFormat = typeof WebhookFormat[keyof typeof WebhookFormat];
+
+export namespace WebhookFormat {
+  export type UNSPECIFIED = typeof WebhookFormat.UNSPECIFIED;
+  export type JSON = typeof WebhookFormat.JSON;
+  export type CLOUDEVENTS = typeof WebhookFormat.CLOUDEVENTS;
 }
 
-export enum Undeliverable {
-  UNSPECIFIED = 0,
-  PARK = 1,
-  PAUSE = 2,
+export const Undeliverable = { UNSPECIFIED: 0, PARK: 1, PAUSE: 2 } as const;
+
+export type Undeliverable = typeof Undeliverable[keyof typeof Undeliverable];
+
+export namespace Undeliverable {
+  export type UNSPECIFIED = typeof Undeliverable.UNSPECIFIED;
+  export type PARK = typeof Undeliverable.PARK;
+  export type PAUSE = typeof Undeliverable.PAUSE;
 }
 
-export enum WebhookIds {
-  UNSPECIFIED = 0,
-  EVENT = 1,
-  UNIQUE = 2,
+export const WebhookIds = { UNSPECIFIED: 0, EVENT: 1, UNIQUE: 2 } as const;
+
+export type WebhookIds = typeof WebhookIds[keyof typeof WebhookIds];
+
+export namespace WebhookIds {
+  export type UNSPECIFIED = typeof WebhookIds.UNSPECIFIED;
+  export type EVENT = typeof WebhookIds.EVENT;
+  export type UNIQUE = typeof WebhookIds.UNIQUE;
 }
 
 export interface WebhookSettings {
