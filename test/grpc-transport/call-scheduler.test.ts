@@ -3,9 +3,9 @@ import { once } from 'node:events';
 import { connect } from 'node:http2';
 import { test } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { RawConnection, readCall } from '../../scripts/hostile/frames.ts';
 import { CallScheduler } from '../../src/async/index.ts';
 import { proto } from '../../src/codecs/index.ts';
+import { RawConnection, readCall } from '../hostile/frames.ts';
 import { until } from '../support/until.ts';
 import { framed, produceRequest, readResponse, startFixture } from './rpc-fixture.ts';
 

@@ -6,9 +6,9 @@ import { once } from 'node:events';
 import { constants, createServer, type ServerHttp2Stream } from 'node:http2';
 import { type AddressInfo, connect } from 'node:net';
 import { setImmediate as turn } from 'node:timers/promises';
-import { END_HEADERS, END_STREAM, FRAME, frame, headerBlock } from '../../scripts/hostile/frames.ts';
 import { resetStream } from '../../src/grpc-transport/status.ts';
 import { preventExitDeadlock } from '../../src/platform/index.ts';
+import { END_HEADERS, END_STREAM, FRAME, frame, headerBlock } from '../hostile/frames.ts';
 import { until } from '../support/until.ts';
 
 preventExitDeadlock();

@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { scaled } from '../support/scale.ts';
 
-const MAIN = fileURLToPath(new URL('../../scripts/faults/progress/main.ts', import.meta.url));
+const MAIN = fileURLToPath(new URL('../faults/progress/main.ts', import.meta.url));
 /** Each run uses every kind of fault at least three times. */
 const COUNT = 50;
 

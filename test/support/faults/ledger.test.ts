@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { StreamLedger } from '../../../scripts/faults/mixed/stream-ledger.ts';
 import { FlotillaError } from '../../../src/base/index.ts';
+import { StreamLedger } from '../../faults/mixed/stream-ledger.ts';
 
 type Row = readonly [namespace: string, data: string, parentId?: string];
 
