@@ -287,14 +287,14 @@ module.exports = {
       name: 'no-test-code-in-production',
       severity: 'error',
       from: { path: PRODUCTION },
-      to: { path: '^(test|bench|scripts|installer|cluster-examples)/' },
+      to: { path: '^(test|bench|scripts|cluster-examples)/' },
     },
     {
       name: 'bench-below-scripts',
-      comment: 'scripts may use the benchmarks, and both may use the installer, but not the other way round',
+      comment: 'scripts may use the benchmarks, which may use only the setup',
       severity: 'error',
-      from: { path: '^(bench|installer)/' },
-      to: { path: '^(scripts|bench)/', pathNot: '^$1/' },
+      from: { path: '^bench/' },
+      to: { path: '^scripts/', pathNot: '^scripts/setup/' },
     },
     {
       name: 'no-development-dependency-in-production',

@@ -8,12 +8,11 @@ WORKDIR /build
 COPY package.json package-lock.json .npmrc ./
 RUN npm ci --include=dev --ignore-scripts
 COPY tsconfig.json tsconfig.build.json ./
-COPY installer installer
 COPY scripts scripts
 COPY src src
 COPY cli cli
 COPY web web
-RUN node scripts/build.mjs
+RUN node scripts/build.ts
 
 FROM node:26-bookworm-slim AS packages
 WORKDIR /build

@@ -2,7 +2,7 @@
 version: v2
 clean: true
 plugins:
-  - local: [node, scripts/protoc-plugin.mjs]
+  - local: [node, scripts/protoc-plugin.ts]
     out: src/codecs/gen
     opt:
       - esModuleInterop=true

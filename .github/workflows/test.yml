@@ -66,4 +66,4 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
       - run: micromamba create --yes --quiet --prefix "$PWD/.setup/s3" --channel conda-forge seaweedfs=4.18 rclone=1.73
       - run: npm run setup
-      - run: node test/run.mjs test/object-store test/cluster/operations/total-loss.test.ts
+      - run: node test/run.ts test/object-store test/cluster/operations/total-loss.test.ts

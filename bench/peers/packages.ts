@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 
 export function installPeers(): void {
   // Standard output is reserved for measurements.
-  execFileSync(process.execPath, [fileURLToPath(new URL('./install.mjs', import.meta.url))], {
+  execFileSync(process.execPath, [fileURLToPath(new URL('./install.ts', import.meta.url))], {
     stdio: ['ignore', process.stderr, process.stderr],
   });
 }

@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { onParentGone } from '../../scripts/parent.mjs';
+import { onParentGone } from '../../scripts/parent.ts';
 import { startPublisher } from './publisher/app.mjs';
 import { startReader } from './reader/app.mjs';
 

@@ -19,7 +19,7 @@ export function packServer(packing: Packing): string {
 }
 
 export function packClient(packing: Packing): string {
-  return repack(packing, archiveOf(packing, [process.execPath, 'scripts/pack-client.mjs'], packing.root));
+  return repack(packing, archiveOf(packing, [process.execPath, 'scripts/pack-client.ts'], packing.root));
 }
 
 export function packChart(packing: Packing): string {

@@ -119,7 +119,7 @@ const CHECKS: Record<string, () => Promise<void>> = {
 
   async service() {
     // The registry may need the extra certificates that `start` removes.
-    execFileSync(process.execPath, [join(ROOT, 'bench/peers/install.mjs')]);
+    execFileSync(process.execPath, [join(ROOT, 'bench/peers/install.ts')]);
     const { checkout, uses } = recordingCheckout();
     const sizes = '--aggregates 100 --rates 20 --seconds 0.2 --consumers 10 --rounds 1 --pause 0.05 --counts messages';
     const line = `service ${sizes} --warm-up 0.1 --warm-after 0.6 --peers-warm-after 0.1 --checkout ${checkout}`;

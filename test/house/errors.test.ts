@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { ERROR_DOCS, errorDocs } from '../../scripts/error-docs.ts';
+import { ERROR_DOCS, errorDocs } from '../../scripts/generate/error-docs.ts';
 import { ERRORS } from '../../src/base/index.ts';
 import { errorTextUses } from './error-text-rules.ts';
 

@@ -7,7 +7,7 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { brokenLinks } from '../../scripts/site/broken-links.ts';
 
-const SCRIPT = fileURLToPath(new URL('../../scripts/check-links.mjs', import.meta.url));
+const SCRIPT = fileURLToPath(new URL('../../scripts/check-links.ts', import.meta.url));
 
 test('the link check reports missing files and headings, and accepts valid links', (context) => {
   const root = mkdtempSync(join(tmpdir(), 'flotilla-links-'));

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { protocolDocs } from '../../scripts/protocol-docs.ts';
+import { protocolDocs } from '../../scripts/generate/protocol-docs.ts';
 
 test('the gRPC reference matches the files in proto/ (regenerate it with npm run docs)', () => {
   const files = protocolDocs();

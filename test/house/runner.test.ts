@@ -1,4 +1,4 @@
-/** Tests of test/run.mjs, which must never report success without running the tests. */
+/** Tests of test/run.ts, which must never report success without running the tests. */
 import assert from 'node:assert/strict';
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -52,11 +52,11 @@ test('the quick set follows the durations, which --record updates for the files 
   const house = plant(context, {
     'test/base/bad.test.ts': FAILS,
     'test/base/good.test.ts': PASSES,
-    'test/durations.json': JSON.stringify({ 'test/base/bad.test.ts': 9, 'test/base/deleted.test.ts': 1 }),
+    'test/runner/durations.json': JSON.stringify({ 'test/base/bad.test.ts': 9, 'test/base/deleted.test.ts': 1 }),
   });
   assert.equal((await run(house, '--list', 'quick')).output, 'test/base/good.test.ts\n');
   await run(house, '--record', 'standard');
-  const recorded = JSON.parse(readFileSync(join(house, 'test/durations.json'), 'utf8'));
+  const recorded = JSON.parse(readFileSync(join(house, 'test/runner/durations.json'), 'utf8'));
   assert.deepEqual(Object.keys(recorded), ['test/base/bad.test.ts', 'test/base/good.test.ts']);
   assert.equal(recorded['test/base/bad.test.ts'], 9);
 });
@@ -188,18 +188,18 @@ function plant(context: TestContext, files: Readonly<Record<string, string>>): s
   mkdirSync(join(house, 'test'));
   mkdirSync(join(house, 'scripts'));
   for (const script of [
-    'test/run.mjs',
-    'test/batch.mjs',
-    'test/batch-process.mjs',
-    'test/batch-reporter.mjs',
-    'test/bundle-command.mjs',
-    'test/ci-set.mjs',
+    'test/run.ts',
+    'test/runner/batch.ts',
+    'test/runner/batch-process.ts',
+    'test/runner/batch-reporter.ts',
+    'test/runner/bundle-command.ts',
+    'test/runner/ci-set.ts',
     'test/compile.mjs',
-    'test/durations.mjs',
-    'test/untracked-promises.cjs',
-    'test/sets.mjs',
+    'test/runner/durations.ts',
+    'test/runner/untracked-promises.cjs',
+    'test/runner/sets.ts',
     'tsconfig.json',
-    'scripts/parent.mjs',
+    'scripts/parent.ts',
   ])
     copyFileSync(join(ROOT, script), join(house, script));
   for (const [path, content] of Object.entries(files)) {
@@ -210,7 +210,7 @@ function plant(context: TestContext, files: Readonly<Record<string, string>>): s
 }
 
 function start(house: string, ...args: string[]): ChildProcess {
-  return spawn(process.execPath, ['test/run.mjs', ...args], { cwd: house, stdio: ['ignore', 'pipe', 'pipe'] });
+  return spawn(process.execPath, ['test/run.ts', ...args], { cwd: house, stdio: ['ignore', 'pipe', 'pipe'] });
 }
 
 async function run(house: string, ...args: string[]): Promise<{ code: number | null; output: string }> {

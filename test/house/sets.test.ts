@@ -5,8 +5,8 @@ import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { ALWAYS, BUDGET_MINUTES, changedTests, ciSet, defaultBase, minutesOf } from '../ci-set.mjs';
-import { batchesOf, isForRelease, SETS, secondsOf } from '../sets.mjs';
+import { ALWAYS, BUDGET_MINUTES, changedTests, ciSet, defaultBase, minutesOf } from '../runner/ci-set.ts';
+import { batchesOf, isForRelease, SETS, secondsOf } from '../runner/sets.ts';
 import { scratchDirectory } from '../storage/fixture.ts';
 import { houseFiles } from './tidy-rules.ts';
 
@@ -15,7 +15,7 @@ const ALL = houseFiles(ROOT).filter((path) => path.startsWith('test/') && /\.tes
 
 /** Returns the files that the runner selects for a set. */
 function listed(set: string): string[] {
-  const output = execFileSync(process.execPath, ['test/run.mjs', '--list', set], { cwd: ROOT, encoding: 'utf8' });
+  const output = execFileSync(process.execPath, ['test/run.ts', '--list', set], { cwd: ROOT, encoding: 'utf8' });
   return output.split('\n').filter((line) => line !== '');
 }
 

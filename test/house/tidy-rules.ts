@@ -68,7 +68,7 @@ export function postponedWork(root: string): Finding[] {
   const marks = /\b(?:TODO|FIXME|XXX|HACK)\b|@ts-(?:ignore|nocheck)/;
   return matches(
     root,
-    (path) => /^(src|cli|web|installer|scripts|cluster-examples)\//.test(path),
+    (path) => /^(src|cli|web|scripts|cluster-examples)\//.test(path),
     marks,
     'postponed work belongs in an issue',
   );

@@ -88,7 +88,7 @@ test('the lockfile matches package.json', () => {
 });
 
 test('the lockfile lists the optional packages of every platform, as npm ci requires', () => {
-  // If this fails, run `node scripts/complete-lockfile.mjs` to add them.
+  // If this fails, run `node scripts/complete-lockfile.ts` to add them.
   const listed = Object.entries(lockfile.packages).flatMap(([path, { optionalDependencies = {} }]) =>
     Object.keys(optionalDependencies).map((name) => [`node_modules/${name}`, `${path}/node_modules/${name}`] as const),
   );

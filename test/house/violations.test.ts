@@ -244,7 +244,7 @@ test('the tidy rules detect wide lines, vague names, skipped tests, bad titles a
     assert.equal(findings.length, 1, `${path}: ${findings.join('\n')}`);
     remove(path);
   }
-  assert.deepEqual(rules.shellSyntax({ fine: 'tsc -p tsconfig.json --noEmit && node test/run.mjs' }), []);
+  assert.deepEqual(rules.shellSyntax({ fine: 'tsc -p tsconfig.json --noEmit && node test/run.ts' }), []);
   for (const script of ['a; b', 'a | b', 'a > b', 'X=$Y a', 'a & b', 'a || b', "a 'b'", 'rm *']) {
     assert.equal(rules.shellSyntax({ script }).length, 1, script);
   }

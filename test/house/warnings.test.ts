@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { WARNING_DOCS, warningDocs } from '../../scripts/warning-docs.ts';
+import { WARNING_DOCS, warningDocs } from '../../scripts/generate/warning-docs.ts';
 import { processWarning } from '../../src/base/index.ts';
 import { WARNINGS } from '../../src/base/warning-codes.ts';
 import { warnOnce } from '../../src/client/options/warnings.ts';

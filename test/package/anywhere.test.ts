@@ -100,7 +100,7 @@ for (const version of UNSUPPORTED)
     const on = (...args: string[]) => run(join(tools, `node-${version}/bin/node`), args, { cwd: ROOT });
     const requirement = `Flotilla requires Node.js ${engines.node}; found ${version}\n`;
     await assert.rejects(on('cli/flotilla.cjs', 'keygen'), { code: 1, stdout: '', stderr: `error: ${requirement}` });
-    await assert.rejects(on('scripts/setup.mjs'), { code: 1, stderr: `setup: ${requirement}` });
+    await assert.rejects(on('scripts/setup.ts'), { code: 1, stderr: `setup: ${requirement}` });
     for (const program of [
       "new (await import('flotilla/client')).FlotillaClient()",
       `await (await import('flotilla')).open({ directory: ${JSON.stringify(join(work, 'unused'))} })`,

@@ -17,7 +17,7 @@ const folder = mkdtempSync(join(tmpdir(), 'flotilla-light-'));
 const tarball = join(folder, `flotilla-client-${VERSION}.tgz`);
 const cluster = await Cluster.plan({ nodes: 1, isEmbedded: true });
 
-before(() => Promise.all([cluster.start(), run(process.execPath, ['scripts/pack-client.mjs', folder], { cwd: ROOT })]));
+before(() => Promise.all([cluster.start(), run(process.execPath, ['scripts/pack-client.ts', folder], { cwd: ROOT })]));
 after(async () => {
   await cluster.close();
   rmSync(folder, { recursive: true });

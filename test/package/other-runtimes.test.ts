@@ -40,7 +40,7 @@ after(async () => {
   rmSync(folder, { recursive: true });
 });
 await Promise.all([plain.start(), secured.start()]);
-await run(process.execPath, ['scripts/pack-client.mjs', folder], { cwd: ROOT });
+await run(process.execPath, ['scripts/pack-client.ts', folder], { cwd: ROOT });
 const cwd = await projectWith([join(folder, `flotilla-client-${VERSION}.tgz`), `${BUN}@1.4.4`, `${DENO}@2.9.6`]);
 writeFileSync(join(cwd, 'main.mjs'), PROGRAM);
 const { ca, identity } = secured.key;

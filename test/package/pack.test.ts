@@ -70,7 +70,7 @@ test('the package contains only the expected files', async () => {
 
 test('the package contains every file that its pages link to', async () => {
   const { installed } = await packedPackage();
-  await assert.doesNotReject(run(process.execPath, [join(ROOT, 'scripts/check-links.mjs'), installed]));
+  await assert.doesNotReject(run(process.execPath, [join(ROOT, 'scripts/check-links.ts'), installed]));
 });
 
 test('the package contains every page of the manual that the code names', async () => {

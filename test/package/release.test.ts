@@ -36,7 +36,7 @@ after(() => rmSync(work, { recursive: true }));
 
 // A copy of this checkout with a dated changelog. It includes the build, so that nothing is compiled again.
 const checkout = join(work, 'checkout');
-await run(process.execPath, ['scripts/setup.mjs', '--declarations'], { cwd: ROOT });
+await run(process.execPath, ['scripts/setup.ts', '--declarations'], { cwd: ROOT });
 const listed = await run('git', ['ls-files', '-z', '-co', '--exclude-standard', ':!test', ':!bench'], { cwd: ROOT });
 for (const path of [...listed.stdout.split('\0'), 'dist', '.setup/installed'])
   if (path !== '' && existsSync(join(ROOT, path))) cpSync(join(ROOT, path), join(checkout, path), { recursive: true });

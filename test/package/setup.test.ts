@@ -1,5 +1,5 @@
 /**
- * Tests scripts/setup.mjs in a small checkout with a fake npm, esbuild and compiler that log their calls.
+ * Tests scripts/setup.ts in a small checkout with a fake npm, esbuild and compiler that log their calls.
  * pack.test.ts uses the real ones.
  */
 import assert from 'node:assert/strict';
@@ -317,7 +317,7 @@ class Checkout {
   }
 
   start(...flags: string[]): Started {
-    const child = spawn(process.execPath, ['scripts/setup.mjs', ...flags], {
+    const child = spawn(process.execPath, ['scripts/setup.ts', ...flags], {
       cwd: this.#folder,
       env: { ...process.env, NODE_ENV: 'production', npm_execpath: this.path('npm/npm-cli.js') },
       stdio: ['ignore', 'pipe', 'pipe'],

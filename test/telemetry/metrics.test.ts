@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { metricDefinitions } from '../../scripts/metric-docs.ts';
+import { metricDefinitions } from '../../scripts/generate/metric-docs.ts';
 import { ERRORS } from '../../src/base/index.ts';
 import { EventLoopMonitor } from '../../src/telemetry/event-loop-delay.ts';
 import { createMetrics, type Metrics, RAFT_ROLES } from '../../src/telemetry/index.ts';

@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
 import type * as client from '../../../src/client/index.ts';
-import { scriptOf } from '../../bundle-command.mjs';
+import { scriptOf } from '../../runner/bundle-command.ts';
 import { ROOT } from '../../support/processes/command-process.ts';
 
 export const LAST_RELEASE = 'ef64fd6';

@@ -11,7 +11,7 @@ import { devFixture, READY } from './dev-fixture.ts';
 
 test('npm start honours its flags, variables, ports and directories, and survives a lost node', async (context) => {
   const { dataDir, port, args, nodePids } = await devFixture(context, 3);
-  const start = [join(ROOT, 'scripts/start.mjs'), `--data-dir=${dataDir}`, '--port-base=0', '--port-base', `${port}`];
+  const start = [join(ROOT, 'scripts/start.ts'), `--data-dir=${dataDir}`, '--port-base=0', '--port-base', `${port}`];
   const env = { FLOTILLA_SERVER_MAX_EVENT_BYTES: '1KiB', FLOTILLA_CLIENT_NODES: '1' };
   const first = new CommandProcess(process.execPath, start, { env });
   first.endInput('q');

@@ -13,7 +13,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 
 const COMMAND = fileURLToPath(new URL('../../../cli/flotilla.cjs', import.meta.url));
-const START = fileURLToPath(new URL('../../../scripts/start.mjs', import.meta.url));
+const START = fileURLToPath(new URL('../../../scripts/start.ts', import.meta.url));
 const [port] = process.argv.slice(2);
 const flotilla = async (...args) => (await promisify(execFile)(process.execPath, [COMMAND, ...args])).stdout;
 

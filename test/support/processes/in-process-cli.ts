@@ -13,7 +13,7 @@ let main: ReturnType<typeof compileFunction> | undefined;
 /**
  * Runs a client command in the test's process, for a fraction of a process's CPU time. Each call evaluates the bundle
  * again with its own `process`, so commands share no state. Use `runCli` for signals, file descriptors and commands
- * that open a data directory. Outside test/run.mjs there is no bundle, and this starts a process too.
+ * that open a data directory. Outside test/run.ts there is no bundle, and this starts a process too.
  */
 export async function callCli(args: readonly string[], options: CliOptions = {}): Promise<CliResult> {
   if (!BUNDLE) return await runCli(args, options);

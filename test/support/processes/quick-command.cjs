@@ -1,4 +1,4 @@
-/** Like cli/flotilla.cjs, but runs the bundle of test/bundle-command.mjs, or the sources if there is none. */
+/** Like cli/flotilla.cjs, but runs the bundle of test/runner/bundle-command.ts, or the sources if there is none. */
 const { enableCompileCache } = require('node:module');
 const { join } = require('node:path');
 const { runBundle } = require('./run-bundle.cjs');

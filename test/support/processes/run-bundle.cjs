@@ -3,7 +3,7 @@ const { createRequire } = require('node:module');
 const { cachedDataVersionTag } = require('node:v8');
 const { compileFunction } = require('node:vm');
 
-/** Runs a script of test/bundle-command.mjs with V8's code cache. */
+/** Runs a script of test/runner/bundle-command.ts with V8's code cache. */
 exports.runBundle = (filename, checkout) => {
   // A cache is valid for one version of V8, one set of flags and one startup snapshot.
   const cache = `${filename}.v8-${cachedDataVersionTag()}`;

@@ -1,7 +1,0 @@
-/** Installs the peers' packages if they differ from their lockfile. */
-import { fileURLToPath } from 'node:url';
-import { install, installState } from '../../installer/install.mjs';
-
-const PEERS = fileURLToPath(new URL('.', import.meta.url));
-
-if (installState(PEERS) !== undefined) await install(PEERS, new Set());
