@@ -14,9 +14,9 @@ const PACKAGE = '@grpc/grpc-js';
 const TESTS = [
   'test/grpc-transport',
   'test/grpc',
-  'test/contract/client.test.ts',
-  'test/features/auth/tls.test.ts',
-  'test/smoke/security.test.ts',
+  'test/contract/client.slow.test.ts',
+  'test/features/auth/tls.slow.test.ts',
+  'test/smoke/security.slow.test.ts',
 ];
 
 const [version = 'latest'] = process.argv.slice(2);
