@@ -1,10 +1,10 @@
-import { FlotillaError } from '../base/index.ts';
+import { FlotillaError, OLDEST_SUPPORTED } from '../base/index.ts';
 
 /** Request header with the release of the API that the client was written for. Generated clients may omit it. */
 export const CLIENT_VERSION_HEADER = 'flotilla-client-version';
 
-/** The oldest release whose clients a node serves. Older ones could misread responses, or copy a log wrongly. */
-const OLDEST_CLIENT = { major: 0, minor: 7 };
+/** Older clients could misread responses, or copy a log wrongly. */
+const [OLDEST_MAJOR = 0, OLDEST_MINOR = 0] = OLDEST_SUPPORTED.release.split('.').map(Number);
 
 /**
  * Returns UPGRADE_NEEDED if the header's value names a release that is no longer served. Only the first two numbers
@@ -15,10 +15,10 @@ export function rejectionOfClient(version: string): FlotillaError | undefined {
   if (match === null) return undefined;
   const major = Number(match[1]);
   const minor = Number(match[2]);
-  if (major > OLDEST_CLIENT.major || (major === OLDEST_CLIENT.major && minor >= OLDEST_CLIENT.minor)) return undefined;
+  if (major > OLDEST_MAJOR || (major === OLDEST_MAJOR && minor >= OLDEST_MINOR)) return undefined;
   return new FlotillaError(
     'UPGRADE_NEEDED',
     `this node no longer serves clients of Flotilla ${match[0]}; upgrade the program or command that made this call ` +
-      `to ${OLDEST_CLIENT.major}.${OLDEST_CLIENT.minor}.0 or later`,
+      `to ${OLDEST_SUPPORTED.release} or later`,
   );
 }

@@ -1,4 +1,4 @@
-import { VERSION_8, VERSION_9 } from '../base/index.ts';
+import { OLDEST_SUPPORTED, VERSION_9 } from '../base/index.ts';
 
 /** Something that older nodes lack, or would silently ignore. */
 export interface Feature {
@@ -14,7 +14,7 @@ export interface Feature {
  * The version that every request for a stream, and all of a stream's background work, waits for (ADR 13). A member that
  * does not support it is refused.
  */
-export const BASELINE: Feature = { version: VERSION_8, name: 'serving streams' };
+export const BASELINE: Feature = { version: OLDEST_SUPPORTED.clusterVersion, name: 'serving streams' };
 
 /** A value of the protocol's enum, which this layer cannot import. */
 const KEEP_UNFINISHED_DEFAULT = 3;

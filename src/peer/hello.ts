@@ -1,4 +1,4 @@
-import { type ActorId, actorId, FlotillaError, LIMITS, type NodeInstance } from '../base/index.ts';
+import { type ActorId, actorId, FlotillaError, LIMITS, type NodeInstance, OLDEST_SUPPORTED } from '../base/index.ts';
 import { formatVersions, parseVersions, type VersionRange } from '../codecs/index.ts';
 import type { CallContext } from '../grpc-transport/index.ts';
 import { BASELINE } from '../operations/index.ts';
@@ -164,9 +164,10 @@ export function requireLaterBoot(hello: Pick<Hello, 'actor' | 'bootCounter' | 'b
 
 /** The refusal of nodes that cannot activate the baseline version. */
 export function unsupportedRelease(nodes: string): string {
+  const { release } = OLDEST_SUPPORTED;
   return (
-    `a release before 0.7.0 runs on ${nodes}, and cannot share a cluster with a release after it. Either upgrade ` +
-    'every node to 0.7.0 first, or stop all nodes and then start each with the new release'
+    `a release before ${release} runs on ${nodes}, and cannot share a cluster with a release after it. Either upgrade ` +
+    `every node to ${release} first, or stop all nodes and then start each with the new release`
   );
 }
 

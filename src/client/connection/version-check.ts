@@ -1,18 +1,15 @@
-import { FlotillaError, toFlotillaError, UNKNOWN_VERSION, VERSION_8 } from '../../base/index.ts';
+import { FlotillaError, OLDEST_SUPPORTED, toFlotillaError, UNKNOWN_VERSION } from '../../base/index.ts';
 import { proto } from '../../codecs/index.ts';
 import { type CallOptions, probeError, type RpcClient, type RpcService } from '../../grpc-transport/index.ts';
 import { ActiveVersion, BASELINE } from '../../operations/index.ts';
 
 type Connection = Pick<RpcClient<RpcService>, 'address' | 'unaryOf'>;
 
-/** The cluster version that a node must support, and the release that introduced it. */
-const REQUIRED = { version: VERSION_8, release: '0.7.0' } as const;
-
 /**
  * Keeps requests from nodes that are too old, because those ignore unknown fields, such as an idempotency key or the
  * limit of an erasure. The member list has a node's versions, needs no permission and counts toward no rate limit.
  *
- * Once the required version is active, every member supports it, and the checks end. Until then, each connection is
+ * Once the baseline version is active, every member supports it, and the checks end. Until then, each connection is
  * checked, because a load balancer has one address for all nodes. A node that passes refuses by itself what its cluster
  * cannot do yet, and still serves the calls that complete an upgrade.
  */
@@ -34,7 +31,7 @@ export class VersionCheck extends ActiveVersion {
 
   /** Throws UPGRADE_NEEDED if the node that sent this response is too old. */
   verify(address: string, { highestVersion, activeVersion }: proto.ListMembersResponse): void {
-    if (highestVersion < REQUIRED.version) throw nodeTooOld(address);
+    if (highestVersion < BASELINE.version) throw nodeTooOld(address);
     this.raiseTo(activeVersion);
   }
 
@@ -56,7 +53,7 @@ export class VersionCheck extends ActiveVersion {
 export function nodeTooOld(address: string): FlotillaError {
   return new FlotillaError(
     'UPGRADE_NEEDED',
-    `${address} runs a release before ${REQUIRED.release}, which this client does not support; ` +
+    `${address} runs a release before ${OLDEST_SUPPORTED.release}, which this client does not support; ` +
       "upgrade every node first, or use the client of the node's release",
   );
 }

@@ -1,17 +1,17 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { VERSION_7, VERSION_8 } from '../../../src/base/index.ts';
+import { VERSION_8, VERSION_9 } from '../../../src/base/index.ts';
 import { proto } from '../../../src/codecs/index.ts';
 import { startFixture } from '../../grpc-transport/rpc-fixture.ts';
 import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.ts';
 
 const EVENT = { namespace: '/a' };
-const REFUSED = { code: 'UPGRADE_NEEDED', message: /release before 0\.7\.0.*upgrade every node/ };
+const REFUSED = { code: 'UPGRADE_NEEDED', message: /release before 0\.8\.0.*upgrade every node/ };
 
 test('a node that is too old gets no request, and is used as soon as it is upgraded', async () => {
   const node = only((await cluster(1)).nodes);
-  Object.assign(node, { highestVersion: VERSION_7, activeVersion: VERSION_7 });
+  Object.assign(node, { highestVersion: VERSION_8, activeVersion: VERSION_8 });
   node.onGet = () => assert.fail('the node got a request');
   const client = clientOf([node]);
   const calls = [
@@ -25,11 +25,11 @@ test('a node that is too old gets no request, and is used as soon as it is upgra
   ];
   await Promise.all(calls.map((call) => assert.rejects(call, REFUSED)));
   assert.deepEqual([node.received, node.reads], [[], []]);
-  node.highestVersion = VERSION_8;
+  node.highestVersion = VERSION_9;
   await client.produce(EVENT);
 });
 
-for (const activeVersion of [VERSION_7, VERSION_8])
+for (const activeVersion of [VERSION_8, VERSION_9])
   test(`later calls on a connection repeat no check while version ${activeVersion} is active`, async () => {
     const node = Object.assign(only((await cluster(1)).nodes), { activeVersion });
     const client = clientOf([node]);
@@ -45,11 +45,11 @@ for (const activeVersion of [VERSION_7, VERSION_8])
   });
 
 test('until the version is active, a new connection is checked again, because it may reach another node', async () => {
-  const node = Object.assign(only((await cluster(1)).nodes), { activeVersion: VERSION_7 });
+  const node = Object.assign(only((await cluster(1)).nodes), { activeVersion: VERSION_8 });
   const client = clientOf([node]);
   const { id } = await client.produce(EVENT);
   await node.kill();
-  node.highestVersion = VERSION_7;
+  node.highestVersion = VERSION_8;
   await node.start();
   await assert.rejects(client.get(id), REFUSED);
 });
