@@ -1,17 +1,11 @@
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type { Command } from 'commander';
-
-/** Imports a module from the `dist` directory of a built checkout. */
-export async function importBuilt<Module>(root: string, path: string): Promise<Module> {
-  return await import(pathToFileURL(join(root, 'dist', path)).href);
-}
+import { importFrom } from './checkout-modules.ts';
 
 type Commands = Record<string, () => Command | Promise<Command>>;
 
-/** Lists every command, alias, positional argument and flag of a built checkout, including hidden ones. */
+/** Lists every command, alias, positional argument and flag of a checkout, including hidden ones. */
 export async function cliFlags(root: string): Promise<string[]> {
-  const { COMMANDS } = await importBuilt<{ COMMANDS: Commands }>(root, 'cli/command-line.js');
+  const { COMMANDS } = await importFrom<{ COMMANDS: Commands }>(root, 'cli/command-line.ts');
   const entries: string[] = [];
   for (const [name, load] of Object.entries(COMMANDS)) entries.push(...entriesOf(name, await load()));
   return entries;

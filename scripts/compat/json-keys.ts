@@ -8,7 +8,7 @@ import type { Cluster } from '../../test/support/processes/cluster.ts';
 import { CommandProcess, commandOf } from '../../test/support/processes/command-process.ts';
 import { until } from '../../test/support/until.ts';
 import { unpack } from '../../test/upgrade/fixtures.ts';
-import { importBuilt } from './cli-flags.ts';
+import { importFrom } from './checkout-modules.ts';
 
 /** The commands of a row run in order, and the rows run concurrently. */
 const ONLINE = [
@@ -169,9 +169,9 @@ export class JsonKeys {
    */
   async online(cluster: Cluster, { backsUpFirst = false } = {}): Promise<void> {
     const attributes = { type: 't', contentType: 'text/plain', metadata: { key: 'value' } };
-    const { FlotillaClient, defineEvents } = await importBuilt<typeof import('../../src/client/index.ts')>(
+    const { FlotillaClient, defineEvents } = await importFrom<typeof import('../../src/client/index.ts')>(
       this.root,
-      'src/client/index.js',
+      'src/client/index.ts',
     );
     const client = new FlotillaClient({ hosts: cluster.node(1).address });
     await client.produce({ namespace: '/a/first', data: Uint8Array.of(0xff) });

@@ -1,7 +1,7 @@
 import type { Schema } from '../../src/http/openapi/schema.ts';
 import { Cluster, type ClusterOptions } from '../../test/support/processes/cluster.ts';
 import type { ClusterNode } from '../../test/support/processes/cluster-node.ts';
-import { commandOf } from '../../test/support/processes/command-process.ts';
+import { ROOT } from '../../test/support/processes/command-process.ts';
 import { cliFlags } from './cli-flags.ts';
 import { JsonKeys } from './json-keys.ts';
 
@@ -18,10 +18,10 @@ interface Operation {
   readonly responses: Record<string, Content>;
 }
 
-/** Starts nodes of a built checkout and lists their HTTP routes, their metrics and the JSON keys of the commands. */
-export async function nodeSurface(root: string): Promise<Record<'http' | 'metrics' | 'json', string[]>> {
-  const json = new JsonKeys(root, await cliFlags(root));
-  const served = await withNodes(root, { nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
+/** Starts nodes of this checkout and lists their HTTP routes, their metrics and the JSON keys of the commands. */
+export async function nodeSurface(): Promise<Record<'http' | 'metrics' | 'json', string[]>> {
+  const json = new JsonKeys(ROOT, await cliFlags(ROOT));
+  const served = await withNodes({ nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
     const node = cluster.node(1);
     await cluster.start();
     await json.online(cluster);
@@ -30,7 +30,7 @@ export async function nodeSurface(root: string): Promise<Record<'http' | 'metric
     await json.offline(cluster);
     return lists;
   });
-  await withNodes(root, { nodes: 3, isSecure: true }, async (cluster) => {
+  await withNodes({ nodes: 3, isSecure: true }, async (cluster) => {
     await json.secure(cluster);
     await Promise.all(cluster.nodes.map((node) => node.kill()));
     await json.recovery(cluster);
@@ -38,14 +38,9 @@ export async function nodeSurface(root: string): Promise<Record<'http' | 'metric
   return { ...served, json: json.found };
 }
 
-async function withNodes<Result>(
-  root: string,
-  options: ClusterOptions,
-  use: (cluster: Cluster) => Promise<Result>,
-): Promise<Result> {
+async function withNodes<Result>(options: ClusterOptions, use: (cluster: Cluster) => Promise<Result>): Promise<Result> {
   const cluster = await Cluster.plan(options);
   try {
-    for (const node of cluster.nodes) node.program = [commandOf(root)];
     return await use(cluster);
   } finally {
     await cluster.close();

@@ -1,12 +1,11 @@
 import assert from 'node:assert/strict';
-import { join } from 'node:path';
 import { test } from 'node:test';
-import { pathToFileURL } from 'node:url';
+import { importFrom } from '../../scripts/compat/checkout-modules.ts';
 import { chooseHistory } from '../../src/backup/index.ts';
 import { LAST_RELEASE, releaseBuild } from '../cluster/compat/release-build.ts';
 import { DAY_MS, MINUTE_MS, Site } from './fixture.ts';
 
-const released = await import(pathToFileURL(join(await releaseBuild(LAST_RELEASE), 'dist/src/backup/index.js')).href);
+const released = await importFrom(await releaseBuild(LAST_RELEASE), 'src/backup/index.ts');
 
 /** A cluster whose uploader alternates between this version and the last release, as in a rolling upgrade. */
 function setUp() {

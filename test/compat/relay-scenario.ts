@@ -1,8 +1,11 @@
-/** Makes every relayed call on an in-memory cluster of any checkout, and records the messages between the nodes. */
+/** Makes every relayed call on an in-memory cluster, and records the messages between the nodes. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { serialize } from 'node:v8';
+import { proto } from '../../src/codecs/index.ts';
+import { RpcClient } from '../../src/grpc-transport/index.ts';
+import { MemoryCluster } from '../../src/testing/memory-cluster.ts';
 import { until } from '../support/until.ts';
 
 /** One relayed call. Each message is V8's serialization in Base64. */
@@ -14,18 +17,14 @@ export interface RecordedCall {
   readonly responses: string[];
 }
 
-/** Loads a module of the checkout by its path below `src`. */
-type Load = (path: string) => Promise<Record<string, never>>;
-
-export async function recordRelayedCalls(load: Load): Promise<RecordedCall[]> {
-  const { MemoryCluster } = await load('testing/memory-cluster.js');
+export async function recordRelayedCalls(): Promise<RecordedCall[]> {
   const receiver = createServer((_, response) => response.end('ok')).listen(0, '127.0.0.1');
   await once(receiver, 'listening');
   const cluster = await MemoryCluster.start({ nodes: 3, flags: { 'webhook-allow': ['127.0.0.1/32'] } });
   const calls: RecordedCall[] = [];
   try {
     for (const host of cluster.network.hosts) record(serviceOf(host).relayedCalls, calls);
-    const nodes = new Nodes(cluster, await load('grpc-transport/index.js'), await load('codecs/index.js'));
+    const nodes = new Nodes(cluster);
     const node = await nodes.withoutReplica();
     const ids = await events(node);
     await groups(node);
@@ -68,12 +67,10 @@ class Node {
   stream = '';
   readonly host;
   private readonly connection;
-  private readonly proto;
 
-  constructor(host, connection, proto) {
+  constructor(host, connection) {
     this.host = host;
     this.connection = connection;
-    this.proto = proto;
   }
 
   get service() {
@@ -82,7 +79,7 @@ class Node {
 
   /** Builds a protocol message with defaults for the omitted fields. */
   message(type: string, fields: object = {}) {
-    return { ...this.proto[type].decode(NOTHING), ...fields };
+    return { ...proto[type].decode(NOTHING), ...fields };
   }
 
   call(method: string, fields: object = {}) {
@@ -123,7 +120,7 @@ class Node {
   }
 
   private prepare(name: string, fields: object = {}) {
-    const service = Object.values(this.proto).find((each) => each?.methods?.[name] !== undefined);
+    const service = Object.values(proto).find((each) => each?.methods?.[name] !== undefined);
     return [service, name, { ...service.methods[name].requestType.decode(NOTHING), stream: this.stream, ...fields }];
   }
 }
@@ -131,10 +128,10 @@ class Node {
 class Nodes {
   readonly all: Node[];
 
-  constructor(cluster, { RpcClient }, { proto }) {
+  constructor(cluster) {
     const security = cluster.network.channelOf();
     this.all = cluster.network.hosts.map(
-      (host) => new Node(host, new RpcClient(proto.EventServiceDefinition, host.address, { security }), proto),
+      (host) => new Node(host, new RpcClient(proto.EventServiceDefinition, host.address, { security })),
     );
   }
 

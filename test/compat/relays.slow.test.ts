@@ -6,15 +6,13 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
+import { deserialize } from 'node:v8';
 import { ROOT, recordPath, releases } from '../../scripts/compat/records.ts';
-import * as wire from '../../src/codecs/index.ts';
-import * as rpc from '../../src/grpc-transport/index.ts';
+import { decodePlainData, encodePlainData } from '../../src/codecs/index.ts';
 import { OPERATIONS, type Operation } from '../../src/operations/index.ts';
-import * as memoryCluster from '../../src/testing/memory-cluster.ts';
 import { type RecordedCall, recordRelayedCalls } from './relay-scenario.ts';
 
-const MODULES = { 'grpc-transport/index.js': rpc, 'testing/memory-cluster.js': memoryCluster, 'codecs/index.js': wire };
-const current = await recordRelayedCalls(async (path) => MODULES[path]);
+const current = await recordRelayedCalls();
 
 const CURRENT_PATH = join(ROOT, 'test/compat/relays.jsonl');
 
@@ -24,16 +22,14 @@ const ENUMERATIONS = /\.(kind|code|order|format|onUndeliverable|onViolation|cons
 /** Properties that are present only if a webhook happens to be running. `groups.show` covers the same type. */
 const TRANSIENT = /^webhooks\..*\.members\[\]/;
 
-/** Nodes of the last release treat the absence of these as their default. */
-const OMITTED =
-  /^(events\.read request\.consistency: default|recurring\..*\.previousTimeZone|groups\..*\.returnsLongDelay)/;
-
 function read(path: string): RecordedCall[] {
   return readFileSync(path, 'utf8')
     .trim()
     .split('\n')
     .map((line) => JSON.parse(line));
 }
+
+const decode = (message: string): unknown => deserialize(Buffer.from(message, 'base64'));
 
 /** Lists the path and type of every property, such as `groups.show response.answer.lag: number`. */
 function propertiesOf(calls: readonly RecordedCall[]): Set<string> {
@@ -51,27 +47,24 @@ function propertiesOf(calls: readonly RecordedCall[]): Set<string> {
   for (const { name, request, sent, responses } of calls) {
     found.add(name);
     for (const [part, messages] of Object.entries({ request: [request], sent, response: responses }))
-      for (const message of messages) visit(`${name} ${part}`, wire.decodePlainData(Buffer.from(message, 'base64')));
+      for (const message of messages) visit(`${name} ${part}`, decode(message));
   }
   return found;
 }
 
 function assertPreserved(calls: readonly RecordedCall[]): void {
-  // Cloning turns Buffers into plain byte arrays, which the encodings do not distinguish.
-  const decode = (bytes: Uint8Array): unknown => structuredClone(wire.decodePlainData(bytes));
   for (const { name, request, sent, responses } of calls) {
     for (const message of [request, ...sent, ...responses]) {
-      const value = decode(Buffer.from(message, 'base64'));
-      assert.deepEqual(decode(wire.encodePlainData(value)), value, name);
+      // Cloning turns Buffers into plain byte arrays, which the encoding does not distinguish.
+      const value = structuredClone(decode(message));
+      assert.deepEqual(structuredClone(decodePlainData(encodePlainData(value))), value, name);
     }
   }
 }
 
 function missingFrom(calls: readonly RecordedCall[], expected: readonly RecordedCall[]): string[] {
   const found = propertiesOf(calls);
-  return [...propertiesOf(expected)].filter(
-    (property) => !found.has(property) && !TRANSIENT.test(property) && !OMITTED.test(property),
-  );
+  return [...propertiesOf(expected)].filter((property) => !found.has(property) && !TRANSIENT.test(property));
 }
 
 for (const release of releases()) {
@@ -81,10 +74,10 @@ for (const release of releases()) {
     assert.deepEqual(missingFrom(current, released), []);
   });
 
-  test(`both encodings preserve every relayed message of ${release}`, () => assertPreserved(released));
+  test(`the peer encoding preserves every relayed message of ${release}`, () => assertPreserved(released));
 }
 
-test('both encodings preserve every recorded message of this release', () => assertPreserved(read(CURRENT_PATH)));
+test('the peer encoding preserves every recorded message of this release', () => assertPreserved(read(CURRENT_PATH)));
 
 test('relayed calls keep the names and properties that were added since the last release', () => {
   assert.deepEqual(missingFrom(current, read(CURRENT_PATH)), []);

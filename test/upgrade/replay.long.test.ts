@@ -6,7 +6,7 @@ import assert from 'node:assert/strict';
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { importBuilt } from '../../scripts/compat/cli-flags.ts';
+import { importFrom } from '../../scripts/compat/checkout-modules.ts';
 import { actorId, groupId } from '../../src/base/index.ts';
 import { MACHINES } from '../../src/cluster/index.ts';
 import { type LogRecord, sha256Hex } from '../../src/codecs/index.ts';
@@ -21,9 +21,9 @@ import { LAST_RELEASE, releaseBuild } from '../cluster/compat/release-build.ts';
 import { expectedOf } from './expected.ts';
 import { ARCHIVES, Unpacked } from './fixtures.ts';
 
-const released = await importBuilt<{ MACHINES: typeof MACHINES }>(
+const released = await importFrom<{ MACHINES: typeof MACHINES }>(
   await releaseBuild(LAST_RELEASE),
-  'src/cluster/index.js',
+  'src/cluster/index.ts',
 );
 
 /** Latin-1 keeps every byte, and makes the differences between two states in JSON readable. */

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { cp, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { type TestContext, test } from 'node:test';
-import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
+import { importFrom } from '../../../scripts/compat/checkout-modules.ts';
 import { actorId, groupId, term } from '../../../src/base/index.ts';
 import * as currentCluster from '../../../src/cluster/index.ts';
 import { systemClock } from '../../../src/raft-group/index.ts';
@@ -18,8 +18,8 @@ const RETIRED = groupId(3);
 
 async function load(commit: string): Promise<Release> {
   const root = await releaseBuild(commit);
-  const { MACHINES } = await importBuilt<typeof currentCluster>(root, 'src/cluster/index.js');
-  return { ...(await importBuilt<typeof currentStorage>(root, 'src/storage/index.js')), MACHINES };
+  const { MACHINES } = await importFrom<typeof currentCluster>(root, 'src/cluster/index.ts');
+  return { ...(await importFrom<typeof currentStorage>(root, 'src/storage/index.ts')), MACHINES };
 }
 
 /** A data directory that different releases use alternately. */

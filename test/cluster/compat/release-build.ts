@@ -1,15 +1,15 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { copyFile, mkdir, mkdtemp, readdir, rename, rm, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
-import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
+import { importFrom, modulePath, runsFromSources } from '../../../scripts/compat/checkout-modules.ts';
 import type * as client from '../../../src/client/index.ts';
 import { scriptOf } from '../../runner/bundle-command.ts';
 import { ROOT } from '../../support/processes/command-process.ts';
 
-export const LAST_RELEASE = 'ef64fd6';
+export const LAST_RELEASE = '38104ce';
 
 const run = promisify(execFile);
 const CACHE = join(ROOT, '.setup', 'releases');
@@ -37,12 +37,13 @@ export async function releaseBuild(commit: string): Promise<string> {
     await run('git', ['archive', '--output', join(cwd, 'source.tar'), commit, ':!test', ':!biome.json'], { cwd: ROOT });
     await run('tar', ['-xf', 'source.tar'], { cwd });
     await run('npm', ['ci', '--omit=dev', '--ignore-scripts', '--prefer-offline'], { cwd });
-    await build({
-      absWorkingDir: cwd,
-      entryPoints: ['src/**/*.ts', 'cli/**/*.ts'],
-      outdir: 'dist',
-      target: 'node26',
-    });
+    if (!runsFromSources(cwd))
+      await build({
+        absWorkingDir: cwd,
+        entryPoints: ['src/**/*.ts', 'cli/**/*.ts'],
+        outdir: 'dist',
+        target: 'node26',
+      });
     await addCommand(cwd);
     await rename(cwd, cached);
   } catch (error) {
@@ -56,10 +57,11 @@ export async function releaseBuild(commit: string): Promise<string> {
 /** Bundles the command like that of this checkout. Loading its modules one by one takes several times as long. */
 async function addCommand(root: string): Promise<void> {
   const bin = join(root, 'dist/bin');
-  const files = await readdir(join(root, 'dist/src'), { recursive: true });
+  const files = await readdir(join(root, 'src'), { recursive: true });
+  const workers = files.filter((path) => /(-worker|watchdog-thread)\.ts$/.test(path));
   await build({
-    absWorkingDir: join(root, 'dist/src'),
-    entryPoints: files.filter((path) => /(-worker|watchdog-thread)\.js$/.test(path)),
+    absWorkingDir: root,
+    entryPoints: workers.map((path) => modulePath(root, join('src', path))),
     entryNames: '[name]',
     outdir: bin,
     bundle: true,
@@ -68,14 +70,14 @@ async function addCommand(root: string): Promise<void> {
     platform: 'node',
   });
   await mkdir(bin, { recursive: true });
-  await writeFile(join(bin, 'command.cjs'), await scriptOf(root, 'dist/cli/main.js'));
+  await writeFile(join(bin, 'command.cjs'), await scriptOf(root, relative(root, modulePath(root, 'cli/main.ts'))));
   await copyFile(join(ROOT, 'test/support/processes/run-bundle.cjs'), join(bin, 'run-bundle.cjs'));
   await writeFile(join(bin, 'main.js'), MAIN);
 }
 
 /** The `flotilla/client` entry point of a release, with the current types. */
 export async function releasedClientModule(commit: string): Promise<typeof client> {
-  return await importBuilt<typeof client>(await releaseBuild(commit), 'src/client/index.js');
+  return await importFrom<typeof client>(await releaseBuild(commit), 'src/client/index.ts');
 }
 
 export async function releasedClient(commit: string): Promise<typeof client.FlotillaClient> {

@@ -3,19 +3,19 @@
 // peers that report a healthy disk ("healthy ACTOR").
 import { appendFileSync, readdirSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import { importFrom } from '../../../scripts/compat/checkout-modules.ts';
 
 // Without a cluster key, these calls are made only after the call for managers found nothing, so NOT_FOUND counts too.
 const FALLBACKS = ['schedule.cancel', 'recurring.pause', 'recurring.resume', 'recurring.delete'];
 
-const dist = join(process.env.TRACED_ROOT, 'dist');
-const load = (path) => import(pathToFileURL(join(dist, path)).href);
+const root = process.env.TRACED_ROOT;
+const load = (path) => importFrom(root, path);
 const trace = (line) => appendFileSync(process.env.TRACE_PATH, `${line}\n`);
 
-const files = readdirSync(dist, { recursive: true });
+const files = readdirSync(join(root, 'src'), { recursive: true }).map((path) => join('src', path));
 const find = (name) => files.find((path) => basename(path) === name);
 
-const { RelayedCalls } = await load(find('relayed-calls.js'));
+const { RelayedCalls } = await load(find('relayed-calls.ts'));
 const { register } = RelayedCalls.prototype;
 RelayedCalls.prototype.register = function (name, answer) {
   trace(`defines ${name}`);
@@ -35,11 +35,11 @@ RelayedCalls.prototype.register = function (name, answer) {
 
 await traceDiskChecks();
 
-await load('cli/main.js');
+await load('cli/main.ts');
 
 async function traceDiskChecks() {
-  const { DiskMonitor } = await load(find('disk-monitor.js'));
-  const { DiskFailover } = await load(find('disk-failover.js'));
+  const { DiskMonitor } = await load(find('disk-monitor.ts'));
+  const { DiskFailover } = await load(find('disk-failover.ts'));
   let monitor;
   const { watch } = DiskMonitor.prototype;
   DiskMonitor.prototype.watch = function (disk) {

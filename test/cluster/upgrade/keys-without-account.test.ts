@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
+import { importFrom } from '../../../scripts/compat/checkout-modules.ts';
 import type { FlotillaClient } from '../../../src/client/index.ts';
 import { open } from '../../../src/node/index.ts';
 import { textsOf } from '../../support/in-memory.ts';
@@ -14,7 +14,7 @@ const pay = (client: FlotillaClient, key: string) =>
 test(
   'every caller without an account finds the idempotency keys that 0.4.0 stored for any of them',
   withCluster({ nodes: 1 }, async (cluster) => {
-    const released = await importBuilt<{ open: typeof open }>(await releaseBuild('d3fca2f'), 'src/node/index.js');
+    const released = await importFrom<{ open: typeof open }>(await releaseBuild('d3fca2f'), 'src/node/index.ts');
     const node = cluster.node(1);
     const options = { dataDir: cluster.dataDir, port: node.port };
     const ids = new Map<string, string>();

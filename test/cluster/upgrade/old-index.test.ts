@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
+import { importFrom } from '../../../scripts/compat/checkout-modules.ts';
 import { seededRandom } from '../../../src/base/index.ts';
 import type { FlotillaClient } from '../../../src/client/index.ts';
 import { open } from '../../../src/node/index.ts';
@@ -56,7 +56,7 @@ for (let seed = 1; seed <= scaled(1, 20); seed++)
     const options = { dataDir, flags: { 'segment-bytes': '1MiB' } };
     const oldRuns = () => readdirSync(join(dataDir, 'node-1/groups/1/index')).filter((name) => name.endsWith('.run'));
     const markers = [newMarker(), newMarker()];
-    const released = await importBuilt<{ open: typeof open }>(await releaseBuild('d3fca2f'), 'src/node/index.js');
+    const released = await importFrom<{ open: typeof open }>(await releaseBuild('d3fca2f'), 'src/node/index.ts');
     {
       await using old = await released.open(options);
       await old.client.append(markers.map((marker) => ({ namespace: `/users/${marker}/paid`, type: 'marked' })));

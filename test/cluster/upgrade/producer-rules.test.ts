@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
+import { importFrom } from '../../../scripts/compat/checkout-modules.ts';
 import { actorId, term } from '../../../src/base/index.ts';
 import { EMPTY_LOG_TAIL, sealRecord, sha256Hex, tailAfter } from '../../../src/codecs/index.ts';
 import type { RecordKind } from '../../../src/state-machines/index.ts';
@@ -25,7 +25,7 @@ const OPENED = 1500;
 
 test('records of a8c31cb produce the same checkpoints and producers as in that release', async () => {
   const release = await releaseBuild('a8c31cb');
-  const built = await importBuilt<{ StreamMachine: { initial(): OldMachine } }>(release, 'src/machine/index.js');
+  const built = await importFrom<{ StreamMachine: { initial(): OldMachine } }>(release, 'src/machine/index.ts');
   const old = built.StreamMachine.initial();
   let machine = StreamMachine.initial();
   let tail = EMPTY_LOG_TAIL;

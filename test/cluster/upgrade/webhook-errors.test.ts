@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { importBuilt } from '../../../scripts/compat/cli-flags.ts';
+import { importFrom } from '../../../scripts/compat/checkout-modules.ts';
 import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
 import { open } from '../../../src/node/index.ts';
 import { backUp, restoreInto } from '../../../src/offline/index.ts';
@@ -21,7 +21,7 @@ test(
     const receiver = await Receiver.start(() => (response) => response.writeHead(303, { location }).end());
     context.after(() => receiver.stop());
     const build = await releaseBuild('d3fca2f');
-    const released = await importBuilt<{ open: typeof open }>(build, 'src/node/index.js');
+    const released = await importFrom<{ open: typeof open }>(build, 'src/node/index.ts');
     const flags = { 'webhook-allow': '127.0.0.1', 'segment-bytes': '1MiB' };
     const [first, second] = nodes.map(({ actor, port, peers }) => ({ dataDir, actorId: actor, port, peers, flags }));
     {

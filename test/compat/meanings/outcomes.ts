@@ -4,8 +4,9 @@ import { once } from 'node:events';
 import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { releaseBuild } from '../../cluster/compat/release-build.ts';
+import { ROOT } from '../../support/processes/command-process.ts';
 import { freePort } from '../../support/processes/free-ports.ts';
 import { scratchRoot } from '../../support/scratch-root.ts';
 import type { Program } from './programs.ts';
@@ -21,11 +22,11 @@ export interface Outcome {
 
 /** Runs the programs in one process, with a release or else with the current code. */
 export async function outcomesOf(programs: readonly Pick<Program, 'source'>[], release?: string): Promise<Outcome[]> {
-  const modules = release === undefined ? [] : [pathToFileURL(join(await releaseBuild(release), 'dist')).href];
+  const root = release === undefined ? ROOT : await releaseBuild(release);
   const cwd = await mkdtemp(join(scratchRoot(), 'meanings-'));
   try {
     await writeFile(join(cwd, 'sources.json'), JSON.stringify(programs.map(({ source }) => source)));
-    const args = [RUNNER, String(await freePort()), ...modules];
+    const args = [RUNNER, String(await freePort()), root];
     // The commands must not see the developer's variables or contexts.
     const env = { XDG_CONFIG_HOME: cwd };
     // In so short a run, the optimizing compiler costs more CPU time than it saves.

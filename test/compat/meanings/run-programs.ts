@@ -1,6 +1,6 @@
 /**
  * Runs generated programs with the node, client and CLI of one build. It reads `sources.json` from the working
- * directory, and writes `outcomes.json`. The arguments are an HTTP port and, for a release, the URL of its modules.
+ * directory, and writes `outcomes.json`. The arguments are an HTTP port and the build's directory.
  */
 import { once } from 'node:events';
 import { mkdtemp, readdir, readFile, writeFile } from 'node:fs/promises';
@@ -9,16 +9,17 @@ import { compileFunction } from 'node:vm';
 import * as v from 'valibot';
 import { WebSocket } from 'ws';
 import type * as commandLine from '../../../cli/command-line.ts';
+import { importFrom } from '../../../scripts/compat/checkout-modules.ts';
 import type * as clients from '../../../src/client/index.ts';
 import type * as clientWarnings from '../../../src/client/options/warnings.ts';
 import type * as nodes from '../../../src/node/index.ts';
 import type { Outcome } from './outcomes.ts';
 
-const [httpPort, modules = '../../..'] = process.argv.slice(2);
-const { open }: typeof nodes = await import(`${modules}/src/node/index.js`);
-const { defineEvents }: typeof clients = await import(`${modules}/src/client/index.js`);
-const { runCommandLine }: typeof commandLine = await import(`${modules}/cli/command-line.js`);
-const { EmittedWarnings }: typeof clientWarnings = await import(`${modules}/src/client/options/warnings.js`);
+const [httpPort, root = ''] = process.argv.slice(2);
+const { open } = await importFrom<typeof nodes>(root, 'src/node/index.ts');
+const { defineEvents } = await importFrom<typeof clients>(root, 'src/client/index.ts');
+const { runCommandLine } = await importFrom<typeof commandLine>(root, 'cli/command-line.ts');
+const { EmittedWarnings } = await importFrom<typeof clientWarnings>(root, 'src/client/options/warnings.ts');
 
 // Each program must get the warnings that it would get in its own process.
 EmittedWarnings.prototype.add = () => true;
