@@ -216,8 +216,7 @@ function settingsToProto(settings: GroupSettings): proto.GroupSettings {
   };
 }
 
-/** A leader of the previous release sends no failures. */
-function detailsToProto({ failures = [], ...job }: JobDetails): proto.GetJobResponse {
+function detailsToProto({ failures, ...job }: JobDetails): proto.GetJobResponse {
   return { job: jobToProto(job), failures: [...failures] };
 }
 

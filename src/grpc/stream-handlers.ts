@@ -207,9 +207,8 @@ function copyFromProto(content: proto.RestoreLogRequest['content']): CopyPart {
 function partToProto(part: LogPart): proto.ReadLogResponse['content'] {
   switch (part.kind) {
     case 'started': {
-      // A replica on the last release sends no version.
-      const { kind: _, activeVersion = 0, ...started } = part;
-      return { $case: 'started', value: { ...started, activeVersion } };
+      const { kind: _, ...started } = part;
+      return { $case: 'started', value: started };
     }
     case 'checkpoint':
       return { $case: 'checkpoint', value: part.piece };

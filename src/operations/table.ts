@@ -1,4 +1,3 @@
-import { FEATURES } from './features.ts';
 import type { Operation } from './operation.ts';
 
 export const OPERATIONS = {
@@ -230,7 +229,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.jobQueues],
     audit: true,
   },
   getGroup: {
@@ -264,7 +262,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.jobQueues],
     audit: true,
   },
   /** Not idempotent: a second reset repeats the events handled since the first, or skips those appended since. */
@@ -373,7 +370,6 @@ export const OPERATIONS = {
   waitForJobs: {
     rpc: 'GroupService/WaitForJobs',
     relayName: 'groups.waitForJobs',
-    requires: [FEATURES.awaitedJobs],
     permission: 'read',
     scoped: true,
     group: 'name',
@@ -383,7 +379,6 @@ export const OPERATIONS = {
   },
   awaitJob: {
     relayName: 'groups.awaitJob',
-    requires: [FEATURES.awaitedJobs],
     permission: 'read',
     scoped: true,
     group: 'name',
@@ -415,7 +410,6 @@ export const OPERATIONS = {
   cancelJob: {
     rpc: 'GroupService/CancelJob',
     relayName: 'groups.cancelJob',
-    requires: [FEATURES.cancellationMetadata],
     permission: 'manage',
     scoped: true,
     group: 'name',
@@ -608,7 +602,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'write',
-    requires: [FEATURES.jobQueues],
     audit: true,
   },
   getWebhook: {
@@ -636,7 +629,6 @@ export const OPERATIONS = {
     runsOn: 'stream-leader',
     confirmsLeadership: true,
     effect: 'idempotent',
-    requires: [FEATURES.jobQueues],
     audit: true,
   },
   pauseWebhook: {
@@ -877,7 +869,6 @@ export const OPERATIONS = {
   createStream: {
     rpc: 'StreamService/CreateStream',
     relayName: 'streams.create',
-    requires: [FEATURES.keptJobs, FEATURES.streamHistory],
     permission: 'manage',
     runsOn: 'cluster-leader',
     effect: 'write',
@@ -902,7 +893,6 @@ export const OPERATIONS = {
   setStream: {
     rpc: 'StreamService/SetStream',
     relayName: 'streams.change',
-    requires: [FEATURES.keptJobs, FEATURES.streamHistory],
     permission: 'manage',
     runsOn: 'stream-leader',
     effect: 'write',
@@ -911,7 +901,6 @@ export const OPERATIONS = {
   previewRetention: {
     rpc: 'StreamService/PreviewRetention',
     relayName: 'streams.previewRetention',
-    requires: [FEATURES.keptJobs, FEATURES.streamHistory],
     permission: 'manage',
     runsOn: 'stream-leader',
     confirmsLeadership: true,

@@ -143,8 +143,7 @@ function infoToJson(job: JobInfo): Json<typeof responses.JOB_INFO> {
   return jsonOf(responses.JOB_INFO, { id, namespace, type, state, attempt, lastError, consumer, ...details });
 }
 
-/** A leader of the previous release sends no failures. */
-function detailsToJson({ failures = [], ...job }: JobDetails): Json<typeof responses.SINGLE_JOB> {
+function detailsToJson({ failures, ...job }: JobDetails): Json<typeof responses.SINGLE_JOB> {
   return jsonOf(responses.SINGLE_JOB, {
     ...infoToJson(job),
     failures: failures.map(({ attempt, atMs, consumer, error }) => ({

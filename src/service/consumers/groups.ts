@@ -62,10 +62,7 @@ export interface GroupUseCasesOptions {
   readonly onSubscribed?: OnSubscribed | undefined;
 }
 
-interface SettleRequest extends GroupName, Omit<Settlement, 'batch'> {
-  /** Without this, a leader of 0.7.0 does not report expired ids in its result. */
-  readonly returnsExpired: true;
-}
+type SettleRequest = GroupName & Omit<Settlement, 'batch'>;
 
 /** A list holds the ids of expired deliveries. */
 type SettleResult = readonly number[] | undefined;
@@ -89,7 +86,7 @@ export class GroupUseCases {
   /** Returns events as soon as any are available. Acknowledge them with {@link settle}. */
   readonly pull: Call<GroupName & PullLimits, readonly Delivery[]>;
   /** Rejects with `ExpiredDeliveries` if some deliveries had already expired. The others are still settled. */
-  readonly settle: Call<GroupName & Omit<Settlement, 'batch'>, void>;
+  readonly settle: Call<SettleRequest, void>;
   /** Acknowledges a pulled delivery and appends events, atomically. */
   readonly respond: Call<GroupName & { readonly response: JobResponse }, Receipt>;
   /** Redelivers parked events to their consumer group, oldest first, and returns their number. */
@@ -121,7 +118,7 @@ export class GroupUseCases {
     this.pull = dispatcher.register(OPERATIONS.pull, pull);
     const settleOnLeader = dispatcher.register(OPERATIONS.settle, settle);
     this.settle = async (caller, request, signal) => {
-      const result = await settleOnLeader(caller, { returnsExpired: true, ...request }, signal);
+      const result = await settleOnLeader(caller, request, signal);
       if (result !== undefined) throw new ExpiredDeliveries(result);
     };
     this.respond = dispatcher.register(OPERATIONS.respond, (context, { name, response }) =>

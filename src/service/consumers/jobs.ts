@@ -1,6 +1,6 @@
 import { FlotillaError, invalidArgument, type JobState, LIMITS } from '../../base/index.ts';
 import { type EventId, parseEventId } from '../../event/index.ts';
-import { cancelledState, OPERATIONS } from '../../operations/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
 import type { Job, JobDetails, JobInfo } from '../../stream/index.ts';
 import { namespacesFor, uncounted } from '../context/authorize.ts';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.ts';
@@ -64,13 +64,12 @@ export class JobUseCases {
       const { name, id } = request;
       return (await detailsOf(context, name, parseEventId(id, 'id'), visibleTo(context, name))) ?? unknownJob(request);
     });
-    const cancel = dispatcher.register(OPERATIONS.cancelJob, async (context, request: CancelRequest) => {
+    this.cancel = dispatcher.register(OPERATIONS.cancelJob, async (context, request: CancelRequest) => {
       const [{ name, id, metadata }, { single }] = [request, context.stream.consumers];
       return (
         (await single.cancel(name, parseEventId(id, 'id'), visibleTo(context, name), metadata)) ?? unknownJob(request)
       );
     });
-    this.cancel = async (...call) => cancelledState(await cancel(...call));
     this.waiting = dispatcher.register(OPERATIONS.listWaitingJobs, (context, { name, limit }: JobsRequest) => {
       const count = Math.min(countOf(limit, 'limit'), LIMITS.listedJobs);
       return context.stream.consumers.single.waiting(name, count, visibleTo(context, name));

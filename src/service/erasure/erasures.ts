@@ -217,8 +217,7 @@ async function erase(
   if (Buffer.byteLength(reason) > LIMITS.erasureReasonBytes)
     throw invalidArgument(`reason: must not exceed ${LIMITS.erasureReasonBytes} bytes`);
   requireIncarnation(stream, incarnation);
-  // Nodes of 0.7.0 forward no `accept`.
-  if (request.accept === false) requireCompleteTags(stream.state.definitions, request.filter ?? {});
+  if (request.accept !== true) requireCompleteTags(stream.state.definitions, request.filter ?? {});
   const account = caller.principal;
   await stream.index.admit(FORWARDABLE);
   if (request.dryRun !== true)

@@ -15,7 +15,7 @@ import {
 } from '../../base/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import { checkStreamName } from '../../event/index.ts';
-import { FEATURES, OPERATIONS } from '../../operations/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
 import {
   type CatalogueEntry,
   type ClusterState,
@@ -278,7 +278,7 @@ export class Catalogue {
     if (!Number.isInteger(replicas) || replicas < 0 || replicas > LIMITS.streamReplicas)
       throw invalidArgument(`replicas: ${replicas} is not a whole number from 1 to ${LIMITS.streamReplicas}`);
     // A restored stream's settings keep the meaning that they had in its backup.
-    const hasJobRules = restoredBy === undefined && cluster.has(FEATURES.keptJobs);
+    const hasJobRules = restoredBy === undefined;
     const initialSettings = initialSettingsOf(settings, hasJobRules);
     if (restoredBy !== undefined) await giveUpUnfinished(cluster, name);
     const incarnation = randomBytes(16).toString('hex');

@@ -1,7 +1,7 @@
 import { type Caller, counter, FlotillaError, invalidArgument, LIMITS, type RetentionHold } from '../../base/index.ts';
 import type { proto } from '../../codecs/index.ts';
 import { compileGlob, DEFAULT_GLOB, DEFAULT_STREAM, type EventId, formatEventId, narrowed } from '../../event/index.ts';
-import { FEATURES, OPERATIONS } from '../../operations/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
 import {
   checkSettingsChanges,
   hasEarlierJobRules,
@@ -18,6 +18,7 @@ import {
   type Dispatcher,
   type IteratedCall,
   iterated,
+  type StreamContext,
   type StreamingContext,
 } from '../context/dispatcher.ts';
 import { ancestryOf, findStream, SETTING_FIELDS, type Streams } from '../context/streams.ts';
@@ -96,14 +97,7 @@ export class StreamUseCases {
       await stream.changeSettings(changes, validation);
       return await infoOf(catalogue, stream);
     });
-    const preview = dispatcher.register(OPERATIONS.previewRetention, ({ stream }, change: StreamChange) =>
-      previewOf(stream, change),
-    );
-    this.previewRetention = async (...call) => {
-      // A leader on the last release does not list the lost jobs.
-      const { lostJobs = [], ...rest } = await preview(...call);
-      return { ...rest, lostJobs };
-    };
+    this.previewRetention = dispatcher.register(OPERATIONS.previewRetention, previewOf);
   }
 
   /**
@@ -176,7 +170,7 @@ function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
       // The catalogue does not exist until the cluster's first leader creates it.
       name: catalogue.entryOf(stream.group.id)?.name ?? DEFAULT_STREAM,
       incarnation,
-      settings: reportedSettings(catalogue, settings),
+      settings: reportedSettings(settings),
       validation,
       firstId: await idOf(ancestry.firstFrom(firstCounter)),
       lastId: await idOf(lastCounter),
@@ -192,14 +186,13 @@ function infoOf(catalogue: Catalogue, stream: Stream): Promise<StreamInfo> {
   });
 }
 
-function reportedSettings({ cluster }: Catalogue, stored: StreamSettings): SettingsChanges {
+function reportedSettings(stored: StreamSettings): SettingsChanges {
   const { jobRules: _, ...settings } = stored;
-  if (hasEarlierJobRules(stored) || !cluster.has(FEATURES.keptJobs)) return settings;
-  return { keepUnfinished: null, ...settings };
+  return hasEarlierJobRules(stored) ? settings : { keepUnfinished: null, ...settings };
 }
 
 async function previewOf(
-  stream: Stream,
+  { stream }: StreamContext,
   { changes, validation }: StreamChange,
 ): Promise<proto.PreviewRetentionResponse> {
   checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
