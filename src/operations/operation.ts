@@ -32,7 +32,7 @@ export interface Operation {
   /** After an unknown outcome, a `read` or an `idempotent` call is retried and a `write` is not. */
   readonly effect: 'read' | 'idempotent' | 'write';
   /**
-   * Required for a `read`. If false, a request with the same result costs at most twice as much on a store ten times as
+   * Set for every `read`. If false, a request with the same result costs at most twice as much on a store ten times as
    * large, unless it must skip many events that no index can exclude, as for a `where` term.
    */
   readonly growsWithHistory?: boolean;

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type ActorId, actorId, type CallMeter, FlotillaError, LIMITS, present } from '../../src/base/index.ts';
-import { OPERATIONS, type Operation } from '../../src/operations/index.ts';
+import { write } from '../../src/operations/entry.ts';
+import { BASELINE, OPERATIONS, type Operation } from '../../src/operations/index.ts';
 import type { InboundRelay, RelayedCall } from '../../src/peer/index.ts';
 import { type Call, Dispatcher } from '../../src/service/context/dispatcher.ts';
 import { type Caller, type Relay, unrestricted } from '../../src/service/index.ts';
@@ -240,4 +241,21 @@ test('before the baseline version, a leader runs only the calls that remove a me
     'rotateApiKey',
     'setPassword',
   ]);
+});
+
+test('a request that uses a feature of a later cluster version is refused before its handler runs', async () => {
+  const colours = { version: BASELINE.version + 1, name: 'colours', usedBy: ({ colour }) => colour !== undefined };
+  const requireFeature = async ({ version, name }) => {
+    if (version > BASELINE.version) throw new FlotillaError('UPGRADE_NEEDED', name);
+  };
+  const group = { role: 'leader', state: {}, confirmReadIndex: async () => undefined };
+  const view = () => ({ cluster: { group, has: () => true, requireFeature } });
+  const painted: unknown[] = [];
+  const paint = new Dispatcher(undefined, { find: () => ({ group }) }, view).register(
+    write({ permission: 'manage' }, undefined, 'paint', { requires: [colours] }),
+    (_, request) => painted.push(request),
+  );
+  await assert.rejects(paint(CALLER, { stream: '', colour: 'red' }), { code: 'UPGRADE_NEEDED', message: 'colours' });
+  await paint(CALLER, { stream: '' });
+  assert.deepEqual(painted, [{ stream: '' }]);
 });
