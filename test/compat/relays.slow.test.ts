@@ -22,6 +22,9 @@ const ENUMERATIONS = /\.(kind|code|order|format|onUndeliverable|onViolation|cons
 /** Properties that are present only if a webhook happens to be running. `groups.show` covers the same type. */
 const TRANSIENT = /^webhooks\..*\.members\[\]/;
 
+/** Properties that nodes of the last release send, but never read. */
+const UNREAD = /^groups\.settle request\.returnsExpired/;
+
 function read(path: string): RecordedCall[] {
   return readFileSync(path, 'utf8')
     .trim()
@@ -64,7 +67,9 @@ function assertPreserved(calls: readonly RecordedCall[]): void {
 
 function missingFrom(calls: readonly RecordedCall[], expected: readonly RecordedCall[]): string[] {
   const found = propertiesOf(calls);
-  return [...propertiesOf(expected)].filter((property) => !found.has(property) && !TRANSIENT.test(property));
+  return [...propertiesOf(expected)].filter(
+    (property) => !found.has(property) && !TRANSIENT.test(property) && !UNREAD.test(property),
+  );
 }
 
 for (const release of releases()) {
