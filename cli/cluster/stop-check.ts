@@ -113,9 +113,8 @@ export class StopCheck {
   private streamProblems(stream: StreamInfo): string[] {
     const { name, incarnation, replicas } = stream;
     const previous = this.samples.get(incarnation);
-    const caughtUp = this.caughtUp.get(incarnation) ?? new Set();
+    const caughtUp = this.caughtUp.getOrInsert(incarnation, new Set());
     this.samples.set(incarnation, stream);
-    this.caughtUp.set(incarnation, caughtUp);
     const others = replicas.filter(({ actorId }) => actorId !== this.actor);
     if (others.some(({ lag }) => lag === null)) return [`stream "${name}" has no reachable leader`];
     return others.flatMap(({ actorId, voter, lag }) => {

@@ -19,9 +19,7 @@ export async function findListed(client: FlotillaClient, list: readonly Exported
   const stream = await client.stream();
   warnOfUnusedErasures(countUnusedErasures([stream], list));
   const listed = listedCounters(stream, list);
-  const own: ExportedErasure[] = [];
-  for await (const line of client.exportErasures()) own.push(line);
-  const erased = listedCounters(stream, own);
+  const erased = listedCounters(stream, await Array.fromAsync(client.exportErasures()));
   const first = stream.firstId ? parseEventId(stream.firstId, 'firstId').counter : stream.nextCounter;
   const unsearched = Math.min(lastUnsearched(stream, list), stream.nextCounter - 1);
   if (unsearched >= first)

@@ -123,9 +123,7 @@ export class Ambiguities {
 
   /** Names come from the flags, never from the input, which limits their number. */
   about(name: string): Ambiguity {
-    const ambiguity = this.byName.get(name) ?? new Ambiguity(this.position, this.storedLine);
-    this.byName.set(name, ambiguity);
-    return ambiguity;
+    return this.byName.getOrInsertComputed(name, () => new Ambiguity(this.position, this.storedLine));
   }
 
   get holdsRows(): boolean {

@@ -10,8 +10,7 @@ export function objectWriter(paths: readonly (readonly string[])[]): Writer {
   for (const [position, path] of paths.entries()) {
     let members = root;
     for (const [depth, key] of path.entries()) {
-      const value = members.get(key) ?? (depth === path.length - 1 ? position : new Map());
-      members.set(key, value);
+      const value = members.getOrInsert(key, depth === path.length - 1 ? position : new Map());
       if (typeof value !== 'number') members = value;
     }
   }

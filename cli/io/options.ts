@@ -303,7 +303,7 @@ export class Settings {
   private option(name: string): Option {
     const option = this.command.options.find(({ long }) => long === `--${name}`);
     if (option === undefined) throw new Error(`the command has no option --${name}`);
-    READ.set(this.command, (READ.get(this.command) ?? new Set<Option>()).add(option));
+    READ.getOrInsert(this.command, new Set()).add(option);
     return option;
   }
 }

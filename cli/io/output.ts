@@ -213,14 +213,10 @@ export async function withLoggedProgress<Result>(
 ): Promise<Result> {
   if (process.stderr.isTTY === true) return await withProgress(doing, work);
   let latest = doing;
-  const timer = setInterval(() => process.stderr.write(`${oneLine(latest)}\n`), LOG_PERIOD_MS);
-  try {
-    return await work((now) => {
-      latest = now;
-    });
-  } finally {
-    clearInterval(timer);
-  }
+  using _timer = setInterval(() => process.stderr.write(`${oneLine(latest)}\n`), LOG_PERIOD_MS);
+  return await work((now) => {
+    latest = now;
+  });
 }
 
 export function indexingText(share: number): string {

@@ -65,21 +65,19 @@ export function onInterrupt(stop: () => void, exitCode: number, signal: NodeJS.S
 export async function untilInterrupted(stop: AbortController, work: () => Promise<void>): Promise<number | undefined> {
   handlesStop = true;
   let exitCode: number | undefined;
-  const late = new Promise<void>((resolve) => {
-    for (const [signal, code] of [
-      ['SIGINT', EXIT.interrupted],
-      ['SIGTERM', TERMINATED],
-    ] as const) {
-      const interrupt = (): void => {
-        exitCode ??= code;
-        stop.abort();
-        setTimeout(resolve, INTERRUPTED_MS).unref();
-      };
-      onInterrupt(interrupt, code, signal);
-    }
-  });
+  const late = Promise.withResolvers<void>();
+  const interruptOn = (signal: NodeJS.Signals, code: number): void => {
+    const interrupt = (): void => {
+      exitCode ??= code;
+      stop.abort();
+      setTimeout(late.resolve, INTERRUPTED_MS).unref();
+    };
+    onInterrupt(interrupt, code, signal);
+  };
+  interruptOn('SIGINT', EXIT.interrupted);
+  interruptOn('SIGTERM', TERMINATED);
   onNpmGone(() => stop.signal.aborted || raise('SIGTERM'));
-  await Promise.race([work(), late]);
+  await Promise.race([work(), late.promise]);
   return exitCode;
 }
 

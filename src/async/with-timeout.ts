@@ -6,13 +6,11 @@ export async function withTimeout<T>(
   work: Promise<T>,
   loop: Pick<EventLoop, 'after'> = systemLoop,
 ): Promise<T | undefined> {
-  let timer: { cancel(): void } | undefined;
-  const expired = new Promise<undefined>((resolve) => {
-    timer = loop.after(timeoutMs, () => resolve(undefined));
-  });
+  const expired = Promise.withResolvers<undefined>();
+  const timer = loop.after(timeoutMs, () => expired.resolve(undefined));
   try {
-    return await Promise.race([work, expired]);
+    return await Promise.race([work, expired.promise]);
   } finally {
-    timer?.cancel();
+    timer.cancel();
   }
 }

@@ -138,7 +138,7 @@ export class ThreadShare {
       state.isOverdue = true;
       this.notify();
     }, TICK_MS).unref();
-    const result = new Promise((resolve) => resolve(first.call()));
+    const result = Promise.try(() => first.call());
     const [{ status }] = await Promise.allSettled([result]);
     clearInterval(timer);
     this.running.delete(target);

@@ -123,11 +123,11 @@ export class GlobAutomaton {
         setBit(this.any, next);
         return next;
       case 'literal':
-        push(this.literals, token.codePoint, next);
+        this.literals.getOrInsert(token.codePoint, []).push(next);
         return next;
       case 'class':
         if (token.negated) setBit(this.any, next);
-        for (const edge of edgesOf(token.ranges)) push(this.toggles, edge, next);
+        for (const edge of edgesOf(token.ranges)) this.toggles.getOrInsert(edge, []).push(next);
         return next;
     }
   }
@@ -168,12 +168,6 @@ function edgesOf(ranges: readonly number[]): number[] {
     else edges.push(first, end);
   }
   return edges;
-}
-
-function push(lists: Map<number, number[]>, key: number, value: number): void {
-  const list = lists.get(key);
-  if (list === undefined) lists.set(key, [value]);
-  else list.push(value);
 }
 
 function toggleBit(words: Int32Array, bit: number): void {

@@ -108,7 +108,7 @@ export class NamespaceClass {
     const others: Position[] = [];
     for (const position of this.positions) {
       const { part } = position;
-      if (part?.kind === 'literal') literals.set(part.text, [...(literals.get(part.text) ?? []), position]);
+      if (part?.kind === 'literal') literals.getOrInsert(part.text, []).push(position);
       else if (part !== undefined) others.push(position);
     }
     for (const child of childrenOf(undefined, others)) yield [child[0], new NamespaceClass(child[1])];

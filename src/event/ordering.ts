@@ -44,11 +44,7 @@ export class Ordering {
     this.hasRules = rules.length > 0;
     for (const { namespace, tag } of rules) {
       let branch = this.root;
-      for (const part of partsOf(namespace)) {
-        const child = branch.children.get(part) ?? newBranch();
-        branch.children.set(part, child);
-        branch = child;
-      }
+      for (const part of partsOf(namespace)) branch = branch.children.getOrInsertComputed(part, newBranch);
       if (tag === undefined) branch.isKey = true;
       else branch.tags.push(tag);
     }
@@ -119,7 +115,7 @@ export function checkedOrderRules(rules: readonly OrderRule[], field = 'orderBy'
     if (namespace !== undefined) bytes += checkTemplate(namespace, name);
     if (tag !== undefined) bytes += checkText(tag, `${name}.tag`);
     const rule = { ...(namespace !== undefined && { namespace }), ...(tag !== undefined && { tag }) };
-    if (!distinct.has(identityOf(rule))) distinct.set(identityOf(rule), rule);
+    distinct.getOrInsert(identityOf(rule), rule);
   }
   if (distinct.size > LIMITS.orderRules || bytes > LIMITS.orderRuleBytes)
     throw invalidArgument(`${field}: exceeds the limit of ${LIMITS.orderRules} keys or ${LIMITS.orderRuleBytes} bytes`);

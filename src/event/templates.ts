@@ -48,11 +48,7 @@ export function templateComponentsOf(template: string, field: string): string[] 
 
 function insert(root: TrieNode, components: readonly string[]): void {
   let node = root;
-  for (const component of components) {
-    const child = node.children.get(component) ?? newNode();
-    node.children.set(component, child);
-    node = child;
-  }
+  for (const component of components) node = node.children.getOrInsertComputed(component, newNode);
   node.isEnd = true;
 }
 

@@ -29,13 +29,12 @@ export class CallerBudgets {
   }
 
   join(name: string): Share {
-    const share = this.shares.get(name) ?? {
+    const share = this.shares.getOrInsertComputed(name, () => ({
       inbound: new ByteBudget(LIMITS.inboundBytesPerCaller, this.node.inbound),
       unsent: new UnsentResponses(LIMITS.unsentBytesPerCaller, this.node.unsent),
       connections: 0,
       calls: 0,
-    };
-    this.shares.set(name, share);
+    }));
     share.connections++;
     return share;
   }
@@ -83,15 +82,13 @@ export class ConnectionBudgets {
   }
 
   private partOf(name: string): { readonly share: Share; readonly budgets: Budgets } {
-    const known = this.parts.get(name);
-    if (known !== undefined) return known;
-    const share = this.node.join(name);
-    const budgets = {
-      inbound: new ByteBudget(LIMITS.inboundBytesPerConnection, share.inbound),
-      unsent: new UnsentResponses(LIMITS.unsentBytesPerConnection, share.unsent),
-    };
-    const part = { share, budgets };
-    this.parts.set(name, part);
-    return part;
+    return this.parts.getOrInsertComputed(name, () => {
+      const share = this.node.join(name);
+      const budgets = {
+        inbound: new ByteBudget(LIMITS.inboundBytesPerConnection, share.inbound),
+        unsent: new UnsentResponses(LIMITS.unsentBytesPerConnection, share.unsent),
+      };
+      return { share, budgets };
+    });
   }
 }

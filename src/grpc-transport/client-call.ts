@@ -1,5 +1,6 @@
 import type { ClientHttp2Stream } from 'node:http2';
 import type { ClientDuplexStream, ClientReadableStream, Metadata, ServiceError } from '@grpc/grpc-js';
+import { Wakeup } from '../async/index.ts';
 import { FlotillaError, LIMITS, toFlotillaError } from '../base/index.ts';
 import { decodeMessage } from '../codecs/index.ts';
 import type { CallToken } from './call-token.ts';
@@ -148,19 +149,16 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
   /** Like `receive`, but for `for await`. Leaving the loop early cancels the call. Use only one of the two, once. */
   async *[Symbol.asyncIterator](): AsyncGenerator<Response, void, void> {
     const queue: Response[] = [];
-    let wake = (): void => undefined;
-    let goOn = (): void => undefined;
+    const arrived = new Wakeup();
+    const drained = new Wakeup();
     let isOver = false;
     const over = this.receiveAll((message) => {
       queue.push(message);
-      wake();
-      if (queue.length < ITERATOR_QUEUE_LENGTH) return undefined;
-      return new Promise((resolve) => {
-        goOn = resolve;
-      });
+      arrived.wake();
+      return queue.length < ITERATOR_QUEUE_LENGTH ? undefined : drained.wait();
     }).finally(() => {
       isOver = true;
-      wake();
+      arrived.wake();
     });
     // Rethrown below, after the queued responses.
     over.catch(() => undefined);
@@ -171,10 +169,8 @@ export class ClientReadable<Response> implements AsyncIterable<Response> {
           yield message;
         }
         if (isOver || queue.length > 0) continue;
-        goOn();
-        await new Promise<void>((resolve) => {
-          wake = resolve;
-        });
+        drained.wake();
+        await arrived.wait();
       }
       await over;
     } finally {

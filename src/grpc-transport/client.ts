@@ -214,8 +214,7 @@ export class RpcClient<Service extends RpcService> {
 
   private method(service: RpcService, name: string): ServiceDefinition[string] {
     this.assertOpen();
-    const methods = DEFINITIONS.get(service) ?? toServiceDefinition(service);
-    DEFINITIONS.set(service, methods);
+    const methods = DEFINITIONS.getOrInsertComputed(service, toServiceDefinition);
     return present(methods[name], name);
   }
 

@@ -124,10 +124,8 @@ export class TokenSource {
 
   private async callSupplier(): Promise<string> {
     const { supply, timeoutMs } = this;
-    let timer: NodeJS.Timeout | undefined;
-    const late = new Promise<never>((_, reject) => {
-      timer = setTimeout(() => reject(new Error(`it did not return within ${timeoutMs} ms`)), timeoutMs).unref();
-    });
+    const { promise: late, reject } = Promise.withResolvers<never>();
+    const timer = setTimeout(() => reject(new Error(`it did not return within ${timeoutMs} ms`)), timeoutMs).unref();
     try {
       const text: unknown = await Promise.race([supply(), late]);
       if (typeof text === 'string' && /^[!-~]+$/.test(text.trim())) return text.trim();

@@ -58,11 +58,7 @@ export class DirectoryStore implements ObjectStore {
   }
 
   list(prefix: string): Promise<ObjectInfo[]> {
-    return this.attempt('list', async () => {
-      const objects: ObjectInfo[] = [];
-      for await (const object of this.walk(checkedPrefix(prefix))) objects.push(object);
-      return sortedByKey(objects);
-    });
+    return this.attempt('list', async () => sortedByKey(await Array.fromAsync(this.walk(checkedPrefix(prefix)))));
   }
 
   folders(prefix: string): Promise<string[]> {

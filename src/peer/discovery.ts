@@ -69,9 +69,10 @@ export class RpcDiscoveryClient {
 
   private clientOf(address: string): RpcClient<typeof proto.PeerServiceDefinition> {
     const { security } = this;
-    const client = this.clients.get(address) ?? new RpcClient(proto.PeerServiceDefinition, address, { security });
-    this.clients.set(address, client);
-    return client;
+    return this.clients.getOrInsertComputed(
+      address,
+      () => new RpcClient(proto.PeerServiceDefinition, address, { security }),
+    );
   }
 
   /** Closes the connections to all other addresses. */

@@ -48,7 +48,7 @@ export class CallerHandshake {
     this.key = key;
     this.method = method;
     this.wanted = hello.wanted;
-    const fields = { [KEY]: hex(key.publicKey), [NONCE]: randomBytes(NONCE_BYTES).toString('hex') };
+    const fields = { [KEY]: key.publicKey.toHex(), [NONCE]: randomBytes(NONCE_BYTES).toString('hex') };
     this.signed = { ...helloMetadata(hello), ...fields };
     // Relayed calls are frequent, and follow a link that the callee has already accepted.
     this.metadata = method === 'Relay' ? this.signed : { ...this.signed, ...seenBootsMetadata(hello) };
@@ -131,7 +131,7 @@ export class CalleeHandshake {
     const proof = key.sign(signedText('callee', method, this.callerMetadata, this.nonce));
     // Only a probe reads the boots, and it calls `Deliver`.
     const boots = method === 'Deliver' && bootMetadata(self);
-    call.sendHeaders({ [KEY]: hex(key.publicKey), [NONCE]: this.nonce, [PROOF]: hex(proof), ...boots });
+    call.sendHeaders({ [KEY]: key.publicKey.toHex(), [NONCE]: this.nonce, [PROOF]: proof.toHex(), ...boots });
   }
 
   /** Throws FOREIGN_NODE unless the caller has the key of the instance that it claims. */
@@ -200,8 +200,4 @@ export async function firstRequestOf<Request>(stream: DuplexStream<Request, unkn
       .receive(onRequest)
       .then(() => reject(foreign('the caller ended the call before proving its identity')), reject);
   });
-}
-
-function hex(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('hex');
 }

@@ -24,8 +24,7 @@ export class InboundPeerStream {
   readonly origin: string;
   /** A newer stream replaces an older one with the same key. */
   readonly key: string;
-  private readonly interrupted: Promise<never>;
-  private interrupt: (error: unknown) => void = () => undefined;
+  private readonly interrupted = Promise.withResolvers<never>();
   private state: 'greeted' | 'proved' | 'authenticated' | 'over' = 'greeted';
 
   /** Each link of a peer has at most one stream of each `kind`. */
@@ -34,11 +33,8 @@ export class InboundPeerStream {
     this.handshake = handshake;
     this.origin = origin;
     this.key = `${this.caller.actor}/${this.caller.link}/${kind}`;
-    this.interrupted = new Promise((_resolve, reject) => {
-      this.interrupt = reject;
-    });
     // Avoid an unhandled rejection if the stream is ended before anything awaits it.
-    this.interrupted.catch(() => undefined);
+    this.interrupted.promise.catch(() => undefined);
   }
 
   /** Whether the stream is authenticated and has not ended. Its messages may be processed only then. */
@@ -62,7 +58,7 @@ export class InboundPeerStream {
       if (this.state === 'greeted') this.end(foreign(`${address} did not prove in time that it is actor ${actor}`));
     }, LIMITS.peerDialTimeoutMs).unref();
     try {
-      await Promise.race([received, this.interrupted]);
+      await Promise.race([received, this.interrupted.promise]);
     } finally {
       this.state = 'over';
     }
@@ -70,7 +66,7 @@ export class InboundPeerStream {
 
   end(error: unknown): void {
     this.state = 'over';
-    this.interrupt(error);
+    this.interrupted.reject(error);
   }
 }
 

@@ -25,9 +25,7 @@ export class Patterns {
 
   /** Throws a SyntaxError that names the cause. */
   compile(source: string): Pattern {
-    const pattern = this.known.get(source) ?? this.compileNew(source);
-    this.known.set(source, pattern);
-    return pattern;
+    return this.known.getOrInsertComputed(source, () => this.compileNew(source));
   }
 
   private compileNew(source: string): Pattern {

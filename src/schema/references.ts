@@ -96,9 +96,7 @@ export class References {
     if (address !== '') {
       if (place !== '' && resource.uri.length + outer.resource.uri.length > URI_LENGTH_MAX)
         throw new SchemaError(`${place}/$id`, `it is longer than ${URI_LENGTH_MAX} characters with its base`);
-      const namesakes = this.resources.get(resource.uri) ?? [];
-      namesakes.push(located);
-      this.resources.set(resource.uri, namesakes);
+      this.resources.getOrInsert(resource.uri, []).push(located);
     }
     for (const name of [fragment, anchor, dynamicAnchor])
       if (typeof name === 'string' && name !== '') resource.anchors.set(name, located);

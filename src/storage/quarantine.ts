@@ -193,9 +193,7 @@ export class Quarantine implements ReplicaQuarantine {
   }
 
   private dismissOnce(group: GroupId, corruption: FlotillaError): Promise<void> {
-    const dismissal = this.dismissals.get(group) ?? this.dismiss(group, corruption);
-    this.dismissals.set(group, dismissal);
-    return dismissal;
+    return this.dismissals.getOrInsertComputed(group, () => this.dismiss(group, corruption));
   }
 
   /** Removes a corrupt replica from the storage, after the writes that are already queued for it. */

@@ -18,8 +18,7 @@ export class RequestSlots {
   }
 
   async run<Result>(webhook: unknown, send: () => Promise<Result>): Promise<Result> {
-    const usage = this.usages.get(webhook) ?? { running: 0, waiting: [] };
-    this.usages.set(webhook, usage);
+    const usage = this.usages.getOrInsert(webhook, { running: 0, waiting: [] });
     if (usage.running === 0 || this.free > 0) this.take(usage);
     else await new Promise<void>((resolve) => usage.waiting.push(resolve));
     try {

@@ -59,9 +59,9 @@ export class RedundantReader {
     return this.orEarlier(chunk, this.objects.records(chunk), async (earlier) => {
       const old = streamIn(earlier.view.state, stream.incarnation);
       if (old === undefined) return undefined;
-      const parts: LogRecord[][] = [];
-      for await (const part of earlier.between(old, runAt(old, before)?.chunks ?? [], before.index, tail.index))
-        parts.push(part);
+      const parts = await Array.fromAsync(
+        earlier.between(old, runAt(old, before)?.chunks ?? [], before.index, tail.index),
+      );
       const records = parts.flat();
       const last = records.at(-1);
       if (last === undefined || !isSamePosition(tailAfter(last), tail)) return undefined;

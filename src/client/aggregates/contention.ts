@@ -165,9 +165,8 @@ export class Contender {
     const all = this.context.aggregates.queues;
     const queues = new Map(names.map((name) => [name, all.get(name) ?? newQueue()]));
     const previous = Promise.all([...queues.values()].map(({ last }) => last));
-    const own = new Promise<void>((end) => {
-      this.turn = { queues, end };
-    });
+    const { promise: own, resolve: end } = Promise.withResolvers<void>();
+    this.turn = { queues, end };
     const ended: Promise<void> = Promise.all([previous, own]).then(() => {
       for (const [name, queue] of queues) if (queue.last === ended) retire(all, name, queue);
     });
@@ -176,9 +175,8 @@ export class Contender {
       queue.last = ended;
       all.set(name, queue);
     }
-    const expired = new Promise<never>((_, reject) => {
-      this.timer = setTimeout(() => reject(this.timedOut()), this.remainingMs);
-    });
+    const { promise: expired, reject } = Promise.withResolvers<never>();
+    this.timer = setTimeout(() => reject(this.timedOut()), this.remainingMs);
     const queuedMs = performance.now();
     await abortable(Promise.race([previous, expired]), this.signal, 'CANCELLED');
     // Time in the queue counts as backoff. The waits of a long queue would otherwise add up beyond the deadline.

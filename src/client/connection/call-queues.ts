@@ -54,15 +54,14 @@ async function turnIn(queue: CallQueue, signal: AbortSignal | undefined): Promis
   if (waiting.size >= LIMITS.sessionBacklogCalls)
     throw new FlotillaError('TOO_MANY_REQUESTS', 'too many calls are waiting; await some before starting more');
   const queuedMs = performance.now();
-  let release = (): void => undefined;
-  const hasSlot = await new Promise<boolean>((resolve) => {
-    const start = (): void => resolve(waiting.delete(start));
-    waiting.add(start);
-    release = onAbort([signal], () => {
-      waiting.delete(start);
-      resolve(false);
-    });
+  const { promise, resolve } = Promise.withResolvers<boolean>();
+  const start = (): void => resolve(waiting.delete(start));
+  waiting.add(start);
+  const release = onAbort([signal], () => {
+    waiting.delete(start);
+    resolve(false);
   });
+  const hasSlot = await promise;
   release();
   if (!hasSlot) throwIfAborted(signal);
   return Math.max(queuedMs, queue.answeredMs);

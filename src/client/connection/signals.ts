@@ -30,12 +30,10 @@ export async function abortable<Answer>(
   code: 'CANCELLED' | 'OUTCOME_UNKNOWN',
 ): Promise<Answer> {
   if (signal === undefined) return await answer;
-  let release = (): void => undefined;
-  const stopped = new Promise<never>((_, reject) => {
-    release = onAbort([signal], () => reject(new FlotillaError(code, STOPPED)));
-  });
+  const stopped = Promise.withResolvers<never>();
+  const release = onAbort([signal], () => stopped.reject(new FlotillaError(code, STOPPED)));
   try {
-    return await Promise.race([answer, stopped]);
+    return await Promise.race([answer, stopped.promise]);
   } finally {
     release();
   }

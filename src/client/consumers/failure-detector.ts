@@ -41,10 +41,9 @@ export class FailureDetector {
   }
 
   static watching(connection: Connection, consumer: WatchedConsumer): FailureDetector {
-    const ofConnection = DETECTORS.get(connection) ?? new Map<string, FailureDetector>();
-    const detector =
-      ofConnection.get(consumer.context.stream) ?? new FailureDetector(connection, consumer.context.clock);
-    DETECTORS.set(connection, ofConnection.set(consumer.context.stream, detector));
+    const { stream, clock } = consumer.context;
+    const ofConnection = DETECTORS.getOrInsert(connection, new Map());
+    const detector = ofConnection.getOrInsertComputed(stream, () => new FailureDetector(connection, clock));
     detector.consumers.add(consumer);
     return detector;
   }

@@ -9,9 +9,9 @@ export class EmittedWarnings {
 
   /** Returns whether to emit the warning. */
   add(key: string, code: WarningCode): boolean {
-    const keys = this.keysByCode.get(code) ?? new Set();
+    const keys = this.keysByCode.getOrInsert(code, new Set());
     if (keys.has(key) || keys.size >= WARNINGS_MAX) return false;
-    this.keysByCode.set(code, keys.add(key));
+    keys.add(key);
     return true;
   }
 }

@@ -53,7 +53,7 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
         if (other.overlaps(template))
           throw invalidArgument(`${other.text} and ${template.text} can match the same namespace; change one of them`);
       const ending = template.glob.split('/').at(-1) ?? '';
-      this.byEnding.set(ending, [...(this.byEnding.get(ending) ?? []), kind]);
+      this.byEnding.getOrInsert(ending, []).push(kind);
       this.byTemplate.set(template.text, kind);
     }
     const names = kinds.map(({ template, versions }) => `${template.text}@${versions.signature}`);

@@ -131,7 +131,7 @@ export class NamespaceTemplate {
 
 /** A parameter cannot be empty or start with a dot, because the template's glob would not match it. */
 function patternOf(part: Part): string {
-  return 'parameter' in part ? '([^/.][^/]*)' : part.literal.replace(/[\\^$.+()|\]]/g, '\\$&');
+  return 'parameter' in part ? '([^/.][^/]*)' : RegExp.escape(part.literal);
 }
 
 /** The name in a path component such as `{id}`, or undefined if the component is not a parameter. */

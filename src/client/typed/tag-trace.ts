@@ -15,8 +15,7 @@ const ROOT = ' <Event>';
  * values or computes its names.
  */
 export function traceTags(derive: Derive): Trace {
-  if (!TRACES.has(derive)) TRACES.set(derive, trace(derive));
-  return TRACES.get(derive);
+  return TRACES.getOrInsertComputed(derive, trace);
 }
 
 /** The parameter that gives a tag its value, on the branch that the trace follows. */

@@ -71,8 +71,7 @@ export function newEventFromCloudEvent(text: string, field: string): NewEvent {
   const written = outline.unparsed ?? valueText(text, 'data');
   if (written === undefined) return event(new Uint8Array());
   if (!attributes.has('datacontenttype')) form.push('implied-json');
-  const contentType = attributes.get('datacontenttype') ?? 'application/json';
-  attributes.set('datacontenttype', contentType);
+  const contentType = attributes.getOrInsert('datacontenttype', 'application/json');
   // The original text keeps all digits of its numbers.
   if (isJsonType(contentType)) return event(bytesOfText(written, `${field}.data`));
   if (typeof data === 'string') return event(bytesOfText(data, `${field}.data`), 'data');

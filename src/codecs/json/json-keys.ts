@@ -78,7 +78,7 @@ export function memberTexts(json: string): Map<string, string> {
   for (const member of itemTexts(json, '{')) {
     const end = endOfString(member, 0) + 1;
     const key: string = JSON.parse(member.slice(0, end));
-    if (!members.has(key)) members.set(key, member.slice(member.indexOf(':', end) + 1).trimStart());
+    members.getOrInsert(key, member.slice(member.indexOf(':', end) + 1).trimStart());
   }
   return members;
 }

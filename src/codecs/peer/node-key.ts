@@ -68,7 +68,7 @@ export function isSignedBy(publicKey: Uint8Array, text: string, signature: Uint8
 export function vouch(key: NodeKey, clusterId: string, claim: VoucherClaim): Voucher {
   return {
     ...claim,
-    by: Buffer.from(key.publicKey).toString('base64'),
+    by: key.publicKey.toBase64(),
     signature: Buffer.from(key.sign(signedText(clusterId, claim))).toString('base64'),
   };
 }
@@ -113,7 +113,7 @@ export function voucherFromProto({ actorId, instanceId, index, by, signature }: 
     actor: actorId,
     instance: instanceId,
     index,
-    by: Buffer.from(by).toString('base64'),
-    signature: Buffer.from(signature).toString('base64'),
+    by: by.toBase64(),
+    signature: signature.toBase64(),
   };
 }

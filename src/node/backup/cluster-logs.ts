@@ -35,7 +35,7 @@ export class ClusterLogs {
     this.parts = parts;
     this.isFinal = isFinal;
     for (const replica of replicas.sort((left, right) => right.commitIndex - left.commitIndex))
-      this.replicas.set(replica.group, [...(this.replicas.get(replica.group) ?? []), replica]);
+      this.replicas.getOrInsert(replica.group, []).push(replica);
   }
 
   isUnchanged(stream: SourceStream, index: number): boolean {

@@ -12,9 +12,7 @@ export function checkRecurring(stream: string, { recurring }: Stream): Finding[]
     name: string,
     command = shellCommand`flotilla recurring list --stream ${stream}`,
   ): void => {
-    const found = affected.get(problem) ?? { names: [], command };
-    found.names.push(name);
-    affected.set(problem, found);
+    affected.getOrInsert(problem, { names: [], command }).names.push(name);
   };
   for (const schedule of recurring.all) {
     const { name, timing } = schedule;

@@ -87,8 +87,7 @@ export class PeerClocks {
       this.peers.delete(peer);
       return;
     }
-    const known: Peer = this.peers.get(peer) ?? { pendingRequests: new Map() };
-    this.peers.set(peer, known);
+    const known = this.peers.getOrInsertComputed(peer, () => ({ pendingRequests: new Map() }));
     this.ask(peer, known);
     this.plan();
   }

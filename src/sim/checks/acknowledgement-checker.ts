@@ -68,8 +68,7 @@ export class AcknowledgementChecker {
       fate: 'open',
       place: undefined,
     };
-    const batch = this.batches.get(body.checksum) ?? fresh;
-    this.batches.set(body.checksum, batch);
+    const batch = this.batches.getOrInsert(body.checksum, fresh);
     batch.inFlight++;
     if (batch.fate === 'refused') batch.fate = 'open';
   }

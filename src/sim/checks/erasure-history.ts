@@ -44,7 +44,7 @@ export class ErasureHistory {
       );
     this.lastIndex = record.index;
     for (const [first, last] of [...counters.ranges(), [this.firstCounter, firstCounter - 1] as const])
-      for (let each = first; each <= last; each++) if (!this.erasedBy.has(each)) this.erasedBy.set(each, record.index);
+      for (let each = first; each <= last; each++) this.erasedBy.getOrInsert(each, record.index);
     this.firstCounter = Math.max(this.firstCounter, firstCounter);
     if (id === undefined) this.running = [];
     for (const [first, last] of counters.ranges()) this.running.push(...consecutive(first, last - first + 1));

@@ -102,9 +102,7 @@ export class GroupHistory {
       if (isSystemNamespace(namespace)) this.park(id.counter, metadata?.get('parked-id') ?? '');
       else if (namespace === RESPONSE_NAMESPACE) once(this.answered, parent, 'received a response');
       else {
-        const counters = this.wanted.get(namespace) ?? [];
-        this.wanted.set(namespace, counters);
-        counters.push(id.counter);
+        this.wanted.getOrInsert(namespace, []).push(id.counter);
         this.open.add(id.counter);
         this.last = id.counter;
       }

@@ -28,9 +28,7 @@ export class ObservedGroup {
 
   /** Returns a node's observed replica, which persists across process restarts. */
   replicaOf(actor: ActorId): ObservedReplica {
-    const replica = this.replicas.get(actor) ?? new ObservedReplica(this.options.id, actor, this.known);
-    this.replicas.set(actor, replica);
-    return replica;
+    return this.replicas.getOrInsertComputed(actor, () => new ObservedReplica(this.options.id, actor, this.known));
   }
 
   /** Called when a process has recovered its replica from disk. */

@@ -47,8 +47,8 @@ export class ProducerHistory {
 
   appended(header: BatchHeader): void {
     const { producer: id, epoch, sequence, bodyChecksum } = header;
-    if (isFirstOfUnnamed(header) && !this.producers.has(id))
-      this.producers.set(id, { epoch: UNNAMED_EPOCH, held: new Set(), batches: [] });
+    if (isFirstOfUnnamed(header))
+      this.producers.getOrInsert(id, { epoch: UNNAMED_EPOCH, held: new Set(), batches: [] });
     const producer = this.of(id);
     if (epoch !== producer.epoch)
       throw new Violation(

@@ -15,10 +15,8 @@ export function logMatching(): Invariant {
       if (record === undefined) continue;
       const { index, term, checksum } = record;
       const key = term * 2 ** 32 + index;
-      const before = known.get(key) ?? checksum;
-      if (before !== checksum)
+      if (known.getOrInsert(key, checksum) !== checksum)
         throw new Violation(property, `node ${actor} has a divergent log up to record ${index} of term ${term}`);
-      known.set(key, checksum);
     }
   };
   return { property, started: check, stepped: check };

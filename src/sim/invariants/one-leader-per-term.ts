@@ -10,9 +10,8 @@ export function oneLeaderPerTerm(): Invariant {
     property,
     stepped({ actor, group }) {
       if (group?.role !== 'leader') return;
-      const leader = leaders.get(group.term) ?? actor;
+      const leader = leaders.getOrInsert(group.term, actor);
       if (leader !== actor) throw new Violation(property, `nodes ${leader} and ${actor} both lead term ${group.term}`);
-      leaders.set(group.term, actor);
     },
   };
 }

@@ -10,11 +10,9 @@ export function oneVotePerTerm(): Invariant {
   const property = 'one vote per term';
   const votes = new Map<string, ActorId>();
   const cast = (voter: string, term: Term, candidate: ActorId): void => {
-    const key = `${voter} ${term}`;
-    const before = votes.get(key) ?? candidate;
+    const before = votes.getOrInsert(`${voter} ${term}`, candidate);
     if (before !== candidate)
       throw new Violation(property, `${voter} voted for ${before} and for ${candidate} in term ${term}`);
-    votes.set(key, candidate);
   };
   return {
     property,

@@ -169,12 +169,9 @@ export class SegmentRepairs {
 
   private attempt(corruption: CorruptSegmentError): Promise<boolean> {
     const { directory } = corruption.segment;
-    let attempt = this.inFlight.get(directory);
-    if (attempt === undefined) {
-      attempt = this.queue.run(() => this.repair(corruption)).finally(() => this.inFlight.delete(directory));
-      this.inFlight.set(directory, attempt);
-    }
-    return attempt;
+    return this.inFlight.getOrInsertComputed(directory, () =>
+      this.queue.run(() => this.repair(corruption)).finally(() => this.inFlight.delete(directory)),
+    );
   }
 
   /** Never rejects, because a failed write stops the node. */

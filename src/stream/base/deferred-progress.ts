@@ -27,7 +27,7 @@ export class DeferredProgress {
     if (this.writes.has(write)) return;
     const nowMs = this.clock.nowMs();
     this.writes.set(write, { minMs, dueMs: nowMs + maxMs });
-    if (!this.readyMs.has(minMs)) this.readyMs.set(minMs, nowMs + minMs);
+    this.readyMs.getOrInsert(minMs, nowMs + minMs);
     this.wakeAt(nowMs + maxMs);
   }
 

@@ -51,10 +51,7 @@ export class WebhookConsumer {
    * still unchanged when it was joined.
    */
   async run(consumers: Pick<Consumers, 'join'>, isCurrent: () => boolean): Promise<void> {
-    let end: () => void = () => undefined;
-    const ended = new Promise<void>((resolve) => {
-      end = resolve;
-    });
+    const { promise: ended, resolve: end } = Promise.withResolvers<void>();
     const seat = await consumers.join(this.options.group.name, {
       address: 'webhook',
       deliver: (deliveries) => {
@@ -124,9 +121,7 @@ export class WebhookConsumer {
       } catch (error) {
         if (!(error instanceof FlotillaError)) throw error;
         if (settlement.refused.length > 0 || error.code === 'DELIVERY_EXPIRED' || LOST.has(error.code)) return false;
-        await new Promise<void>((resolve) => {
-          this.options.clock.after(LIMITS.webhookRetryMs, resolve);
-        });
+        await new Promise<void>((resolve) => this.options.clock.after(LIMITS.webhookRetryMs, resolve));
       }
     }
     return false;

@@ -27,9 +27,8 @@ export class BlankLedger {
       this.firstCounter = Math.max(this.firstCounter, firstCounter);
     }
     if (purgedBy === RESTORED_PURGE) return;
-    const ranges = this.blanks.get(purgedBy) ?? [];
+    const ranges = this.blanks.getOrInsert(purgedBy, []);
     for (const range of finish(findingBlanks(record))) ranges.push(range);
-    this.blanks.set(purgedBy, ranges);
   }
 
   /** The blanks of events that are neither erased nor expired. Skips records whose erasure has not been added. */

@@ -24,11 +24,7 @@ export class FilterTrie<Value> {
     const paths = pathsOf(filter);
     for (const path of paths) {
       let node = this.root;
-      for (const edge of path) {
-        const child = node.children.get(edge) ?? new TrieNode();
-        node.children.set(edge, child);
-        node = child;
-      }
+      for (const edge of path) node = node.children.getOrInsertComputed(edge, () => new TrieNode());
       node.values.add(value);
     }
     return () => {

@@ -1,4 +1,4 @@
-import { runSliced } from '../../async/index.ts';
+import { runSliced, Wakeup } from '../../async/index.ts';
 import { actorId, counter, type Work } from '../../base/index.ts';
 import {
   eventsIn,
@@ -36,7 +36,7 @@ export class Listener {
   /** Pending batches, each with its number of matching events. */
   private readonly waiting = new Map<BufferedBatch, number>();
   private dropped = 0;
-  private wake: () => void = () => undefined;
+  private readonly changed = new Wakeup();
 
   constructor(budget: Budget, filter: Filter) {
     this.budget = budget;
@@ -51,14 +51,12 @@ export class Listener {
     let isOver = false;
     const end = (): void => {
       isOver = true;
-      this.wake();
+      this.changed.wake();
     };
     stored.then(end, end);
     while (!isOver) {
       if (this.waiting.size + this.dropped === 0) {
-        await new Promise<void>((resolve) => {
-          this.wake = resolve;
-        });
+        await this.changed.wait();
         continue;
       }
       await whenOpen();
@@ -72,7 +70,7 @@ export class Listener {
     if (selection === 'none') return false;
     this.waiting.set(buffered, positionsOf(selection, buffered.batch.header.count).length);
     buffered.listeners.add(this);
-    this.wake();
+    this.changed.wake();
     return true;
   }
 

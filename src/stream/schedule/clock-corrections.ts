@@ -66,8 +66,7 @@ export class ScheduleCorrector {
           this.sinceMs.delete(schedule);
           continue;
         }
-        const sinceMs = this.sinceMs.get(schedule) ?? checkedMs;
-        this.sinceMs.set(schedule, sinceMs);
+        const sinceMs = this.sinceMs.getOrInsert(schedule, checkedMs);
         const waitedMs = checkedMs - sinceMs;
         if ('everyMs' in timing && waitedMs >= trustMs(timing.everyMs))
           await this.move(schedule, Math.ceil(latestMs + Math.max(0, timing.everyMs - waitedMs)));

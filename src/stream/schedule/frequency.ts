@@ -14,8 +14,7 @@ const FREQUENCIES = new WeakMap<Timing, Frequency>();
 export function exceedsRateLimit(timings: readonly Timing[], { amount, per }: RateLimit): boolean {
   let daily = 0;
   for (const timing of timings) {
-    const frequency = FREQUENCIES.get(timing) ?? frequencyOf(timing);
-    FREQUENCIES.set(timing, frequency);
+    const frequency = FREQUENCIES.getOrInsertComputed(timing, frequencyOf);
     if (frequency[per] > amount) return true;
     daily += frequency.day;
   }

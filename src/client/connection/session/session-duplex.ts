@@ -11,7 +11,7 @@ export class SessionDuplex<Request, Response> extends SessionCall implements Dup
   readonly opened: Promise<void>;
   readonly connection: Connection;
   private events: DuplexEvents<Response> | undefined;
-  private opening: { resolve(): void; reject(failure: FlotillaError): void } | undefined;
+  private opening: PromiseWithResolvers<void> | undefined;
   private readonly unsent: { readonly request: Request; readonly written: (() => void) | undefined }[] = [];
   private creditBytes = 0;
   private isEnding = false;
@@ -20,9 +20,8 @@ export class SessionDuplex<Request, Response> extends SessionCall implements Dup
     super(carrier, terms);
     this.connection = carrier;
     this.events = events;
-    this.opened = new Promise((resolve, reject) => {
-      this.opening = { resolve, reject };
-    });
+    this.opening = Promise.withResolvers();
+    this.opened = this.opening.promise;
   }
 
   send(request: Request, written?: () => void): void {

@@ -241,9 +241,8 @@ export class KindSurvey {
     // An earlier migration has accepted this definition. If an event that was valid then fails, a function has changed.
     const isSettled = this.standing === 'current' && id <= checkedThrough && !sampleIds.includes(id);
     if (isSettled && !this.validatesAll && (!this.hasFailures || this.recorded?.invalidIds.includes(id))) return;
-    const failure = this.failures.get(kind) ?? { id, cause, ids: new Set() };
-    if (failure.ids.size < COUNTED_FAILURES) failure.ids.add(id);
-    this.failures.set(kind, failure);
+    const { ids } = this.failures.getOrInsert(kind, { id, cause, ids: new Set() });
+    if (ids.size < COUNTED_FAILURES) ids.add(id);
   }
 
   private tagNamed(name: string): void {

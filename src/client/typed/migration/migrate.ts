@@ -219,7 +219,7 @@ function byScanStart(surveys: readonly KindSurvey[]): Map<string, KindSurvey[]> 
   const groups = new Map<string, KindSurvey[]>();
   for (const survey of surveys) {
     const { scanAfter } = survey;
-    if (scanAfter !== undefined) groups.set(scanAfter, [...(groups.get(scanAfter) ?? []), survey]);
+    if (scanAfter !== undefined) groups.getOrInsert(scanAfter, []).push(survey);
   }
   return groups;
 }

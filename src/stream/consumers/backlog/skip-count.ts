@@ -81,9 +81,7 @@ export class SkipCount {
           const key = set.deferred.keyOf(event);
           const queue = hasQueues(group.settings) ? set.deferred.queueNameOf(event) : undefined;
           const name = `${queue ?? ''} ${key ?? ''}`;
-          const previewed = preview.events.get(name) ?? { key, queue, counters: [] };
-          preview.events.set(name, previewed);
-          previewed.counters.push(event.id.counter);
+          preview.events.getOrInsert(name, { key, queue, counters: [] }).counters.push(event.id.counter);
           if (set.deferred.has(event)) preview.deferredCount++;
         }
         preview.through = through;

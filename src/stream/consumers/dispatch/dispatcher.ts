@@ -371,9 +371,7 @@ export class DeliveryDispatcher {
     member.inFlight++;
     member.unsentBytes += open.size;
     if (open.history?.isIsolated === true) member.isolated++;
-    const batch = this.batches.get(member) ?? [];
-    batch.push(open);
-    this.batches.set(member, batch);
+    this.batches.getOrInsert(member, []).push(open);
   }
 
   private consumerFor({ history }: OpenEvent): ConsumerState | undefined {

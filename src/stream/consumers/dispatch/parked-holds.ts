@@ -86,10 +86,9 @@ export class ParkedHolds {
   add(event: Event, copy: number): void {
     if (this.copies.has(copy) || this.isResolved(copy)) return;
     const [key, { counter }] = [this.keyOf(event), event.id];
-    const holds = this.byKey.get(key) ?? [];
+    const holds = this.byKey.getOrInsert(key, []);
     const place = firstWhere(holds, (hold) => hold.counter > counter);
     holds.splice(place, 0, { counter, copy });
-    this.byKey.set(key, holds);
     this.copies.add(copy);
   }
 

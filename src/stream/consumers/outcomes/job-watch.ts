@@ -15,16 +15,14 @@ export class JobWatch {
   /** If one of these counters is deleted, the job may be lost. */
   places: readonly number[];
   hasEnded = false;
-  private settle: (finding: Exclude<Finding, { kind: 'pending' }>) => void = () => undefined;
+  private readonly outcome = Promise.withResolvers<StoredResponse | undefined>();
   private onClosed: (() => void) | undefined;
 
   constructor(job: AwaitedJob, onClosed: () => void) {
     this.job = job;
     this.places = [job.id.counter];
     this.onClosed = onClosed;
-    this.finished = new Promise((resolve, reject) => {
-      this.settle = (finding) => (finding.kind === 'finished' ? resolve(finding.response) : reject(finding.error));
-    });
+    this.finished = this.outcome.promise;
     this.finished.catch(ignoreFailure);
   }
 
@@ -37,7 +35,8 @@ export class JobWatch {
       if (this.known === 'nothing') this.known = 'unfinished';
     } else {
       this.hasEnded = true;
-      this.settle(finding);
+      if (finding.kind === 'finished') this.outcome.resolve(finding.response);
+      else this.outcome.reject(finding.error);
     }
   }
 

@@ -277,8 +277,7 @@ function unpinnedByQueue(inMemory: Iterable<OpenEvent>): Map<Queue, OpenEvent[]>
   for (const open of new Set(inMemory)) {
     const queue = queueOf(open);
     if (open.history !== undefined) queue.pin(open);
-    else if (open.isAhead && open.copies === undefined && byQueue.get(queue)?.push(open) === undefined)
-      byQueue.set(queue, [open]);
+    else if (open.isAhead && open.copies === undefined) byQueue.getOrInsert(queue, []).push(open);
   }
   for (const [queue, events] of byQueue) {
     const unpinned = events.filter(({ counter }) => counter > queue.pinned);

@@ -74,9 +74,7 @@ const PLANS = new WeakMap<Query, QueryPlan>();
 
 export function planOf(query: Query): QueryPlan {
   if (query.isReused !== true) return newPlan(query);
-  const plan = PLANS.get(query) ?? newPlan(query);
-  PLANS.set(query, plan);
-  return plan;
+  return PLANS.getOrInsertComputed(query, newPlan);
 }
 
 function newPlan({ namespaces, items }: Query): QueryPlan {

@@ -135,10 +135,8 @@ class HiddenNames {
   }
 
   static of(part: IndexPart, hidden: Hidden): HiddenNames {
-    const parts = hiddenNames.get(hidden.counters) ?? new WeakMap<IndexPart, HiddenNames>();
-    const names = parts.get(part) ?? new HiddenNames(part, hidden);
-    hiddenNames.set(hidden.counters, parts.set(part, names));
-    return names;
+    const parts = hiddenNames.getOrInsertComputed(hidden.counters, () => new WeakMap());
+    return parts.getOrInsertComputed(part, () => new HiddenNames(part, hidden));
   }
 
   /** The number of hidden events in a summary, or undefined if `lookups` are too few to find it. */

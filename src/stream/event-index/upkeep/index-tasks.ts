@@ -46,9 +46,7 @@ export class IndexTasks {
       this.listener.ended(task);
     };
     const fail = (error: unknown): void => this.listener.failed(error);
-    const running = this.running.get(task) ?? run().catch(fail).then(end);
-    this.running.set(task, running);
-    return running;
+    return this.running.getOrInsertComputed(task, () => run().catch(fail).then(end));
   }
 
   rewriteFor(task: Task): Rewrite {
