@@ -2,12 +2,12 @@
  * Imports events, and then adds a tag to all of them with `migrate()`. Prints one JSON line with both durations and the
  * peak memory, and one that compares loads by the added tag with loads from a stream that always had the tag.
  */
+
 import assert from 'node:assert/strict';
 import { randomInt } from 'node:crypto';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import * as v from 'valibot';
 import type * as Client from '../src/client/index.ts';
+import { builtClient } from './harness/built-client.ts';
 import { startCluster } from './harness/cluster.ts';
 import { median, print } from './harness/figures.ts';
 import { afterSeconds, alternate, repeat, times } from './harness/load.ts';
@@ -26,7 +26,7 @@ export const benchmark = defineBenchmark('Adding a tag to stored events', OPTION
 
 async function run(settings: Settings<typeof OPTIONS>): Promise<void> {
   const { events, inFlight, checkout } = settings;
-  const { defineEvents }: typeof Client = await import(pathToFileURL(join(checkout, 'dist/src/client/index.js')).href);
+  const { defineEvents } = builtClient(checkout);
   const data = v.object({ customer: v.number(), cents: v.number(), note: v.string() });
   const definitions = defineEvents({
     '/orders/{id}/placed': { data, tags: (event) => ({ customer: event.data.customer }) },

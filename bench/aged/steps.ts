@@ -1,13 +1,14 @@
 /** The steps of the aged benchmark. Each runs on a single node with its own copy of the store. */
+
 import { execFile, execFileSync } from 'node:child_process';
 import { randomInt, randomUUID } from 'node:crypto';
 import { readdirSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { pathToFileURL } from 'node:url';
 import { promisify } from 'node:util';
 import * as v from 'valibot';
 import type * as Client from '../../src/client/index.ts';
+import { builtClient } from '../harness/built-client.ts';
 import { type Cluster, SECOND_PORT_OFFSET } from '../harness/cluster.ts';
 import { untilIdle } from '../harness/cpu-time.ts';
 import { median } from '../harness/figures.ts';
@@ -85,9 +86,7 @@ export const STEPS = {
   },
 
   async 'new-client'({ measure, cluster, checkout, shop }) {
-    const { defineEvents }: typeof Client = await import(
-      pathToFileURL(join(checkout, 'dist/src/client/index.js')).href
-    );
+    const { defineEvents } = builtClient(checkout);
     const data = v.looseObject({ customer: v.number() });
     const kind = { data, tags: (event: { data: { customer: number } }) => ({ customer: event.data.customer }) };
     const events = defineEvents({ '/orders/{id}/refunded': kind, '/orders/{id}/disputed': kind });

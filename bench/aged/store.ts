@@ -110,7 +110,9 @@ async function releaseOf({ writtenBy, segmentBytes = defaultSegmentBytes() }: Ag
     };
   }
   const load = createRequire(join(writtenBy, 'package.json'));
-  const layer = (name: string) => import(pathToFileURL(join(writtenBy, 'dist/src', name, 'index.js')).href);
+  // Node.js cannot run the sources of 0.8.0 and earlier, whose build has a module for each of them.
+  const [folder, index] = existsSync(join(writtenBy, 'dist/src')) ? ['dist/src', 'index.js'] : ['src', 'index.ts'];
+  const layer = (name: string) => import(pathToFileURL(join(writtenBy, folder, name, index)).href);
   return {
     open: (options) => load('flotilla').open({ flags: { 'segment-bytes': String(segmentBytes) }, ...options }),
     defineEvents: load('flotilla/client').defineEvents,

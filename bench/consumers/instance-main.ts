@@ -1,8 +1,8 @@
 /** The program of one instance of the application. It has one client per stream. */
+
 import { randomUUID } from 'node:crypto';
-import { createRequire } from 'node:module';
-import { join } from 'node:path';
 import type { Event, FlotillaClient } from '../../src/client/index.ts';
+import { builtClient } from '../harness/built-client.ts';
 import { IN_FLIGHT, INSTANCES, nowMs, serve } from '../harness/instance.ts';
 import { afterSeconds, repeat, times } from '../harness/load.ts';
 import { cycle } from '../harness/payloads.ts';
@@ -16,8 +16,7 @@ export interface InstanceOptions {
 export type Steps = typeof steps;
 
 const { checkout, hosts }: InstanceOptions = JSON.parse(process.argv[2] ?? '');
-const require = createRequire(import.meta.url);
-const built: { FlotillaClient: typeof FlotillaClient } = require(join(checkout, 'dist/client.cjs'));
+const built = builtClient(checkout);
 const clients: Partial<Record<ShapeName, FlotillaClient>> = {};
 const nextKind = cycle(times(KINDS, (at) => `kind${at}`));
 /** From the creation of an event to each of its handlers. */

@@ -1,11 +1,12 @@
 /** Runs a cluster of a built checkout in a temporary directory, and connects that checkout's client to it. */
+
 import { once } from 'node:events';
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type { ClientOptions, FlotillaClient } from '../../src/client/index.ts';
+import { builtClient } from './built-client.ts';
 import { sum } from './figures.ts';
 import { times } from './load.ts';
 import { NodeProcess } from './node-process.ts';
@@ -38,8 +39,7 @@ export interface Cluster extends AsyncDisposable {
 
 export async function startCluster(options: ClusterOptions): Promise<Cluster> {
   const { checkout, nodes: size = 3, serverArguments = [], env = process.env, key } = options;
-  const clientUrl = pathToFileURL(join(checkout, 'dist/src/client/index.js'));
-  const built: { FlotillaClient: typeof FlotillaClient } = await import(clientUrl.href);
+  const built = builtClient(checkout);
   const ports = times(size, (at) => options.port + at);
   await Promise.all(ports.flatMap((port) => [port, port + HTTP_OFFSET]).map(requireFree));
   const hosts = ports.map((port) => `127.0.0.1:${port}`);

@@ -1,6 +1,5 @@
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
 import type * as Client from '../../src/client/index.ts';
+import { builtClient } from '../harness/built-client.ts';
 import { type ClusterOptions, startCluster } from '../harness/cluster.ts';
 import { KINDS, ORDER_DATA, type OrderEvent, type OrderQuery, type OrderStore, token } from './orders.ts';
 
@@ -11,7 +10,7 @@ const globOf = (kinds: OrderQuery['kinds']): string[] | undefined =>
   kinds === 'any' ? ['/orders/**'] : kinds?.map((kind) => `/orders/*/${kind}`);
 
 export async function startFlotilla(options: ClusterOptions): Promise<OrderStore> {
-  const built: typeof Client = await import(pathToFileURL(join(options.checkout, 'dist/src/client/index.js')).href);
+  const built = builtClient(options.checkout);
   const definitions = Object.fromEntries(KINDS.map((kind) => [`/orders/{id}/${kind}`, { data: ORDER_DATA }]));
   const cluster = await startCluster(options);
   const client = cluster.connect();

@@ -2,10 +2,9 @@
  * Times each feature through each interface. The reference of the plain client is PostgreSQL, and that of the other
  * interfaces is the plain client. It prints one JSON line per measurement, and ends with the worst ratios.
  */
+
 import { randomBytes } from 'node:crypto';
-import { join } from 'node:path';
-import { pathToFileURL } from 'node:url';
-import type * as Client from '../../src/client/index.ts';
+import { builtClient } from '../harness/built-client.ts';
 import { type Cluster, requireFree, SECOND_PORT_OFFSET, startCluster } from '../harness/cluster.ts';
 import { ownCpuTimeUs } from '../harness/cpu-time.ts';
 import { median, print, rounded, sum } from '../harness/figures.ts';
@@ -105,7 +104,7 @@ async function setUp({ cluster, database, stream }: Place, size: Size, settings:
   const leader = (await client.stream()).replicas.find((replica) => replica.leader)?.actorId ?? 1;
   const target = { checkout, host: cluster.hosts[leader - 1] ?? '', stream };
   const base = `${cluster.nodes[leader - 1]?.url}/v1/streams/${stream}`;
-  const built: typeof Client = await import(pathToFileURL(join(checkout, 'dist/src/client/index.js')).href);
+  const built = builtClient(checkout);
   const connect = {
     typed: () => typedApi(client, built),
     http: () => httpApi(base),

@@ -1,12 +1,11 @@
-import { existsSync, readdirSync, statSync } from 'node:fs';
-import { createRequire } from 'node:module';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { Event, FlotillaClient } from '../../src/client/index.ts';
+import { builtClient } from '../harness/built-client.ts';
 import { type ClusterOptions, startCluster } from '../harness/cluster.ts';
 import { type Deposit, deposit, randomText, type Session, type Store } from './store.ts';
 
-const require = createRequire(import.meta.url);
 const CACHE_BYTES = 32 * 1024 * 1024;
 
 /** The ids of one batch of the initial data. */
@@ -16,14 +15,13 @@ interface Filled {
 }
 
 export async function startFlotilla(options: ClusterOptions, batchEvents: number): Promise<Store> {
-  // The built client is what applications run.
-  const built: { FlotillaClient: typeof FlotillaClient } = require(join(options.checkout, 'dist/client.cjs'));
+  const built = builtClient(options.checkout);
   const cluster = await startCluster(options);
   const clients: FlotillaClient[] = [];
   const filled: Filled[] = [];
   const closeClients = () => Promise.all(clients.splice(0).map((client) => client.close()));
   return {
-    version: `Flotilla ${require(join(options.checkout, 'package.json')).version}`,
+    version: `Flotilla ${JSON.parse(readFileSync(join(options.checkout, 'package.json'), 'utf8')).version}`,
     connect({ caches }) {
       const cache = caches ? { aggregateCacheBytes: CACHE_BYTES } : {};
       const client = new built.FlotillaClient({ hosts: cluster.hosts, ...cache });

@@ -1,17 +1,10 @@
 import { randomUUID } from 'node:crypto';
-import { createRequire } from 'node:module';
-import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { defineEvents, Event, FlotillaClient } from '../../src/client/index.ts';
+import type { Event, FlotillaClient } from '../../src/client/index.ts';
+import { builtClient } from '../harness/built-client.ts';
 import { type Address, type Backend, type Deposit, deposit, type Job, token } from './backend.ts';
 import { DEPOSIT_SCHEMA, typedDeposit } from './typed-deposit.ts';
 
-interface BuiltClient {
-  readonly FlotillaClient: typeof FlotillaClient;
-  readonly defineEvents: typeof defineEvents;
-}
-
-const require = createRequire(import.meta.url);
 const ACCOUNTS = '/accounts/**';
 const DEPOSITED = '/accounts/{id}/deposited';
 
@@ -20,12 +13,12 @@ const depositTo = (account: string) => ({ namespace: `${account}/deposited`, dat
 
 export function connect({ checkout, hosts, credentials }: Address, isTyped: boolean): Backend {
   // The built client is what applications run.
-  const built: BuiltClient = require(join(checkout, 'dist/client.cjs'));
+  const built = builtClient(checkout);
   const client = new built.FlotillaClient({ hosts, ...credentials });
   return { ...backendOf(client), ...(isTyped && typedWrites(built, client)) };
 }
 
-function typedWrites(built: BuiltClient, client: FlotillaClient): Pick<Backend, 'fill' | 'command'> {
+function typedWrites(built: ReturnType<typeof builtClient>, client: FlotillaClient): Pick<Backend, 'fill' | 'command'> {
   const events = built.defineEvents({
     [DEPOSITED]: { data: DEPOSIT_SCHEMA, tags: ({ data }) => ({ user: data.user }) },
   });

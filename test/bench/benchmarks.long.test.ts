@@ -69,14 +69,12 @@ function assertFigures(rows: Row[], expected: Record<string, number>): void {
 function recordingCheckout(): { checkout: string; uses: () => string } {
   const checkout = mkdtempSync(join(folder, 'checkout-'));
   const record = (word: string) => `fs.appendFileSync(${JSON.stringify(join(checkout, 'uses'))}, '${word} ');`;
-  const client = 'dist/src/client/index.js';
   const bundle = 'dist/client.cjs';
   const files = {
     'package.json': '{ "type": "module" }',
-    [bundle]: `const fs = require('fs'); ${record('bundle')}
+    [bundle]: `const fs = require('fs'); ${record('client')}
       module.exports = require(${JSON.stringify(join(ROOT, bundle))});`,
     'cli/flotilla.cjs': `const fs = require('fs'); ${record('server')} require(${JSON.stringify(COMMAND)});`,
-    [client]: `import fs from 'fs'; ${record('client')} export * from ${JSON.stringify(join(ROOT, client))};`,
   };
   for (const [path, text] of Object.entries(files)) {
     mkdirSync(dirname(join(checkout, path)), { recursive: true });
@@ -162,7 +160,7 @@ const CHECKS: Record<string, () => Promise<void>> = {
       assert.ok(
         output.includes(`| warm application with 10 consumers at ${rate}: time to a handler ms | PostgreSQL |`),
       );
-    assert.match(uses(), /^client(( server){3}( bundle){5}){6}$/);
+    assert.match(uses(), /^client(( server){3}( client){5}){6}$/);
     const once = '--parts speed --loads recommended --phases cold --rates 20 --seconds 0.2 --warm-up 0.1 --pause 0.05';
     const history = `--aggregates 100 --history 200 --cache ${join(data, 'service-stores')}`;
     const aged = await outputOf(`service ${once} ${history} --against ${ROOT}`, {

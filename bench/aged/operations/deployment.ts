@@ -1,13 +1,15 @@
 /** Runs three nodes and their bucket in a directory that can outlive the benchmark. */
+
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { present } from '../../../src/base/index.ts';
 import type * as Client from '../../../src/client/index.ts';
 import { type S3Server, startS3 } from '../../../test/support/s3-servers.ts';
+import { builtClient } from '../../harness/built-client.ts';
 import { requireFree } from '../../harness/cluster.ts';
 import { NodeProcess } from '../../harness/node-process.ts';
 import { Meter } from './meter.ts';
@@ -39,10 +41,6 @@ export interface DeploymentOptions {
 }
 
 export const statePathOf = (directory: string): string => join(directory, 'deployment.json');
-
-export function clientModuleOf(checkout: string): Promise<typeof Client> {
-  return import(pathToFileURL(join(checkout, 'dist/src/client/index.js')).href);
-}
 
 export class Deployment implements AsyncDisposable {
   readonly options: DeploymentOptions;
@@ -99,7 +97,7 @@ export class Deployment implements AsyncDisposable {
   /** Applications are upgraded after the nodes, so the client is that of the oldest release. */
   async connect(options: Client.ClientOptions = {}): Promise<Client.FlotillaClient> {
     const checkout = this.oldRelease ?? this.options.checkout;
-    return new (await clientModuleOf(checkout)).FlotillaClient({ hosts: this.hosts, ...options });
+    return new (builtClient(checkout).FlotillaClient)({ hosts: this.hosts, ...options });
   }
 
   /** Starts those of the nodes that are not running. */

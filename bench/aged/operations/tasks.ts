@@ -1,12 +1,14 @@
 /** The operator's tasks, as docs/operations describes them. */
+
 import assert from 'node:assert/strict';
 import { existsSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import * as v from 'valibot';
 import { present } from '../../../src/base/index.ts';
+import { builtClient } from '../../harness/built-client.ts';
 import type { Application } from './application.ts';
-import { ACTORS, clientModuleOf, type Deployment } from './deployment.ts';
+import { ACTORS, type Deployment } from './deployment.ts';
 import {
   leaderOf,
   untilBackedUp,
@@ -134,7 +136,7 @@ export const TASKS = {
 
   async migrate(trial) {
     const { deployment, mark } = trial;
-    const { defineEvents } = await clientModuleOf(deployment.options.checkout);
+    const { defineEvents } = builtClient(deployment.options.checkout);
     // A new name makes the task repeatable.
     const name = `buyer-${Date.now().toString(36)}`;
     const data = v.looseObject({ customer: v.number() });

@@ -9,16 +9,14 @@ import { promisify } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { ClassicLevel } from 'classic-level';
 import { lockDirectory, lockDirectoryForReading } from '../../../src/storage/directory/index.ts';
-import { ROOT } from '../../support/processes/command-process.ts';
 import { scratchDirectory } from '../fixture.ts';
 
 const require = createRequire(import.meta.url);
 const LEVEL = JSON.stringify(require.resolve('classic-level'));
-/** The built module is a second copy of the package. */
-const BUILT = JSON.stringify(join(ROOT, 'dist/src/storage/directory/directory-lock.js'));
+const MODULE = JSON.stringify(import.meta.resolve('../../../src/storage/directory/directory-lock.ts'));
 
 /** Expressions that try to lock `path` and resolve to whether they did. */
-const CURRENT_RELEASE = `import(${BUILT}).then((built) => built.lockDirectory(path)).then(Boolean)`;
+const CURRENT_RELEASE = `import(${MODULE}).then((loaded) => loaded.lockDirectory(path)).then(Boolean)`;
 const EARLIER_RELEASE = `new (require(${LEVEL}).ClassicLevel)(path).open().then(() => true, (error) => {
   if (error.cause.code !== 'LEVEL_LOCKED') throw error;
   return false;

@@ -8,6 +8,7 @@ import { EMPTY_LOG_TAIL } from '../../../src/codecs/index.ts';
 import { nodeFiles } from '../../../src/storage/disk/index.ts';
 import { InlineReads } from '../../../src/storage/disk/inline-reads.ts';
 import { OpenFiles, StoredIndexFolder } from '../../../src/storage/index-files/index.ts';
+import { writeInThread } from '../../../src/storage/index-files/merge-thread.ts';
 import { type FileEntry, mergeRuns } from '../../../src/stream/event-index/index.ts';
 import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.ts';
 import { coverageOf } from '../../../src/stream/event-index/tree/run.ts';
@@ -15,9 +16,6 @@ import { writeRun } from '../../../src/stream/event-index/tree/run-writer.ts';
 import { MemoryIndexFiles } from '../../support/fakes/memory-index-files.ts';
 import { recordsOf } from '../event-records.ts';
 import { afterwards, scratchDirectory } from '../fixture.ts';
-
-/** A worker thread needs the built files. */
-const BUILT = new URL('../../../dist/src/storage/index-files/merge-thread.js', import.meta.url).href;
 
 /** Creates an index directory with four runs, of which at most two stay open. */
 async function withRuns(t: TestContext, recordsPerRun = 50) {
@@ -53,7 +51,6 @@ async function withRuns(t: TestContext, recordsPerRun = 50) {
 }
 
 test('a merge on a thread writes the same run, and reports a corrupt input', async (t) => {
-  const { writeInThread } = await import(BUILT);
   const { directory, folder, openFiles, job, name, contentOf } = await withRuns(t);
   const { signal } = new AbortController();
   const inline = await contentOf(await mergeRuns(folder, job));
@@ -65,7 +62,6 @@ test('a merge on a thread writes the same run, and reports a corrupt input', asy
 });
 
 test('a flush on a thread writes the same run, and leaves the table usable', async (t) => {
-  const { writeInThread } = await import(BUILT);
   const { directory, folder, job, contentOf } = await withRuns(t);
   const table = new MemoryTable(EMPTY_LOG_TAIL, 0);
   for (const record of recordsOf(['/b/2', '/a/1', '/b/1'], 500)) finish(table.adding(record));
@@ -108,7 +104,6 @@ test('a file that cannot be written to its end is closed, and the error is that 
 });
 
 test('a purge and merges share a thread, and stopping one leaves the others running', async (t) => {
-  const { writeInThread } = await import(BUILT);
   const { directory, folder, job, name, contentOf } = await withRuns(t, 2000);
   // A purge frees a chunk of 256 KiB when it has read two more.
   assert.ok((await readFile(join(directory, name))).byteLength > 3 * 256 * 1024);
