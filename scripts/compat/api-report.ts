@@ -22,26 +22,24 @@ export interface ApiReport {
   readonly types: Members;
 }
 
-/** A placeholder for a server implementation class, whose members are not part of the API. */
+/** A placeholder for an implementation type, whose members are not part of the API. */
 export const INTERNAL = 'internal';
 /** The key that marks an instance of a class. */
 export const CLASS = '(class)';
 
-/** Maps each entry point to its folder in `src`. */
+/** Maps each entry point to its folder in `src` and to the declarations that the package ships. */
 export const ENTRIES = {
-  'flotilla/client': 'client',
-  'flotilla/offline': 'offline',
-  'flotilla/testing': 'testing',
-  flotilla: 'node',
+  'flotilla/client': { folder: 'client', types: 'dist/client.d.cts' },
+  'flotilla/offline': { folder: 'offline', types: 'dist/bin/offline.d.ts' },
+  'flotilla/testing': { folder: 'testing', types: 'dist/testing.d.cts' },
+  flotilla: { folder: 'node', types: 'dist/bin/node.d.ts' },
 };
-const PUBLIC_CLASSES = /\/dist\/src\/(client\/|service\/|base\/errors)/;
 const { TypeFlags, SymbolFlags, SignatureKind } = ts;
 
 export function apiReport(root: string): ApiReport {
-  const entries = Object.entries(ENTRIES)
-    .map(([entry, folder]) => ({ entry, path: join(root, 'dist/src', folder, 'index.d.ts') }))
-    .filter(({ path }) => existsSync(path));
-  if (entries.length === 0) throw new Error(`${root} has no type declarations; run "npm run setup"`);
+  const entries = Object.entries(ENTRIES).map(([entry, { types }]) => ({ entry, path: join(root, types) }));
+  if (!entries.every(({ path }) => existsSync(path)))
+    throw new Error(`${root} has no type declarations; run "npm run setup"`);
   const program = ts.createProgram(
     entries.map(({ path }) => path),
     {
@@ -97,14 +95,10 @@ class TypeDescriber {
   private declaredElsewhere(type: ts.Type): Shape | undefined {
     const symbol = type.getSymbol();
     if (symbol === undefined || !(symbol.flags & (SymbolFlags.Class | SymbolFlags.Interface))) return undefined;
-    const file = fileOf(symbol);
-    if (file.includes('/typescript/lib/')) return this.withArguments(symbol.name.replace(/^Readonly/, ''), type);
+    if (isDeclaredIn(symbol, '/typescript/lib/')) return this.withArguments(symbol.name.replace(/^Readonly/, ''), type);
     if (isExternal(symbol)) return symbol.name;
-    if (symbol.flags & SymbolFlags.Class && !PUBLIC_CLASSES.test(file)) return INTERNAL;
     // A constructor argument that programs can neither create nor obtain.
     if (symbol.name === 'ClientContext') return INTERNAL;
-    // Only a node updates its metrics, so their names are public and their methods are not.
-    if (file.includes('/telemetry/') && /Counter|Gauge|Histogram|State/.test(symbol.name)) return INTERNAL;
     const { target = type } = type as ts.TypeReference;
     return target === type ? undefined : { ...this.argumentsOf('', type), '(of)': this.shapeOf(target) };
   }
@@ -127,8 +121,10 @@ class TypeDescriber {
     const symbol = type.isClassOrInterface() ? type.symbol : type.aliasSymbol;
     if (symbol === undefined || type.aliasTypeArguments !== undefined) return describe();
     if (isExternal(symbol) && !type.isUnion()) return symbol.name;
-    let reference = `$${symbol.name}`;
-    for (let suffix = 2; reference in this.types; suffix++) reference = `$${symbol.name}_${suffix}`;
+    // The bundler tells two declarations of one name apart by a suffix.
+    const name = symbol.name.replace(/\$\d+$/, '');
+    let reference = `$${name}`;
+    for (let suffix = 2; reference in this.types; suffix++) reference = `$${name}_${suffix}`;
     this.references.set(type, reference);
     this.types[reference] = {};
     this.types[reference] = describe();
@@ -195,9 +191,10 @@ function isPublic(symbol: ts.Symbol): boolean {
 }
 
 function isExternal(symbol: ts.Symbol): boolean {
-  return fileOf(symbol).includes('/node_modules/');
+  return isDeclaredIn(symbol, '/node_modules/');
 }
 
-function fileOf(symbol: ts.Symbol): string {
-  return symbol.declarations?.[0]?.getSourceFile().fileName ?? '';
+/** A global such as AbortSignal has several declarations, one of them in the client's bundle. */
+function isDeclaredIn({ declarations = [] }: ts.Symbol, folder: string): boolean {
+  return declarations.some((declaration) => declaration.getSourceFile().fileName.includes(folder));
 }

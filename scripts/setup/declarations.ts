@@ -2,10 +2,9 @@
  * Checks types and adds the type declarations to a finished build. This takes many times as long as the build, so only
  * packaging and the checks of the public types do it. It leaves the JavaScript alone, which running nodes may be using.
  */
-import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { packageFile } from './build.ts';
-import { run } from './run.ts';
+import { existsSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { isAbsolute, join } from 'node:path';
+import { type Children, run } from './run.ts';
 
 /** Written last, so its presence means that the declarations are complete. A rebuild deletes it. */
 const CLIENT_TYPES = 'dist/client.d.cts';
@@ -17,63 +16,47 @@ declare global {
 }
 `;
 
-/** @param {string} root */
-export function hasDeclarations(root) {
+export function hasDeclarations(root: string): boolean {
   return existsSync(join(root, CLIENT_TYPES));
 }
 
-/**
- * @param {string} root
- * @param {import('./run.ts').Children} children
- */
-export async function addDeclarations(root, children) {
-  const dist = join(root, 'dist');
+export async function addDeclarations(root: string, children: Children): Promise<void> {
+  const modules = join(root, '.setup', 'types');
+  rmSync(modules, { recursive: true, force: true });
   const compiler = join(root, 'node_modules', 'typescript-native', 'bin', 'tsc');
-  const options = ['-p', join(root, 'tsconfig.build.json'), '--emitDeclarationOnly', '--noEmitOnError'];
+  const options = ['-p', join(root, 'tsconfig.build.json'), '--outDir', modules];
   const code = await run(process.execPath, [compiler, ...options], { cwd: root, children });
   if (code !== 0) throw new Error('the type check failed; see the compiler output above');
-  shareClient(dist, 'd.ts');
-  const testing = readFileSync(join(dist, 'src/testing/index.d.ts'), 'utf8');
-  writeFileSync(join(dist, 'testing.d.cts'), testing.replaceAll('../client/index.js', './client.cjs'));
-  writeFileSync(join(dist, 'node.d.cts'), "export * from './src/node/index.js';\n");
-  const temporary = join(root, '.setup', 'client.d.cts');
-  writeFileSync(temporary, await bundleClientTypes(root));
-  renameSync(temporary, join(root, CLIENT_TYPES));
+
+  const write = (path: string, text: string): void => writeFileSync(join(root, path), text);
+  write('dist/node.d.cts', await bundleTypes(modules, 'node', './client.cjs'));
+  write('dist/bin/node.d.ts', "export * from '../node.cjs';\n");
+  write('dist/bin/offline.d.ts', await bundleTypes(modules, 'offline', '../client.cjs'));
+  write('dist/testing.d.cts', await bundleTypes(modules, 'testing', './client.cjs'));
+  write('.setup/client.d.cts', GLOBAL_TYPES + (await bundleTypes(modules, 'client')));
+  renameSync(join(root, '.setup/client.d.cts'), join(root, CLIENT_TYPES));
 }
 
 /**
- * Returns the client's declarations as one file, which works with every TypeScript module mode.
- * @param {string} root
+ * Returns the declarations that a folder of src exports, and those that they use, as one file. It imports the client's
+ * types from `clientPath`, because TypeScript treats a copy of a class with private members as another type.
  */
-async function bundleClientTypes(root) {
-  const { generateDtsBundle } = await import(packageFile(root, 'dts-bundle-generator/dist/bundle-generator.js'));
-  await cacheTypeUsage(root);
-  const [types] = generateDtsBundle(
-    [{ filePath: join(root, 'dist/src/client/index.d.ts'), output: { noBanner: true, exportReferencedTypes: false } }],
-    { preferredConfigPath: join(root, 'tsconfig.build.json') },
-  );
-  // The generator renames types that collide with globals, and editors would show the new name.
-  return `${GLOBAL_TYPES}${types.replaceAll('Event$1', 'Event')}`;
-}
-
-/**
- * dts-bundle-generator searches its graph of types once for each pair of a declaration and an export, which would
- * double the build time. This replacement returns the same results with one search per declaration.
- * @param {string} root
- */
-async function cacheTypeUsage(root) {
-  const { TypesUsageEvaluator } = await import(packageFile(root, 'dts-bundle-generator/dist/types-usage-evaluator.js'));
-  const usersBySymbol = new WeakMap();
-  /**
-   * @param {object} symbol
-   * @param {object} by
-   */
-  TypesUsageEvaluator.prototype.isSymbolUsedBySymbol = function (symbol, by) {
-    if (!usersBySymbol.has(symbol)) {
-      const users = new Set([this.getActualSymbol(symbol)]);
-      for (const user of users) for (const next of this.nodesParentsMap.get(user) ?? []) users.add(next);
-      usersBySymbol.set(symbol, users);
-    }
-    return usersBySymbol.get(symbol).has(this.getActualSymbol(by));
-  };
+async function bundleTypes(modules: string, folder: string, clientPath?: string): Promise<string> {
+  const { rollup } = await import('rollup');
+  const { dts } = await import('rollup-plugin-dts');
+  const isClient = (id: string): boolean => clientPath !== undefined && /\/client\/index\.ts$/.test(id);
+  await using bundle = await rollup({
+    input: join(modules, 'src', folder, 'index.d.ts'),
+    plugins: [
+      { name: 'shared-client', resolveId: (id) => (isClient(id) ? { id: `${clientPath}`, external: true } : null) },
+      // In a checkout below node_modules, the plugin would otherwise take every module for another package.
+      dts({ respectExternal: true }),
+    ],
+    // Packages are reached only through modules whose types are dropped, so their imports are dropped too.
+    external: (id) => !id.startsWith('.') && !isAbsolute(id),
+    treeshake: { moduleSideEffects: false },
+    makeAbsoluteExternalsRelative: false,
+  });
+  const { output } = await bundle.generate({});
+  return output[0].code;
 }

@@ -335,7 +335,7 @@ function hasCode(error: unknown, code: string): boolean {
   return isError(error) && Reflect.get(error, 'code') === code;
 }
 
-/** Resolves a path relative to the package root, which is two directories up in the source and three in a build. */
+/** Resolves a path relative to the package root, which is a different number of directories up in each bundle. */
 export function packageFile(path: string): string {
   for (let folder = dirname(fileURLToPath(import.meta.url)); ; folder = dirname(folder)) {
     if (existsSync(join(folder, path))) return join(folder, path);

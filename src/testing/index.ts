@@ -1,6 +1,5 @@
 /** An in-memory test cluster for applications, with fault injection and a controllable clock. */
 
-// This file's declarations are published unchanged, so its exported types may only refer to the client.
 import { checkRuntime } from '../base/index.ts';
 import type { ClientOptions, FlotillaClient } from '../client/index.ts';
 import { MemoryCluster } from './memory-cluster.ts';

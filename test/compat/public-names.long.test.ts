@@ -23,7 +23,11 @@ test('the committed API report is up to date', () => {
   const before = { ...committed.exports, ...committed.types };
   const after = { ...current.exports, ...current.types };
   const changed = Object.keys({ ...before, ...after }).filter((name) => !isDeepStrictEqual(before[name], after[name]));
-  assert.deepEqual(changed, [], `${changed.join(', ')} changed; run "npm run compat" and review the diff`);
+  assert.deepEqual(
+    changed,
+    [],
+    `${changed.join(', ')} changed; run "node scripts/compat/record.ts" and review the diff`,
+  );
 });
 
 test('removing an export or a method is reported', () => {
@@ -36,7 +40,7 @@ test('removing an export or a method is reported', () => {
 });
 
 test('each entry point lists its names', () => {
-  for (const [entry, folder] of Object.entries(ENTRIES)) {
+  for (const [entry, { folder }] of Object.entries(ENTRIES)) {
     const source = readFileSync(join(ROOT, 'src', folder, 'index.ts'), 'utf8');
     assert.doesNotMatch(source, /^export (type )?\*/m, `${entry} uses "export *"; list the names instead`);
   }

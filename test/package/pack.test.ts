@@ -35,8 +35,8 @@ test('the exports of the installed package load', async () => {
 test('the examples of the manual compile against the packed declarations', async () => {
   const { installed } = await packedPackage();
   checkExamples({
-    flotilla: [join(installed, 'dist/src/node/index.d.ts')],
-    'flotilla/offline': [join(installed, 'dist/src/offline/index.d.ts')],
+    flotilla: [join(installed, 'dist/bin/node.d.ts')],
+    'flotilla/offline': [join(installed, 'dist/bin/offline.d.ts')],
     'flotilla/*': [join(installed, 'dist/*.d.cts')],
   });
 });
@@ -66,6 +66,9 @@ test('the package contains only the expected files', async () => {
     .filter((path) => !/^dist\/rapidoc\/.*LICENSE\.txt$/.test(path))
     .filter((path) => !/^dist\/console\/(licenses\/.*|[\w-]+\.(css|svg|woff2))$/.test(path));
   assert.deepEqual(strange, []);
+  assert.ok(files.length <= 500, `${files.length} files`);
+  const bytes = files.reduce((total, path) => total + statSync(join(installed, path)).size, 0);
+  assert.ok(bytes <= 19e6, `${bytes} bytes`);
 });
 
 test('the package contains every file that its pages link to', async () => {

@@ -2,7 +2,7 @@ import { join, resolve } from 'node:path';
 import { FlotillaError, finish } from '../../base/index.ts';
 import { type Checkpoint, decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../codecs/index.ts';
 import { isObjectUrl } from '../../object-store/index.ts';
-import { Ancestry, type CounterRange, type LinkExtent } from '../../state-machines/stream/index.ts';
+import { Ancestry, type CounterGap, type CounterRange, type LinkExtent } from '../../state-machines/stream/index.ts';
 import { lockDirectory, makeDirectories } from '../../storage/directory/index.ts';
 import {
   type Disk,
@@ -66,7 +66,7 @@ export interface BackupManifest {
   readonly missed?: readonly CounterRange[];
   /** The directories beside this one that hold the stream before a gap, oldest first. */
   readonly earlier?: readonly string[];
-  readonly forks?: Ancestry['counterGaps'];
+  readonly forks?: readonly CounterGap[];
 }
 
 /**
