@@ -12,7 +12,7 @@ COPY scripts scripts
 COPY src src
 COPY cli cli
 COPY web web
-RUN node scripts/build.ts
+RUN node scripts/setup.ts
 
 FROM node:26-bookworm-slim AS packages
 WORKDIR /build
@@ -33,7 +33,7 @@ WORKDIR /opt/flotilla
 COPY --from=packages /build/node_modules node_modules
 COPY --from=build /build/dist dist
 COPY package.json LICENSE ./
-COPY cli/flotilla.cjs cli/
+COPY cli/check-node.cjs cli/flotilla.cjs cli/
 COPY proto proto
 # Errors and log lines name pages of the manual.
 COPY docs docs

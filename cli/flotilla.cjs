@@ -6,6 +6,7 @@
  * be set before its first use. The ES module loader uses the pool before any module code runs, so this file is
  * CommonJS.
  */
+require('./check-node.cjs');
 const { existsSync } = require('node:fs');
 const { join } = require('node:path');
 const { pathToFileURL } = require('node:url');
@@ -13,12 +14,8 @@ const { pathToFileURL } = require('node:url');
 // By default, SIGUSR1 makes Node.js open its debugger port to every user of the host.
 process.on('SIGUSR1', () => undefined);
 
-const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
 const main = join(__dirname, '../dist/bin/main.js');
-if (major < 26 || (major === 26 && minor < 10)) {
-  process.stderr.write(`error: Flotilla requires Node.js >=26.10; found ${process.versions.node}\n`);
-  process.exitCode = 1;
-} else if (existsSync(main)) {
+if (existsSync(main)) {
   process.env.UV_THREADPOOL_SIZE ??= '8';
   void import(pathToFileURL(main).href);
 } else {

@@ -20,25 +20,16 @@ try {
   rmSync(scratch, { recursive: true, force: true });
 }
 
-/**
- * @param {string} wanted
- * @param {string} present
- */
-function differences(wanted, present) {
+function differences(wanted: string, present: string) {
   const paths = new Set([...files(wanted), ...files(present)]);
   return [...paths].sort().filter((path) => read(join(wanted, path)) !== read(join(present, path)));
 }
 
-/** @param {string} path */
-function read(path) {
+function read(path: string) {
   return existsSync(path) ? readFileSync(path, 'utf8') : undefined;
 }
 
-/**
- * @param {string} folder
- * @returns {string[]}
- */
-function files(folder, below = '') {
+function files(folder: string, below = ''): string[] {
   if (!existsSync(join(folder, below))) return [];
   return readdirSync(join(folder, below), { withFileTypes: true }).flatMap((entry) => {
     const path = below === '' ? entry.name : `${below}/${entry.name}`;

@@ -13,18 +13,13 @@ const ROOT = resolve(process.argv[2] ?? fileURLToPath(new URL('..', import.meta.
 const SKIPPED = /^(\..*|node_modules|dist|test)$/;
 const markdown = new MarkdownIt({ html: true });
 
-/**
- * @param {string} directory
- * @returns {string[]}
- */
-function filesIn(directory) {
+function filesIn(directory: string): string[] {
   return readdirSync(directory, { withFileTypes: true })
     .filter(({ name }) => !SKIPPED.test(name))
     .flatMap((entry) => (entry.isDirectory() ? filesIn(join(directory, entry.name)) : [join(directory, entry.name)]));
 }
 
-/** @param {string} file */
-function parsePage(file) {
+function parsePage(file: string) {
   const tokens = markdown.parse(readFileSync(file, 'utf8'), {});
   const slugger = new GithubSlugger();
   const anchors = tokens
@@ -41,23 +36,14 @@ function parsePage(file) {
 const files = filesIn(ROOT);
 const pages = new Map(files.filter((file) => file.endsWith('.md')).map((file) => [file, parsePage(file)]));
 
-/**
- * @param {string} file
- * @param {string} base
- * @param {string} link
- */
-function check(file, base, link) {
+function check(file: string, base: string, link: string) {
   const [path = '', anchor] = link.split('#').map(decodeURIComponent);
   const target = path === '' ? file : resolve(base, path);
   if (!existsSync(target)) report(file, `${link}: file not found`);
   else if (anchor && pages.get(target)?.anchors.includes(anchor) === false) report(file, `${link}: heading not found`);
 }
 
-/**
- * @param {string} file
- * @param {string} problem
- */
-function report(file, problem) {
+function report(file: string, problem: string) {
   console.error(`${relative(ROOT, file)}: ${problem}`);
   process.exitCode = 1;
 }

@@ -1,30 +1,16 @@
 /**
- * Checks the types of the TypeScript and JavaScript source. Scripts import helpers from test/support, so tsc would
- * check those too. Tests are not type-checked, so this reads the helpers only for their types.
+ * Checks the types of the TypeScript and JavaScript source. Tests are not type-checked, but the scripts and benchmarks
+ * import some of their helpers, and tsc checks every file that it loads. Its reports on those files are dropped.
  */
-import ts from 'typescript';
+import { spawnSync } from 'node:child_process';
 
-check('tsconfig.json', { include: ['src', 'cli', 'scripts', 'bench'] });
-check('tsconfig.javascript.json');
-
-/**
- * Reports errors in the files that a configuration includes, but not in others that they import.
- * @param {string} path
- */
-function check(path, overrides = {}) {
-  const { config, error } = ts.readConfigFile(path, ts.sys.readFile);
-  const { fileNames, options, errors } = ts.parseJsonConfigFileContent(
-    { ...config, ...overrides },
-    ts.sys,
-    process.cwd(),
-  );
-  const program = ts.createProgram(fileNames, options);
-  const checked = fileNames.flatMap((name) => program.getSourceFile(name) ?? []);
-  const diagnostics = [
-    ...(error === undefined ? errors : [error]),
-    ...program.getOptionsDiagnostics(),
-    ...checked.flatMap((file) => [...program.getSyntacticDiagnostics(file), ...program.getSemanticDiagnostics(file)]),
-  ];
-  process.stdout.write(ts.formatDiagnostics(diagnostics, ts.createCompilerHost(options)));
-  if (diagnostics.length > 0) process.exitCode = 1;
+for (const project of ['tsconfig.json', 'tsconfig.javascript.json']) {
+  const args = ['node_modules/typescript-native/bin/tsc', '-p', project, '--pretty', 'false'];
+  const { status, stdout, stderr } = spawnSync(process.execPath, args, { encoding: 'utf8', maxBuffer: 2 ** 26 });
+  // A report starts with the file's path, and its further lines are indented.
+  const reports = stdout.match(/^\S.*\n(?: .*\n)*/gm) ?? [];
+  const inSource = reports.filter((report) => !report.startsWith('test/'));
+  const hasCrashed = status !== 0 && (reports.length === 0 || stderr !== '');
+  process.stdout.write(inSource.join('') + stderr);
+  if (inSource.length > 0 || hasCrashed) process.exitCode = 1;
 }

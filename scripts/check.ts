@@ -7,23 +7,20 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 
-/** @typedef {{ name: string, command: [string, ...string[]], remedy?: string }} Check */
+interface Check {
+  readonly name: string;
+  readonly command: [string, ...string[]];
+  readonly remedy?: string;
+}
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
-/** @param {string} name */
-const tool = (name) => join(ROOT, 'node_modules', '.bin', name);
+const tool = (name: string) => join(ROOT, 'node_modules', '.bin', name);
 /** Both installed versions of TypeScript have a command named tsc. */
 const TSC = 'node_modules/typescript-native/bin/tsc';
 
-/** @type {Check[]} */
-const CHECKS = [
+const CHECKS: Check[] = [
   { name: 'types', command: [process.execPath, 'scripts/check-types.ts'] },
   { name: 'console types', command: [process.execPath, TSC, '-p', 'web'] },
-  {
-    name: 'console API types are up to date',
-    command: [process.execPath, 'scripts/generate/console-types.ts', '--check'],
-    remedy: 'npm run docs',
-  },
   { name: 'format and lint', command: [tool('biome'), 'check', '--error-on-warnings'], remedy: 'npm run fix' },
   {
     name: 'pure modules compile without Node.js types',
@@ -46,8 +43,8 @@ const CHECKS = [
   },
   {
     name: 'generated references are up to date',
-    command: [process.execPath, 'scripts/generate/reference-docs.ts', '--check'],
-    remedy: 'npm run docs',
+    command: [process.execPath, 'scripts/generate/main.ts', '--check'],
+    remedy: 'npm run generate',
   },
   { name: 'documentation links', command: [process.execPath, 'scripts/check-links.ts'] },
   {
@@ -64,8 +61,7 @@ const CHECKS = [
 ];
 
 const waiting = [...CHECKS];
-/** @type {string[]} */
-const failed = [];
+const failed: string[] = [];
 const worker = async () => {
   for (let check = waiting.shift(); check !== undefined; check = waiting.shift()) {
     if (!(await passes(check))) failed.push(check.name);
@@ -77,8 +73,7 @@ if (failed.length > 0) {
   process.exitCode = 1;
 }
 
-/** @param {Check} check */
-async function passes({ name, command, remedy }) {
+async function passes({ name, command, remedy }: Check) {
   const started = Date.now();
   const { code, output } = await run(command);
   const seconds = ((Date.now() - started) / 1000).toFixed(1);
@@ -87,15 +82,10 @@ async function passes({ name, command, remedy }) {
   return code === 0;
 }
 
-/**
- * @param {Check['command']} command
- * @returns {Promise<{ code: number | null, output: string }>}
- */
-function run([program, ...args]) {
+function run([program, ...args]: Check['command']): Promise<{ code: number | null; output: string }> {
   return new Promise((resolve) => {
     const child = spawn(program, args, { cwd: ROOT, stdio: ['ignore', 'pipe', 'pipe'] });
-    /** @type {Buffer[]} */
-    const chunks = [];
+    const chunks: Buffer[] = [];
     child.stdout.on('data', (chunk) => chunks.push(chunk));
     child.stderr.on('data', (chunk) => chunks.push(chunk));
     child.once('error', (error) =>

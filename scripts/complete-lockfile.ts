@@ -10,12 +10,15 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 
-/** @typedef {{ dev?: boolean, license?: string, optionalDependencies?: Record<string, string> }} Entry */
+interface Entry {
+  readonly dev?: boolean;
+  readonly license?: string;
+  readonly optionalDependencies?: Record<string, string>;
+}
 
 const SYSTEMS = 'aix|android|darwin|freebsd|linux|netbsd|openbsd|sunos|win32';
 const PLATFORM = new RegExp(`-(?<os>${SYSTEMS})-(?<cpu>arm64|aarch64|armv7|arm|ia32|x64)(?<musl>-musl)?$`);
-/** @type {Record<string, string>} */
-const PROCESSORS = { aarch64: 'arm64', armv7: 'arm' };
+const PROCESSORS: Record<string, string> = { aarch64: 'arm64', armv7: 'arm' };
 
 const path = fileURLToPath(new URL('../package-lock.json', import.meta.url));
 const lockfile = JSON.parse(readFileSync(path, 'utf8'));
@@ -29,8 +32,7 @@ if (added.length > 0) {
 }
 console.log(added.length === 0 ? 'package-lock.json is complete' : `added to package-lock.json: ${added.join(', ')}`);
 
-/** @param {Record<string, Entry>} packages */
-function complete(packages) {
+function complete(packages: Record<string, Entry>) {
   const names = [];
   for (const [parent, entry] of Object.entries(packages)) {
     for (const [name, version] of Object.entries(entry.optionalDependencies ?? {})) {
@@ -43,22 +45,17 @@ function complete(packages) {
   return names;
 }
 
-/**
- * @param {string} name
- * @param {string} version
- * @param {Entry} parent
- */
-function describe(name, version, parent) {
-  const platform = PLATFORM.exec(name)?.groups;
-  if (platform?.cpu === undefined)
+function describe(name: string, version: string, parent: Entry) {
+  const { os, cpu, musl } = PLATFORM.exec(name)?.groups ?? {};
+  if (cpu === undefined)
     throw new Error(`cannot infer the platform of ${name}; check registry access and run "npm install"`);
   return {
     version,
-    cpu: [PROCESSORS[platform.cpu] ?? platform.cpu],
+    cpu: [PROCESSORS[cpu] ?? cpu],
     ...(parent.dev === true ? { dev: true } : {}),
-    ...(platform.musl === undefined ? {} : { libc: ['musl'] }),
+    ...(musl === undefined ? {} : { libc: ['musl'] }),
     ...(parent.license === undefined ? {} : { license: parent.license }),
     optional: true,
-    os: [platform.os],
+    os: [os],
   };
 }

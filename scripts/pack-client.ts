@@ -6,26 +6,21 @@ import { copyFileSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync
 import { tmpdir } from 'node:os';
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { build } from 'esbuild';
+import { build, type Metafile } from 'esbuild';
 import { npmCommand } from './setup/install.ts';
 import { run } from './setup/run.ts';
 
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
-/** @param {string} path */
-const read = (path) => readFileSync(resolve(ROOT, path), 'utf8');
+const read = (path: string) => readFileSync(resolve(ROOT, path), 'utf8');
 
 /** @bufbuild/protobuf has no license file. These sources start with its two licenses. */
 const PROTOBUF_SOURCES = ['dist/cjs/wire/binary-encoding.js', 'dist/cjs/wire/varint.js'];
 
-/**
- * Lists the version and the license of each package that has code in the bundle.
- * @param {import('esbuild').Metafile} metafile
- */
-function notices({ outputs }) {
+/** Lists the version and the license of each package that has code in the bundle. */
+function notices({ outputs }: Metafile) {
   const files = Object.values(outputs).flatMap(({ inputs }) => Object.keys(inputs));
   const folders = new Set(files.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []));
-  /** @param {string} folder */
-  const noticeOf = (folder) => {
+  const noticeOf = (folder: string) => {
     const { name, version } = JSON.parse(read(`${folder}/package.json`));
     const licenses =
       name === '@bufbuild/protobuf'
@@ -36,8 +31,7 @@ function notices({ outputs }) {
   return [...folders].sort().map(noticeOf).join('\n\n');
 }
 
-/** @param {string} path */
-function licenseComment(path) {
+function licenseComment(path: string) {
   const comment = /(?:^\/\/.*\n)+/m.exec(read(path));
   if (comment === null) throw new Error(`${path} has no license comment; update PROTOBUF_SOURCES`);
   return comment[0].replace(/^\/\/ ?/gm, '');

@@ -5,10 +5,9 @@ const POLL_MS = 500;
 /**
  * Calls `callback` once when the parent process exits. npm runs scripts through a shell that does not forward signals
  * and outlives a killed npm, so the grandparent is watched too if /proc is available (Linux).
- * @param {() => void} callback
  */
-export function onParentGone(callback) {
-  const underNpm = process.env.npm_lifecycle_event !== undefined;
+export function onParentGone(callback: () => void) {
+  const underNpm = process.env['npm_lifecycle_event'] !== undefined;
   const lineage = () => `${process.ppid} ${underNpm ? parentOf(process.ppid) : ''}`;
   const first = lineage();
   const watch = setInterval(() => {
@@ -19,8 +18,7 @@ export function onParentGone(callback) {
   watch.unref();
 }
 
-/** @param {number} pid */
-function parentOf(pid) {
+function parentOf(pid: number) {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
     // Read field 4. The command name in field 2 may contain spaces.

@@ -17,8 +17,7 @@ const response = fromBinary(CodeGeneratorResponseSchema, output);
 for (const file of response.file) file.content = adapted(file.content);
 process.stdout.write(toBinary(CodeGeneratorResponseSchema, response));
 
-/** @param {string} generated */
-function adapted(generated) {
+function adapted(generated: string) {
   const code = generated.replace(SHARED_DEFAULTS, '$1: NO_BYTES');
   const imports = [
     'import { BinaryWriter } from "@bufbuild/protobuf/wire";',

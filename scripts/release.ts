@@ -1,6 +1,6 @@
 /**
- * `npm run release -- TAG FOLDER` writes the two npm packages, the Helm chart and their checksums to a new or empty
- * folder. It publishes nothing. See docs/internals/releasing.md.
+ * `node scripts/release.ts TAG FOLDER` writes the two npm packages, the Helm chart and their checksums to a new or
+ * empty folder. It publishes nothing. See docs/internals/releasing.md.
  */
 import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -43,9 +43,8 @@ function checksumOf(path: string): string {
 
 const [tag, folder, ...others] = process.argv.slice(2);
 try {
-  if (!tag || !folder || others.length > 0) throw new Error('usage: npm run release -- TAG FOLDER');
-  // npm runs a script in the package's folder, and passes the caller's in INIT_CWD.
-  release(tag, resolve(process.env['INIT_CWD'] ?? '.', folder));
+  if (!tag || !folder || others.length > 0) throw new Error('usage: node scripts/release.ts TAG FOLDER');
+  release(tag, resolve(folder));
 } catch (error) {
   console.error((error as Error).message.replace(/^/gm, 'release: '));
   process.exitCode = 1;

@@ -5,7 +5,6 @@
  *
  * Progress goes to stderr because `npm pack` and scripts read stdout.
  */
-import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build, buildState, linkCommand } from './setup/build.ts';
@@ -16,8 +15,7 @@ import { withLock } from './setup/lock.ts';
 const ROOT = fileURLToPath(new URL('..', import.meta.url));
 
 /** Resolves when the checkout is ready. Otherwise throws an error with a message for the user. */
-export async function setup({ packagesOnly = false, declarations = false } = {}) {
-  checkNodeVersion();
+export async function setup({ packagesOnly = false, declarations = false } = {}): Promise<void> {
   const needsBuild = () => (packagesOnly ? undefined : buildState(ROOT));
   const needsDeclarations = () => declarations && !hasDeclarations(ROOT);
   if (installState(ROOT) === undefined && needsBuild() === undefined && !needsDeclarations()) {
@@ -45,19 +43,11 @@ export async function setup({ packagesOnly = false, declarations = false } = {})
   log('ready');
 }
 
-function checkNodeVersion() {
-  const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);
-  if (major > 26 || (major === 26 && minor >= 10)) return;
-  throw new Error(`Flotilla requires Node.js >=26.10; found ${process.versions.node}`);
-}
-
-/** @param {string} message */
-function log(message) {
+function log(message: string) {
   process.stderr.write(`setup: ${message}\n`);
 }
 
-/** Runs only if this file is executed directly, not if it is imported. */
-if (process.argv[1] !== undefined && realpathSync(process.argv[1]) === realpathSync(fileURLToPath(import.meta.url))) {
+if (import.meta.main) {
   try {
     await setup({
       packagesOnly: process.argv.includes('--packages'),

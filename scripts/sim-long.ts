@@ -1,5 +1,5 @@
 /**
- * Usage: npm run sim:long -- [--minutes 30] [--from SEED] [--steps 20000]
+ * Usage: node scripts/sim-long.ts [--minutes 30] [--from SEED] [--steps 20000]
  *
  * Simulates consecutive seeds on all cores and prints scenario counts under their `flotilla sim --json` keys. The first
  * seed defaults to a value derived from the current time, so each run covers new seeds. If an invariant fails, prints a
@@ -34,7 +34,7 @@ await setup();
 
 const beginMs = performance.now();
 const endMs = beginMs + minutes * 60_000;
-const total = { seeds: 0, steps: 0, violations: 0, figures: new Map() };
+const total = { seeds: 0, steps: 0, violations: 0, figures: new Map<string, number>() };
 let next = Number(values.from);
 let loggedMs = beginMs;
 process.stdout.write(
@@ -53,11 +53,7 @@ async function worker() {
   }
 }
 
-/**
- * @param {number} first
- * @param {number} last
- */
-async function simulate(first, last) {
+async function simulate(first: number, last: number) {
   const args = [COMMAND, 'sim', '--seeds', `${first}..${last}`, '--steps', values.steps, '--json'];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const closed = new Promise((resolve) => child.on('close', resolve));
@@ -74,8 +70,17 @@ async function simulate(first, last) {
   process.stdout.write(`the process for seeds ${first} to ${last} exited with code ${code}\n`);
 }
 
-/** @param {{ steps?: number, step?: number, figures?: Record<string, number>, message?: string }} result */
-function count({ steps, step, figures, message }) {
+function count({
+  steps,
+  step,
+  figures,
+  message,
+}: {
+  steps?: number;
+  step?: number;
+  figures?: Record<string, number>;
+  message?: string;
+}) {
   total.seeds++;
   total.steps += steps ?? step ?? 0;
   for (const [name, met] of Object.entries(figures ?? {}))

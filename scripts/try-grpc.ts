@@ -41,11 +41,7 @@ run(process.execPath, ['scripts/setup.ts']);
 run('npm', ['ls', PACKAGE]);
 run(process.execPath, ['test/run.ts', ...TESTS]);
 
-/**
- * @param {string} program
- * @param {string[]} args
- */
-function run(program, args) {
+function run(program: string, args: string[]) {
   const { status, error } = spawnSync(program, args, { cwd: copy, stdio: 'inherit' });
   if (error !== undefined) throw error;
   if (status !== 0) process.exit(status ?? 1);

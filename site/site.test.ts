@@ -1,4 +1,4 @@
-/** Tries the built site in a browser. `npm run test:site` builds it first. */
+/** Tries the built site in a browser. Build it first with `npm run site`. */
 import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import { fileURLToPath } from 'node:url';

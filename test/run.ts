@@ -1,25 +1,24 @@
 /**
- * Runs the tests: `node test/run.ts [--list | --record] [SET | PATH …]`.
- * A path is a test file or a directory; sets.ts and ci-set.ts define the sets. `--list` prints the files instead of
- * running them. `--record` stores their durations in durations.json.
+ * Runs the tests: `npm test -- [--list] [--record] [--soak] [SET | PATH]…`.
+ * A set is `quick` (the default), `slow` or `long`, and a path is a test file or a directory. `--list` prints the files
+ * instead of running them. `--record` stores their durations. `--soak` runs only the random and repeated tests among
+ * them, with many more seeds and rounds.
  *
  * Prints one line per file, then the failures, then a summary. Exits with 1 if a test fails or times out, if a file
  * contains no test, or if there is nothing to run.
  */
 
 import { setMaxListeners } from 'node:events';
-import { readdirSync, statSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join, relative, resolve, sep } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { parseArgs } from 'node:util';
 import { onParentGone } from '../scripts/parent.ts';
 import { runBatch } from './runner/batch-process.ts';
 import { bundleCommand } from './runner/bundle-command.ts';
-import { changedTests, ciSet, defaultBase } from './runner/ci-set.ts';
 import { recordDurations } from './runner/durations.ts';
-import { batchesOf, isLong, runsAlone, SETS } from './runner/sets.ts';
+import { batchesOf, isLong, isScalable, runsAlone, SETS, setOf, testFiles } from './runner/sets.ts';
 
-const ROOT = resolve(fileURLToPath(new URL('..', import.meta.url)));
+const ROOT = resolve(import.meta.dirname, '..');
 /** Longer than the deadline of `until`, whose message says more than a timeout does. */
 const TIMEOUT_SECONDS = 180;
 const LONG_TIMEOUT_SECONDS = 20 * 60;
@@ -42,16 +41,16 @@ const stop = new AbortController();
 // Every running process adds a listener.
 setMaxListeners(0, stop.signal);
 stopWithParent();
-await main(process.argv.slice(2));
+const FLAG = { type: 'boolean' };
+await main(parseArgs({ options: { list: FLAG, record: FLAG, soak: FLAG }, allowPositionals: true }));
 
-async function main([first, ...rest]) {
-  const isList = first === '--list';
-  const isRecorded = first === '--record';
-  const args = isList || isRecorded || first === undefined ? rest : [first, ...rest];
-  const files = chosen(args);
-  if (isList) return process.stdout.write(files.map((file) => `${file}\n`).join(''));
+async function main({ values: { list, record, soak }, positionals: args }) {
+  const files = chosen(args.length > 0 ? args : ['quick']).filter((file) => !soak || isScalable(file));
+  if (list) return process.stdout.write(files.map((file) => `${file}\n`).join(''));
   if (files.length === 0) return fail(`no test file found${args.length > 0 ? ` for ${args.join(' ')}` : ''}`);
-  if (args[0] === 'soak') process.env['SOAK'] = '1';
+  if (soak) process.env['SOAK'] = '1';
+  // Some long tests check the package's type declarations, which `npm test` does not otherwise need.
+  if (args.includes('long')) await (await import('../scripts/setup.ts')).setup({ declarations: true });
   process.env['COMMAND_BUNDLE'] = (process.env['SOAK'] ? undefined : await bundleCommand(ROOT)) ?? '';
 
   const results = [];
@@ -67,7 +66,7 @@ async function main([first, ...rest]) {
   const alone = files.filter(runsAlone).map((file) => [file]);
   await runAll(process.env['SOAK'] ? together.map((file) => [file]) : batchesOf(together), JOBS, onResult);
   await runAll(alone, 1, onResult);
-  if (isRecorded) recordDurations(results, testFiles('test'));
+  if (record) recordDurations(results, testFiles());
   summarize(results, files.length);
 }
 
@@ -126,38 +125,16 @@ function abbreviate(message) {
 
 /** Returns the selected test files, relative to the root, in a fixed order. */
 function chosen(args) {
-  const all = testFiles('test');
-  if (args.join() === 'ci') return chosenForCi(all);
-  if (isSelection(args)) return all.filter(SETS[args[0] ?? 'all']);
-  const paths = args.map((path) => relative(ROOT, resolve(invokedFrom, path)).replaceAll(sep, '/'));
-  const unknown = paths.find((path) => !all.some((file) => file === path || file.startsWith(`${path}/`)));
-  if (unknown === undefined)
-    return all.filter((file) => paths.some((path) => file === path || file.startsWith(`${path}/`)));
-  fail(`${unknown} matches no test file; pass a set (${Object.keys(SETS).join(', ')}, ci) or paths below test/`);
+  const all = testFiles();
+  const selects = (arg, file) => {
+    if (SETS.includes(arg)) return setOf(file) === arg;
+    const path = relative(ROOT, resolve(invokedFrom, arg)).replaceAll(sep, '/');
+    return file === path || file.startsWith(`${path}/`);
+  };
+  const unknown = args.find((arg) => !SETS.includes(arg) && !all.some((file) => selects(arg, file)));
+  if (unknown === undefined) return all.filter((file) => args.some((arg) => selects(arg, file)));
+  fail(`${unknown} matches no test file; pass a set (${SETS.join(', ')}) or paths below test/`);
   return [];
-}
-
-function chosenForCi(all) {
-  const { selected, omitted } = ciSet(all, changedTests(ROOT, process.env['CI_BASE'] || defaultBase(ROOT)));
-  if (omitted.length > 0) {
-    const command = ['node test/run.ts', ...omitted].join(' \\\n  ');
-    process.stderr.write(`test: these changed files do not fit into CI's time; run them yourself:\n${command}\n`);
-  }
-  return selected;
-}
-
-function isSelection(args) {
-  return args.length === 0 || (args.length === 1 && Object.hasOwn(SETS, args[0]));
-}
-
-function testFiles(folder) {
-  return readdirSync(folder)
-    .sort()
-    .flatMap((name) => {
-      const path = `${folder}/${name}`;
-      if (statSync(path).isDirectory()) return testFiles(path);
-      return name.endsWith('.test.ts') ? [path] : [];
-    });
 }
 
 function fail(message) {

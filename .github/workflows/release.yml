@@ -43,7 +43,8 @@ jobs:
       - run: npm audit --omit=dev
       # The console bundles some of the development dependencies.
       - run: npm audit --audit-level=high
-      - run: npm run release -- "$GITHUB_REF_NAME" "$RUNNER_TEMP/release"
+      - run: npm run setup
+      - run: node scripts/release.ts "$GITHUB_REF_NAME" "$RUNNER_TEMP/release"
       - uses: actions/upload-artifact@v7
         with:
           name: release

@@ -1,4 +1,4 @@
-# Runs the standard tests on every supported system. .ci/run adds long tests, which need Linux.
+# Runs the quick and slow tests on every supported system. .ci/run adds long tests, which need Linux.
 name: test
 
 on:
@@ -34,7 +34,7 @@ jobs:
         with:
           node-version: ${{ matrix.node }}
           cache: npm
-      - run: npm run test:standard
+      - run: npm test -- quick slow
         # Shorter than the job's limit, which cancels the job. `continue-on-error` covers only a failure.
         timeout-minutes: 45
 
@@ -65,5 +65,4 @@ jobs:
           cache: npm
       - uses: mamba-org/setup-micromamba@v3
       - run: micromamba create --yes --quiet --prefix "$PWD/.setup/s3" --channel conda-forge seaweedfs=4.18 rclone=1.73
-      - run: npm run setup
-      - run: node test/run.ts test/object-store test/cluster/operations/total-loss.test.ts
+      - run: npm test -- test/object-store test/cluster/operations/total-loss.test.ts

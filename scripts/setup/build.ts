@@ -16,7 +16,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { basename, join, relative } from 'node:path';
-import { pathToFileURL } from 'node:url';
+import type { BuildFailure, BuildOptions, Plugin } from 'esbuild';
 
 const SOURCES = ['src', 'cli', 'web'];
 const SETTINGS = [
@@ -27,7 +27,7 @@ const SETTINGS = [
   'scripts/setup/build.ts',
   'scripts/setup/declarations.ts',
 ];
-const FOR_NODE = {
+const FOR_NODE: BuildOptions = {
   bundle: true,
   packages: 'external',
   platform: 'node',
@@ -39,9 +39,8 @@ const FOR_NODE = {
 /**
  * Returns the reason for a rebuild, or undefined if dist is up to date. Compares contents instead of timestamps,
  * because git changes timestamps freely and a deleted file has none.
- * @param {string} root
  */
-export function buildState(root) {
+export function buildState(root: string) {
   const stamp = join(root, 'dist', '.built-from');
   if (!existsSync(stamp)) return 'not built yet';
   return readFileSync(stamp, 'utf8') === fingerprint(root) ? undefined : 'the sources changed';
@@ -50,9 +49,8 @@ export function buildState(root) {
 /**
  * Builds into a temporary directory and then swaps it in, so that dist never mixes two versions or keeps the output of
  * deleted sources.
- * @param {string} root
  */
-export async function build(root) {
+export async function build(root: string) {
   const made = join(root, '.setup', 'dist');
   rmSync(made, { recursive: true, force: true });
   mkdirSync(made, { recursive: true });
@@ -73,8 +71,8 @@ export async function build(root) {
  * Bundles the command, `flotilla` and `flotilla/offline`, which share their code. Each subcommand loads only its own
  * part. Node.js needs about a millisecond to load a module, which would add 200 ms to the start of an unbundled node.
  */
-async function bundleServer(root, made) {
-  const bundle = (entryPoints) =>
+async function bundleServer(root: string, made: string) {
+  const bundle = (entryPoints: Record<string, string>) =>
     esbuild(root, {
       ...FOR_NODE,
       entryPoints,
@@ -98,7 +96,7 @@ async function bundleServer(root, made) {
 }
 
 /** Makes an embedded store use the classes of `flotilla/client`, at this path, instead of a second copy. */
-function sharedClient(path) {
+function sharedClient(path: string): Plugin {
   return {
     name: 'shared-client',
     setup: (builder) => builder.onResolve({ filter: /\/client-entry\.ts$/ }, () => ({ path, external: true })),
@@ -115,12 +113,8 @@ const CONSOLE_PACKAGES = [
   'uplot',
 ];
 
-/**
- * Bundles the web console. src/http/console serves these files by name, and `npm run check` checks the types.
- * @param {string} root
- * @param {string} made
- */
-async function bundleConsole(root, made) {
+/** Bundles the web console. src/http/console serves these files by name, and `npm run check` checks the types. */
+async function bundleConsole(root: string, made: string) {
   await esbuild(root, {
     entryPoints: [
       ...['main.tsx', 'main.css', 'index.html', 'logo.svg'].map((name) => join(root, 'web', name)),
@@ -140,10 +134,8 @@ async function bundleConsole(root, made) {
 
 /**
  * Copies the one script of RapiDoc that /v1/docs needs, with its licenses, so that users do not install the package.
- * @param {string} root
- * @param {string} made
  */
-function copyApiExplorer(root, made) {
+function copyApiExplorer(root: string, made: string) {
   mkdirSync(join(made, 'rapidoc'));
   for (const path of ['dist/rapidoc-min.js', 'dist/rapidoc-min.js.LICENSE.txt', 'LICENSE.txt'])
     copyFileSync(join(root, 'node_modules/rapidoc', path), join(made, 'rapidoc', basename(path)));
@@ -152,10 +144,8 @@ function copyApiExplorer(root, made) {
 /**
  * Bundles the client as one CommonJS module, which works with `import`, `require`, Jest and bundlers. They all load the
  * same module, and so share one FlotillaError class.
- * @param {string} root
- * @param {string} made
  */
-async function bundleClient(root, made) {
+async function bundleClient(root: string, made: string) {
   await esbuild(root, {
     entryPoints: ['src/client/index.ts'],
     outfile: join(made, 'client.cjs'),
@@ -174,10 +164,8 @@ async function bundleClient(root, made) {
 /**
  * Bundles the node and the test kit as one CommonJS module without `import()`, because Jest loads nothing else by
  * default.
- * @param {string} root
- * @param {string} made
  */
-async function bundleForJest(root, made) {
+async function bundleForJest(root: string, made: string) {
   writeFileSync(join(made, 'testing.cjs'), "exports.createTestCluster = require('./node.cjs').createTestCluster;\n");
   const lines = ['./src/node/index.ts', './src/testing/index.ts'].map((path) => `export * from '${path}';\n`);
   await esbuild(root, {
@@ -197,17 +185,14 @@ async function bundleForJest(root, made) {
   });
 }
 
-/**
- * @param {string} root
- * @param {import('esbuild').BuildOptions} options
- */
-async function esbuild(root, options) {
-  const { build: run } = await import(packageFile(root, 'esbuild/lib/main.js'));
+async function esbuild(root: string, options: BuildOptions) {
+  // Imported late, because this module loads before the packages are installed.
+  const { build: run } = await import('esbuild');
   try {
     await run({ absWorkingDir: root, logLevel: 'warning', ...options });
   } catch (error) {
     // esbuild has already printed any errors in the sources.
-    const { errors = [] } = /** @type {Partial<import('esbuild').BuildFailure>} */ (error);
+    const { errors = [] } = error as Partial<BuildFailure>;
     throw errors.length > 0 ? new Error('the build failed; see the errors above') : error;
   }
 }
@@ -216,9 +201,8 @@ async function esbuild(root, options) {
  * Links the CLI into node_modules/.bin, so that `npx flotilla` finds the file named in package.json. npx caches a link
  * to that file and never checks whether it has moved. If it has, the shell falls back to the checkout's
  * node_modules/.bin.
- * @param {string} root
  */
-export function linkCommand(root) {
+export function linkCommand(root: string) {
   const { bin } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const command = join(root, bin.flotilla);
   if (!existsSync(command)) return;
@@ -235,21 +219,11 @@ export function linkCommand(root) {
   renameSync(made, link);
 }
 
-/**
- * @param {string} root
- * @param {string} path
- */
-export function packageFile(root, path) {
-  return pathToFileURL(join(root, 'node_modules', path)).href;
-}
-
-/** @param {string} link */
-function linkTarget(link) {
+function linkTarget(link: string) {
   return lstatSync(link, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(link) : undefined;
 }
 
-/** @param {string} root */
-function fingerprint(root) {
+function fingerprint(root: string) {
   const hash = createHash('sha256');
   for (const path of [...SETTINGS, ...SOURCES.flatMap((folder) => filesBelow(root, folder))]) {
     const content = readFileSync(join(root, path));
@@ -258,12 +232,7 @@ function fingerprint(root) {
   return `${hash.digest('hex')}\n`;
 }
 
-/**
- * @param {string} root
- * @param {string} folder
- * @returns {string[]}
- */
-function filesBelow(root, folder) {
+function filesBelow(root: string, folder: string): string[] {
   if (!existsSync(join(root, folder))) return [];
   return readdirSync(join(root, folder), { withFileTypes: true })
     .sort((one, other) => (one.name < other.name ? -1 : 1))

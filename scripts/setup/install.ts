@@ -1,17 +1,25 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { run } from './run.ts';
+import { type Children, run } from './run.ts';
+
+interface LockedPackage {
+  readonly version?: string;
+  readonly integrity?: string;
+  readonly optional?: boolean;
+  readonly os?: string[];
+  readonly cpu?: string[];
+  readonly libc?: string[];
+}
 
 /**
  * Returns the reason for an install, or undefined if node_modules matches the lockfile. npm writes
  * node_modules/.package-lock.json last, so an interrupted install looks like no install at all.
- * @param {string} root
  */
-export function installState(root) {
-  const wanted = readJson(join(root, 'package-lock.json'));
+export function installState(root: string) {
+  const wanted = readLockfile(join(root, 'package-lock.json'));
   if (wanted === undefined) throw new Error('package-lock.json is missing or invalid; restore it with git');
-  const installed = readJson(join(root, 'node_modules', '.package-lock.json'));
+  const installed = readLockfile(join(root, 'node_modules', '.package-lock.json'));
   if (installed === undefined) return 'none are installed';
   const settled = readStamp(root) === stampFor(root);
   for (const [path, entry] of Object.entries(wanted.packages)) {
@@ -34,10 +42,8 @@ export function installState(root) {
 /**
  * Runs `npm ci`. It passes `--include=dev` because NODE_ENV=production would omit the compiler, and `--ignore-scripts`
  * because no dependency needs its install script.
- * @param {string} root
- * @param {import('./run.ts').Children} children
  */
-export async function install(root, children) {
+export async function install(root: string, children: Children) {
   const [command, ...first] = npmCommand();
   const code = await run(
     command,
@@ -52,48 +58,38 @@ export async function install(root, children) {
   writeFileSync(stampPath(root), stampFor(root));
 }
 
-/** @param {{ os?: string[], cpu?: string[], libc?: string[] }} entry */
-function fitsPlatform(entry) {
+function fitsPlatform(entry: LockedPackage) {
   // Only npm can determine whether the libc matches, so rely on the stamp file in that case.
   if (entry.libc !== undefined) return false;
   return allows(entry.os, process.platform) && allows(entry.cpu, process.arch);
 }
 
-/**
- * @param {string[] | undefined} list
- * @param {string} value
- */
-function allows(list, value) {
+function allows(list: string[] | undefined, value: string) {
   if (list === undefined) return true;
   if (list.includes(`!${value}`)) return false;
   return list.includes(value) || list.every((item) => item.startsWith('!'));
 }
 
-/** @param {string} root */
-function stampPath(root) {
+function stampPath(root: string) {
   return join(root, '.setup', 'installed');
 }
 
-/** @param {string} root */
-function stampFor(root) {
+function stampFor(root: string) {
   const lockfile = createHash('sha256')
     .update(readFileSync(join(root, 'package-lock.json')))
     .digest('hex');
   return `${lockfile} ${process.platform} ${process.arch}\n`;
 }
 
-/** @param {string} root */
-function readStamp(root) {
+function readStamp(root: string) {
   return existsSync(stampPath(root)) ? readFileSync(stampPath(root), 'utf8') : undefined;
 }
 
-/** @param {string} path */
-function nameOf(path) {
+function nameOf(path: string) {
   return path.slice(path.lastIndexOf('node_modules/') + 'node_modules/'.length);
 }
 
-/** @param {string} path */
-function readJson(path) {
+function readLockfile(path: string): { packages: Record<string, LockedPackage> } | undefined {
   try {
     return JSON.parse(readFileSync(path, 'utf8'));
   } catch {
@@ -103,10 +99,9 @@ function readJson(path) {
 
 /**
  * Returns the npm that started this process, or else the one installed with this Node.js, or else the one on the PATH.
- * @returns {[string, ...string[]]}
  */
-export function npmCommand() {
-  const starter = process.env.npm_execpath;
+export function npmCommand(): [string, ...string[]] {
+  const starter = process.env['npm_execpath'];
   if (starter !== undefined && /^np[mx]-cli\.js$/.test(basename(starter))) {
     return [process.execPath, join(dirname(starter), 'npm-cli.js')];
   }

@@ -1,10 +1,13 @@
+import type { ChildProcess } from 'node:child_process';
 import { linkSync, mkdirSync, readFileSync, renameSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 
-/** @import { ChildProcess } from 'node:child_process' */
-/** @typedef {{ host: string, processes: { pid: number, started: string }[] }} Owner */
+interface Owner {
+  readonly host: string;
+  readonly processes: readonly { readonly pid: number; readonly started: string }[];
+}
 
 const POLL_MS = 200;
 /** Recovering a stale lock takes milliseconds, so a recovery this old has crashed. */
@@ -15,18 +18,18 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'];
  * Runs `work` under a lock on the directory. The lock file lists its owner and the owner's child processes. It is taken
  * over once they have all exited, so a killed setup never blocks the next one. A signal is forwarded to the children,
  * and raised again after the lock is released.
- * @param {string} folder
- * @param {(message: string) => void} log
- * @param {(children: OwnedChildren) => Promise<void>} work
  */
-export async function withLock(folder, log, work) {
+export async function withLock(
+  folder: string,
+  log: (message: string) => void,
+  work: (children: OwnedChildren) => Promise<void>,
+) {
   mkdirSync(folder, { recursive: true });
   const lock = join(folder, 'lock');
   await acquire(lock, log);
   const children = new OwnedChildren(lock);
-  let received;
-  /** @param {NodeJS.Signals} signal */
-  const onSignal = (signal) => {
+  let received: NodeJS.Signals | undefined;
+  const onSignal = (signal: NodeJS.Signals) => {
     received ??= signal;
     children.kill(signal);
   };
@@ -43,33 +46,27 @@ export async function withLock(folder, log, work) {
 
 /** The child processes that run under the lock. They are listed in the lock file while they run. */
 class OwnedChildren {
-  #lock;
-  /** @type {Set<ChildProcess>} */
-  #running = new Set();
-  /** @type {NodeJS.Signals | undefined} */
-  #signal;
+  readonly #lock: string;
+  readonly #running = new Set<ChildProcess>();
+  #signal: NodeJS.Signals | undefined;
 
-  /** @param {string} lock */
-  constructor(lock) {
+  constructor(lock: string) {
     this.#lock = lock;
   }
 
-  /** @param {ChildProcess} child */
-  add(child) {
+  add(child: ChildProcess) {
     this.#running.add(child);
     this.#note();
     // The signal may have arrived during an earlier step that had no child process.
     if (this.#signal !== undefined) child.kill(this.#signal);
   }
 
-  /** @param {ChildProcess} child */
-  delete(child) {
+  delete(child: ChildProcess) {
     this.#running.delete(child);
     this.#note();
   }
 
-  /** @param {NodeJS.Signals} signal */
-  kill(signal) {
+  kill(signal: NodeJS.Signals) {
     this.#signal = signal;
     for (const child of this.#running) child.kill(signal);
   }
@@ -82,11 +79,7 @@ class OwnedChildren {
   }
 }
 
-/**
- * @param {string} lock
- * @param {(message: string) => void} log
- */
-async function acquire(lock, log) {
+async function acquire(lock: string, log: (message: string) => void) {
   // Create the lock with a hard link, so that it never exists without its owner's details.
   const mine = `${lock}.${process.pid}`;
   let told = false;
@@ -118,9 +111,8 @@ async function acquire(lock, log) {
 /**
  * Rechecks and removes a stale lock, one process at a time. Otherwise a second process could remove a freshly acquired
  * lock.
- * @param {string} lock
  */
-function removeDead(lock) {
+function removeDead(lock: string) {
   const recovery = `${lock}.recovery`;
   try {
     mkdirSync(recovery);
@@ -139,17 +131,12 @@ function removeDead(lock) {
   }
 }
 
-/** @param {number[]} pids */
-function describe(pids) {
+function describe(pids: number[]) {
   return JSON.stringify({ host: hostname(), processes: pids.map((pid) => ({ pid, started: startOf(pid) })) });
 }
 
-/**
- * Returns the lock's owner, or undefined if there is no lock. An unreadable lock counts as stale.
- * @param {string} lock
- * @returns {Owner | undefined}
- */
-function read(lock) {
+/** Returns the lock's owner, or undefined if there is no lock. An unreadable lock counts as stale. */
+function read(lock: string): Owner | undefined {
   try {
     return JSON.parse(readFileSync(lock, 'utf8'));
   } catch (error) {
@@ -157,15 +144,13 @@ function read(lock) {
   }
 }
 
-/** @param {Owner} owner */
-function isGone(owner) {
+function isGone(owner: Owner) {
   // The directory may be shared over the network, and another machine's processes are not visible here.
   if (owner.host !== hostname()) return false;
   return !owner.processes.some(({ pid, started }) => isRunning(pid) && startOf(pid) === started);
 }
 
-/** @param {number} pid */
-function isRunning(pid) {
+function isRunning(pid: number) {
   try {
     process.kill(pid, 0);
     return true;
@@ -174,11 +159,8 @@ function isRunning(pid) {
   }
 }
 
-/**
- * Returns a process's start time, which distinguishes it from a later one with the same pid. Empty without /proc.
- * @param {number} pid
- */
-function startOf(pid) {
+/** Returns a process's start time, which distinguishes it from a later one with the same pid. Empty without /proc. */
+function startOf(pid: number) {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
     // Read field 22. The command name in field 2 may contain spaces.
@@ -188,7 +170,6 @@ function startOf(pid) {
   }
 }
 
-/** @param {unknown} error */
-function codeOf(error) {
-  return /** @type {NodeJS.ErrnoException} */ (error).code;
+function codeOf(error: unknown) {
+  return (error as NodeJS.ErrnoException).code;
 }

@@ -1,18 +1,18 @@
-import { spawn } from 'node:child_process';
+import { type ChildProcess, spawn } from 'node:child_process';
 
-/** @typedef {Record<'add' | 'delete', (child: import('node:child_process').ChildProcess) => unknown>} Children */
+export type Children = Record<'add' | 'delete', (child: ChildProcess) => unknown>;
 
 /**
  * Runs a program, sends its output to stderr and resolves with its exit code. `children` lists it in the lock file
  * while it runs, so that an install that outlives its parent still holds the lock.
- * @param {string} command
- * @param {string[]} args
- * @param {{ cwd: string, children: Children }} options
- * @returns {Promise<number | string>}
  */
-export async function run(command, args, { cwd, children }) {
+export async function run(
+  command: string,
+  args: string[],
+  { cwd, children }: { cwd: string; children: Children },
+): Promise<number | string> {
   const child = spawn(command, args, { cwd, stdio: ['ignore', process.stderr, process.stderr] });
-  const ended = new Promise((resolve, reject) => {
+  const ended = new Promise<number | string>((resolve, reject) => {
     child.once('error', (error) => reject(new Error(`failed to start ${command}: ${error.message}`)));
     child.once('close', (code, signal) => resolve(code ?? `killed by ${signal}`));
   });

@@ -1,5 +1,5 @@
 /**
- * Usage: npm run damage -- [three|one] [--only PATTERN]
+ * Usage: node test/damage/main.ts [three|one] [--only PATTERN], after `npm run setup`
  *
  * Applies each kind of corruption to each kind of file in a node's data directory.
  *
@@ -26,7 +26,7 @@ const { values, positionals } = parseArgs({
 const [shape = 'three'] = positionals;
 const run = { three: damageOneOfThree, one: damageSingleNode }[shape];
 if (run === undefined) {
-  process.stderr.write('usage: npm run damage -- [three|one] [--only PATTERN]\n');
+  process.stderr.write('usage: node test/damage/main.ts [three|one] [--only PATTERN]\n');
   process.exit(2);
 }
 const pattern = new RegExp(values.only);

@@ -1,5 +1,5 @@
 /**
- * Usage: npm run faults -- KIND [NODES] [ROUNDS], after `npm run setup`
+ * Usage: node test/faults/main.ts KIND [NODES] [ROUNDS], after `npm run setup`
  *
  * mixed      Run producers, conditional appends, consumer groups and tails on a secured cluster under kills, pauses,
  *            partitions, bit flips on all nodes, stale files and a low descriptor limit. Also fails if a client call
@@ -116,10 +116,10 @@ const ROUNDS: Readonly<Record<string, number>> = {
 };
 const run = KINDS[kind];
 if (run === undefined || !isShape(shapeName)) {
-  process.stderr.write(`usage: npm run faults -- ${Object.keys(KINDS).join('|')} [1|3|3-one] [ROUNDS]\n`);
+  process.stderr.write(`usage: node test/faults/main.ts ${Object.keys(KINDS).join('|')} [1|3|3-one] [ROUNDS]\n`);
   process.stderr.write(
-    '       npm run faults -- progress [--seed N] [--count 50] [--faults KIND...]\n' +
-      '       npm run faults -- mixed [--duration 2m] [--seed N] [--streams 200] [--faults KIND...]' +
+    '       node test/faults/main.ts progress [--seed N] [--count 50] [--faults KIND...]\n' +
+      '       node test/faults/main.ts mixed [--duration 2m] [--seed N] [--streams 200] [--faults KIND...]' +
       ' [--aged COMMANDS]\n',
   );
   process.exit(2);

@@ -1,5 +1,5 @@
 /**
- * Usage: npm run hostile -- [--minutes 2] [--seed N] [--only PATTERN] [--untimed]
+ * Usage: node test/hostile/main.ts [--minutes 2] [--seed N] [--only PATTERN] [--untimed], after `npm run setup`
  *
  * A separate process sends random hostile input to three local nodes while a producer appends 50 events per second. The
  * input includes valid and malformed messages for every client and peer method, decompression bombs, HTTP/2 and

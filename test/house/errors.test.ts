@@ -1,8 +1,6 @@
 import assert from 'node:assert/strict';
-import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { ERROR_DOCS, errorDocs } from '../../scripts/generate/error-docs.ts';
 import { ERRORS } from '../../src/base/index.ts';
 import { errorTextUses } from './error-text-rules.ts';
 
@@ -27,10 +25,6 @@ const GRPC_STATUSES = new Set([
     'UNAUTHENTICATED',
   ],
 ]);
-
-test('docs/reference/errors.md matches the error table (regenerate it with npm run fix)', () => {
-  assert.equal(readFileSync(ERROR_DOCS, 'utf8'), errorDocs());
-});
 
 for (const [code, row] of Object.entries(ERRORS)) {
   test(`${code} maps to a valid gRPC status, HTTP status and exit code`, () => {

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { protocolDocs } from '../../scripts/generate/protocol-docs.ts';
 
-test('the gRPC reference matches the files in proto/ (regenerate it with npm run docs)', () => {
+test('the gRPC reference matches the files in proto/ (regenerate it with npm run generate)', () => {
   const files = protocolDocs();
   for (const [path, text] of Object.entries(files)) {
     assert.equal(readFileSync(new URL(`../../${path}`, import.meta.url), 'utf8'), text, path);

@@ -25,7 +25,7 @@ const FAILS = testFile("test('fails', () => {", "  throw new Error('on purpose')
 
 test('one failing test fails the run, and the output ends with a combined summary', async (context) => {
   const house = plant(context, { 'test/base/good.test.ts': PASSES, 'test/cluster/bad.test.ts': FAILS });
-  const { code, output } = await run(house);
+  const { code, output } = await run(house, 'test');
   assert.equal(code, 1);
   assert.match(
     output,
@@ -35,27 +35,27 @@ test('one failing test fails the run, and the output ends with a combined summar
   assert.match(output, /test\/cluster\/bad\.test\.ts:3:/, 'stack traces point to the source');
 });
 
-test('a passing run exits with 0, and the unit set excludes slow directories', async (context) => {
+test('a passing run exits with 0, and the default set excludes the slow and long files', async (context) => {
   const house = plant(context, {
     'test/base/good.test.ts': PASSES,
     'test/cluster/bad.test.ts': FAILS,
-    'test/sim/bad.test.ts': FAILS,
+    'test/sim/bad.slow.test.ts': FAILS,
   });
-  for (const args of [['unit'], ['test/base'], ['test/base/good.test.ts']]) {
+  for (const args of [[], ['quick'], ['test/base'], ['test/base/good.test.ts']]) {
     const { code, output } = await run(house, ...args);
     assert.equal(code, 0, output);
     assert.match(output, /^1 passed in 1 of 1 files/m);
   }
 });
 
-test('the quick set follows the durations, which --record updates for the files that pass', async (context) => {
+test('durations do not affect the sets, and --record updates them for the files that pass', async (context) => {
   const house = plant(context, {
     'test/base/bad.test.ts': FAILS,
     'test/base/good.test.ts': PASSES,
     'test/runner/durations.json': JSON.stringify({ 'test/base/bad.test.ts': 9, 'test/base/deleted.test.ts': 1 }),
   });
-  assert.equal((await run(house, '--list', 'quick')).output, 'test/base/good.test.ts\n');
-  await run(house, '--record', 'standard');
+  assert.equal((await run(house, '--list', 'quick')).output, 'test/base/bad.test.ts\ntest/base/good.test.ts\n');
+  await run(house, '--record');
   const recorded = JSON.parse(readFileSync(join(house, 'test/runner/durations.json'), 'utf8'));
   assert.deepEqual(Object.keys(recorded), ['test/base/bad.test.ts', 'test/base/good.test.ts']);
   assert.equal(recorded['test/base/bad.test.ts'], 9);
@@ -89,7 +89,7 @@ test('files named *.alone.test.ts run one at a time, after the others', async (c
     'test/cluster/a.alone.test.ts': noted,
     'test/cluster/b.alone.test.ts': noted,
   });
-  assert.equal((await run(house)).code, 0);
+  assert.equal((await run(house, 'test')).code, 0);
   const order = readFileSync(join(house, 'order.log'), 'utf8').trimEnd().split('\n');
   assert.deepEqual(
     order,
@@ -97,8 +97,8 @@ test('files named *.alone.test.ts run one at a time, after the others', async (c
   );
 });
 
-test('a changed or deleted source file never runs from stale compiler output', async (context) => {
-  const house = plant(context, { 'test/base/a.test.ts': `import './part.js';\n${PASSES}`, 'test/base/part.ts': '' });
+test('a changed or deleted source file never runs from the compile cache', async (context) => {
+  const house = plant(context, { 'test/base/a.test.ts': `import './part.ts';\n${PASSES}`, 'test/base/part.ts': '' });
   assert.equal((await run(house)).code, 0);
   writeFileSync(join(house, 'test/base/part.ts'), FAILS);
   assert.match((await run(house)).output, /: fails: on purpose/);
@@ -106,7 +106,7 @@ test('a changed or deleted source file never runs from stale compiler output', a
   assert.match((await run(house)).output, /ERR_MODULE_NOT_FOUND/);
 });
 
-test('the soak set runs only scalable tests, at their large size', async (context) => {
+test('a soak run has only scalable tests, at their large size', async (context) => {
   const house = plant(context, {
     'test/support/scale.ts': readFileSync(join(ROOT, 'test/support/scale.ts'), 'utf8'),
     'test/base/random.test.ts': testFile(
@@ -115,7 +115,7 @@ test('the soak set runs only scalable tests, at their large size', async (contex
     ),
     'test/base/bad.test.ts': FAILS,
   });
-  const { code, output } = await run(house, 'soak');
+  const { code, output } = await run(house, '--soak');
   assert.equal(code, 0, output);
   assert.match(output, /^1 passed in 1 of 1 files/m);
 });
@@ -185,7 +185,7 @@ function plant(context: TestContext, files: Readonly<Record<string, string>>): s
   context.after(() => rmSync(house, { recursive: true, force: true }));
   symlinkSync(join(ROOT, 'node_modules'), join(house, 'node_modules'));
   writeFileSync(join(house, 'package.json'), '{"type":"module"}');
-  mkdirSync(join(house, 'test'));
+  mkdirSync(join(house, 'test/runner'), { recursive: true });
   mkdirSync(join(house, 'scripts'));
   for (const script of [
     'test/run.ts',
@@ -193,12 +193,9 @@ function plant(context: TestContext, files: Readonly<Record<string, string>>): s
     'test/runner/batch-process.ts',
     'test/runner/batch-reporter.ts',
     'test/runner/bundle-command.ts',
-    'test/runner/ci-set.ts',
-    'test/compile.mjs',
     'test/runner/durations.ts',
     'test/runner/untracked-promises.cjs',
     'test/runner/sets.ts',
-    'tsconfig.json',
     'scripts/parent.ts',
   ])
     copyFileSync(join(ROOT, script), join(house, script));

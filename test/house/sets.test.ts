@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { ALWAYS, BUDGET_MINUTES, changedTests, ciSet, defaultBase, minutesOf } from '../runner/ci-set.ts';
-import { batchesOf, isForRelease, SETS, secondsOf } from '../runner/sets.ts';
+import { batchesOf, isForRelease, isLong, secondsOf, setOf } from '../runner/sets.ts';
 import { scratchDirectory } from '../storage/fixture.ts';
 import { houseFiles } from './tidy-rules.ts';
 
@@ -14,27 +14,26 @@ const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
 const ALL = houseFiles(ROOT).filter((path) => path.startsWith('test/') && /\.test\.[cm]?[jt]sx?$/.test(path));
 
 /** Returns the files that the runner selects for a set. */
-function listed(set: string): string[] {
-  const output = execFileSync(process.execPath, ['test/run.ts', '--list', set], { cwd: ROOT, encoding: 'utf8' });
+function listed(...sets: string[]): string[] {
+  return printedBy('test/run.ts', '--list', ...sets);
+}
+
+function printedBy(...args: string[]): string[] {
+  const output = execFileSync(process.execPath, args, { cwd: ROOT, encoding: 'utf8' });
   return output.split('\n').filter((line) => line !== '');
 }
 
 const without = (files: string[], others: string[]) => files.filter((file) => !others.includes(file));
-const isRequired = (file: string) => SETS.standard(file) || ALWAYS.some((prefix) => file.startsWith(prefix));
+const isRequired = (file: string) => !isLong(file) || ALWAYS.some((prefix) => file.startsWith(prefix));
 
-test('every test file is in exactly one of the standard and long sets', () => {
-  assert.deepEqual([...listed('standard'), ...listed('long')].sort(), ALL.toSorted());
-  assert.deepEqual(listed('all').sort(), ALL.toSorted());
+test('every test file is in exactly one set', () => {
+  assert.deepEqual([...listed('quick'), ...listed('slow'), ...listed('long')].sort(), ALL.toSorted());
+  assert.deepEqual(listed('quick', 'slow', 'long').sort(), ALL.toSorted());
 });
 
-test('with npm test, a release runs every file once', () => {
-  assert.deepEqual([...listed('quick'), ...listed('release')].sort(), ALL.toSorted());
-});
-
-test('the quick and unit sets need no other programs than Node.js', () => {
-  assert.deepEqual([...listed('quick'), ...listed('unit')].filter(SETS.long), []);
+test('the tests that need other programs than Node.js are long', () => {
   assert.deepEqual(
-    ALL.filter(SETS.standard).filter((file) => /^test\/cluster\/(console|deployment)\//.test(file)),
+    listed('quick', 'slow').filter((file) => /^test\/(package|cluster\/(console|deployment))\//.test(file)),
     [],
   );
 });
@@ -47,15 +46,15 @@ test('the quick set covers every layer, and a failover of real nodes', () => {
   assert.ok(quick.includes('test/smoke/failover.test.ts'));
 });
 
-test('with npm test, CI always runs the standard tests and the safety set', () => {
+test('with npm test, CI always runs the slow tests and the safety set', () => {
   for (const prefix of ALWAYS)
     assert.ok(
       ALL.some((file) => file.startsWith(prefix)),
       `no test starts with ${prefix}`,
     );
-  assert.deepEqual(without(ALL.filter(isRequired), [...listed('quick'), ...listed('ci')]), []);
+  assert.deepEqual(without(ALL.filter(isRequired), [...listed('quick'), ...printedBy('test/runner/ci-set.ts')]), []);
   const safety = ALL.filter((file) => /^test\/(sim|storage|stream|features\/erasure)\/|released-clients\./.test(file));
-  assert.deepEqual(without(safety.filter(SETS.long), ciSet(ALL, []).selected), []);
+  assert.deepEqual(without(safety.filter(isLong), ciSet(ALL, []).selected), []);
 });
 
 test('CI adds a changed long test, and no other', () => {
@@ -66,7 +65,7 @@ test('CI adds a changed long test, and no other', () => {
 
 test('CI never selects the tests whose programs only a release installs', () => {
   const files = ['image', 'kubernetes'].map((name) => `test/cluster/deployment/${name}.release.test.ts`);
-  assert.deepEqual(without(files, listed('all')), []);
+  assert.deepEqual(without(files, listed('long')), []);
   assert.deepEqual(ciSet(files, files), { selected: [], omitted: [] });
 });
 
@@ -76,7 +75,7 @@ test('if every file has changed, CI keeps its budget and reports the longest one
   assert.ok(minutesOf(selected) <= Math.max(BUDGET_MINUTES, minutesOf(fixed)));
   assert.deepEqual(without(fixed, selected), []);
   assert.deepEqual(
-    [...ALL.filter(SETS.quick), ...selected, ...omitted, ...ALL.filter(isForRelease)].sort(),
+    [...ALL.filter((file) => setOf(file) === 'quick'), ...selected, ...omitted, ...ALL.filter(isForRelease)].sort(),
     ALL.toSorted(),
   );
   const each = (files: string[]) => files.map((file) => minutesOf([file]));
@@ -118,7 +117,7 @@ test('edits since the last release count as changes, but moves, imports and comm
 });
 
 test('a large folder is divided among processes, and the longest batch starts first', () => {
-  const features = ALL.filter((file) => file.startsWith('test/features/') && SETS.standard(file));
+  const features = ALL.filter((file) => file.startsWith('test/features/') && !isLong(file));
   const batches = batchesOf(features);
   assert.deepEqual(batches.flat().sort(), features.toSorted());
   const seconds = batches.map(secondsOf);

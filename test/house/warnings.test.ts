@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'node:test';
-import { WARNING_DOCS, warningDocs } from '../../scripts/generate/warning-docs.ts';
 import { processWarning } from '../../src/base/index.ts';
 import { WARNINGS } from '../../src/base/warning-codes.ts';
 import { warnOnce } from '../../src/client/options/warnings.ts';
@@ -14,10 +13,6 @@ const source = readdirSync(join(ROOT, 'src'), { recursive: true, encoding: 'utf8
   .filter((path) => path.endsWith('.ts'))
   .map((path) => readFileSync(join(ROOT, 'src', path), 'utf8'))
   .join('');
-
-test('docs/reference/warnings.md matches the table of codes (regenerate it with npm run docs)', () => {
-  assert.equal(readFileSync(WARNING_DOCS, 'utf8'), warningDocs());
-});
 
 test('every warning has a code, and every code is used', () => {
   assert.equal(source.match(/emitWarning\((?!\s*\.\.\.processWarning\().*/g), null);

@@ -1,4 +1,4 @@
-/** Tests `npm run release`, whose packages are installed outside the checkout, and the workflow that publishes them. */
+/** Tests scripts/release.ts, whose packages are installed outside the checkout, and the workflow that publishes them. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import {
@@ -41,12 +41,14 @@ const listed = await run('git', ['ls-files', '-z', '-co', '--exclude-standard', 
 for (const path of [...listed.stdout.split('\0'), 'dist', '.setup/installed'])
   if (path !== '' && existsSync(join(ROOT, path))) cpSync(join(ROOT, path), join(checkout, path), { recursive: true });
 for (const path of ['node_modules', '.setup/helm']) symlinkSync(join(ROOT, path), join(checkout, path));
-writeFileSync(join(checkout, 'CHANGELOG.md'), read(ROOT, 'CHANGELOG.md').replace(' (unreleased)', ' (2030-01-01)'));
+// Between releases, the changelog starts with the next version, which has no date yet.
+const changelog = read(ROOT, 'CHANGELOG.md').replace(/^## .*/m, `## ${VERSION} (2030-01-01)`);
+writeFileSync(join(checkout, 'CHANGELOG.md'), changelog);
 
 /** Runs the command outside the checkout, so a relative folder is in `work`. */
 function release(args: string[], env: Record<string, string>) {
-  const line = ['run', '--silent', '--prefix', checkout, 'release', '--', ...args];
-  return run('npm', line, { cwd: work, env: { ...process.env, RELEASE_NPM_SCOPE: '', ...env } });
+  const line = [join(checkout, 'scripts/release.ts'), ...args];
+  return run(process.execPath, line, { cwd: work, env: { ...process.env, RELEASE_NPM_SCOPE: '', ...env } });
 }
 
 function blocksIn(readme: string, language: string): string[] {

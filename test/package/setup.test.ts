@@ -37,11 +37,10 @@ const { packages } = JSON.parse(readFileSync('package-lock.json', 'utf8'));
 const installed = Object.entries(packages).filter(([path, entry]) => path !== '' && !entry.optional);
 mkdirSync('node_modules/typescript-native/bin', { recursive: true });
 writeFileSync('node_modules/typescript-native/bin/tsc', readFileSync('compiler.cjs'));
-mkdirSync('node_modules/esbuild/lib', { recursive: true });
-writeFileSync('node_modules/esbuild/lib/main.js', readFileSync('bundler.cjs'));
-mkdirSync('node_modules/dts-bundle-generator/dist', { recursive: true });
-writeFileSync('node_modules/dts-bundle-generator/dist/bundle-generator.js', readFileSync('types.cjs'));
-writeFileSync('node_modules/dts-bundle-generator/dist/types-usage-evaluator.js', readFileSync('types.cjs'));
+for (const [name, file] of [['esbuild', 'bundler.cjs'], ['rollup', 'types.cjs'], ['rollup-plugin-dts', 'types.cjs']]) {
+  mkdirSync('node_modules/' + name, { recursive: true });
+  writeFileSync('node_modules/' + name + '/index.js', readFileSync(file));
+}
 mkdirSync('node_modules/rapidoc/dist', { recursive: true });
 for (const file of ['dist/rapidoc-min.js', 'dist/rapidoc-min.js.LICENSE.txt', 'LICENSE.txt'])
   writeFileSync('node_modules/rapidoc/' + file, '');
@@ -50,37 +49,40 @@ writeFileSync('node_modules/.package-lock.json', JSON.stringify({ packages: Obje
 
 /** A fake compiler. Waits while `hold-tsc` exists, and fails if src/index.ts contains `mistyped`. */
 const COMPILER = `
-import('node:fs').then(async ({ appendFileSync, existsSync, mkdirSync, readFileSync, writeFileSync }) => {
+import('node:fs').then(async ({ appendFileSync, existsSync, mkdirSync, readFileSync }) => {
   appendFileSync('tsc.log', 'compiled\\n');
   if (readFileSync('src/index.ts', 'utf8').includes('mistyped')) { console.error('type error'); process.exit(2); }
-  mkdirSync('dist/src/testing', { recursive: true });
-  for (const file of ['node/embedded/client-entry', 'testing/index']) writeFileSync('dist/src/' + file + '.d.ts', '');
+  mkdirSync('.setup/types');
   while (existsSync('hold-tsc')) await new Promise((resolve) => setTimeout(resolve, 20));
 });
 `;
 
 /**
- * A fake esbuild. To transpile, it waits for SIGTERM if `hold-esbuild` exists, copies each source file, and fails on
- * one that contains `wrong`. To bundle, it copies the entry point if there is an output directory.
+ * A fake esbuild, which only bundles the command. It waits for SIGTERM if `hold-esbuild` exists, copies each file in
+ * src, and fails on one that contains `wrong`.
  */
 const BUNDLER = `
-const { appendFileSync, cpSync, existsSync, readFileSync } = require('node:fs');
-exports.build = async ({ entryPoints = [], outdir, bundle }) => {
-  if (bundle) return outdir && cpSync(entryPoints[0], outdir + '/main.js');
-  appendFileSync('esbuild.log', 'transpiled\\n');
+const { appendFileSync, cpSync, existsSync, readdirSync, readFileSync } = require('node:fs');
+exports.build = async ({ entryPoints, outdir }) => {
+  if (entryPoints?.main === undefined) return;
+  appendFileSync('esbuild.log', 'bundled\\n');
   if (existsSync('hold-esbuild')) {
     const alive = setInterval(() => undefined, 1000);
     await new Promise((resolve) => process.once('SIGTERM', resolve));
     clearInterval(alive);
   }
-  for (const path of entryPoints) {
+  for (const path of [entryPoints.main, ...readdirSync('src').map((name) => 'src/' + name)]) {
     if (readFileSync(path, 'utf8').includes('wrong')) { console.error(path + ' is wrong'); throw { errors: [path] }; }
-    cpSync(path, outdir + '/' + path.replace('.ts', '.js'));
+    cpSync(path, outdir + '/' + path.split('/')[1].replace('.ts', '.js'));
   }
 };
 `;
 
-const TYPES = "exports.generateDtsBundle = () => ['']; exports.TypesUsageEvaluator = class {};";
+/** A fake of both rollup and its plugin. */
+const TYPES = `
+exports.dts = () => undefined;
+exports.rollup = () => ({ generate: () => ({ output: [{ code: '' }] }), [Symbol.asyncDispose]: async () => undefined });
+`;
 
 test('installs and builds a fresh checkout, and does nothing on the next run', async (context) => {
   const checkout = new Checkout(context);
@@ -127,7 +129,7 @@ test('completes interrupted declarations on the next run', async (context) => {
   const checkout = await Checkout.ready(context);
   checkout.write('hold-tsc', '');
   const setup = checkout.start('--declarations');
-  await until(() => existsSync(checkout.path('dist/src/testing/index.d.ts')));
+  await until(() => existsSync(checkout.path('.setup/types')));
   setup.process.kill('SIGTERM');
   assert.equal(await setup.ended, 'SIGTERM');
   rmSync(checkout.path('hold-tsc'));
@@ -165,8 +167,8 @@ test('rebuilds when a source is changed, added or removed, and deletes stale out
     assert.equal((await checkout.setup()).code, 0);
     assert.equal(checkout.calls('esbuild').length, builds);
   }
-  assert.equal(readFileSync(checkout.path('dist/src/index.js'), 'utf8'), 'changed');
-  assert.ok(!existsSync(checkout.path('dist/src/more.js')));
+  assert.equal(readFileSync(checkout.path('dist/bin/index.js'), 'utf8'), 'changed');
+  assert.ok(!existsSync(checkout.path('dist/bin/more.js')));
   assert.equal(checkout.calls('npm').length, 1);
 });
 
@@ -205,7 +207,7 @@ test('a failed build keeps the previous build', async (context) => {
   const failed = await checkout.setup();
   assert.equal(failed.code, 1);
   assert.match(failed.output, /index\.ts is wrong[\s\S]*the build failed/);
-  assert.equal(readFileSync(checkout.path('dist/src/index.js'), 'utf8'), 'index');
+  assert.equal(readFileSync(checkout.path('dist/bin/index.js'), 'utf8'), 'index');
   assert.ok(!existsSync(checkout.path('.setup/lock')));
 });
 
@@ -271,7 +273,7 @@ class Checkout {
 
   constructor(context: TestContext) {
     context.after(() => rmSync(this.#folder, { recursive: true, force: true }));
-    for (const folder of ['installer', 'scripts']) cpSync(join(ROOT, folder), this.path(folder), { recursive: true });
+    cpSync(join(ROOT, 'scripts'), this.path('scripts'), { recursive: true });
     this.write('package.json', '{"type":"module","bin":{"flotilla":"dist/bin/main.js"}}');
     this.write('package-lock.json', JSON.stringify(LOCKFILE));
     this.write('tsconfig.json', '{}');
@@ -281,8 +283,6 @@ class Checkout {
     this.write('bundler.cjs', BUNDLER);
     this.write('types.cjs', TYPES);
     this.write('src/index.ts', 'index');
-    this.write('src/node/embedded/client-entry.ts', 'entry');
-    this.write('src/storage/index-files/merge-worker.ts', 'worker');
     this.write('cli/main.ts', 'main');
     this.write('web/main.tsx', 'console');
   }

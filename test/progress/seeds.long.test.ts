@@ -11,7 +11,7 @@ const COUNT = 50;
 
 for (let seed = 1; seed <= scaled(6, 40); seed++) {
   const args = ['--seed', String(seed), '--count', String(COUNT)];
-  test(`every load progresses: npm run faults -- progress ${args.join(' ')}`, async ({ signal }) => {
+  test(`every load progresses: node test/faults/main.ts progress ${args.join(' ')}`, async ({ signal }) => {
     const { stdout } = await promisify(execFile)(process.execPath, [MAIN, ...args], { signal });
     assert.match(stdout, /"result":"every load progressed"/);
     assert.equal(/"pauses":[1-9]/.test(stdout), seed % 4 >= 2, "only these seeds reach a busy leader's pause");

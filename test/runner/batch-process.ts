@@ -29,7 +29,7 @@ export async function runBatch(files, { timeoutMs, signal, onResult }) {
   const batch = new BatchProgress(files, onResult);
   for (const stream of [child.stdout, child.stderr]) stream.setEncoding('utf8').on('data', (text) => batch.print(text));
   let hasTimedOut = false;
-  let watchdog;
+  let watchdog: NodeJS.Timeout | undefined;
   const limitMs = () => (batch.isLoading ? Math.max(timeoutMs, LOADING_TIMEOUT_MS) : timeoutMs);
   const restartWatchdog = () => {
     clearTimeout(watchdog);

@@ -1,6 +1,6 @@
 /**
- * The entry point of a test process. Runs the files of TEST_BATCH in order, and tells run.ts which test is
- * running. The messages are synchronous, so they arrive even if the test then blocks the thread.
+ * The entry point of a test process. Runs the files of TEST_BATCH in order, and tells run.ts which test is running.
+ * The messages are synchronous, so they arrive even if the test then blocks the thread.
  */
 import { flushCompileCache } from 'node:module';
 import { afterEach, beforeEach, test } from 'node:test';
@@ -20,10 +20,7 @@ afterEach(({ name }) => send({ type: 'end', name }));
 
 // Tests run in the order of registration. The first marker holds them back until all files have loaded, because the
 // harness runs the top-level `after` hooks as soon as it has no test left.
-let onLoaded;
-const loaded = new Promise((resolve) => {
-  onLoaded = resolve;
-});
+const { promise: loaded, resolve: onLoaded } = Promise.withResolvers();
 for (const [index, file] of files.entries()) {
   void test(FILE_MARKER, async () => {
     await loaded;

@@ -1,8 +1,11 @@
-/** Chooses the tests of a CI run. All long tests take over an hour on two cores, so only a release runs them all. */
+/**
+ * `node test/runner/ci-set.ts` prints the files that CI runs after `npm test`. All long tests take over an hour on two
+ * cores, so only a release runs them all.
+ */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { isForRelease, isLong, runsAlone, SETS, secondsOf } from './sets.ts';
+import { isForRelease, isLong, runsAlone, secondsOf, setOf, testFiles } from './sets.ts';
 
 /** The prefixes of the long tests that every run includes. */
 export const ALWAYS = [
@@ -39,12 +42,12 @@ const JOBS = 3;
 export const BUDGET_MINUTES = 28;
 
 /**
- * Selects the standard tests that `npm test` does not run, those in `ALWAYS`, and as many of the changed long tests as
+ * Selects the slow tests, those in `ALWAYS`, and as many of the changed long tests as
  * fit the budget, shortest first. `omitted` lists the changed ones that do not fit. Release tests are in neither list.
  */
 export function ciSet(all, changed) {
   const files = all.filter((file) => !isForRelease(file));
-  const isFixed = (file) => (isLong(file) ? ALWAYS.some((prefix) => file.startsWith(prefix)) : !SETS.quick(file));
+  const isFixed = (file) => (isLong(file) ? ALWAYS.some((prefix) => file.startsWith(prefix)) : setOf(file) === 'slow');
   const selected = files.filter(isFixed);
   const omitted = [];
   const candidates = files.filter((file) => isLong(file) && !isFixed(file) && changed.includes(file));
@@ -90,4 +93,15 @@ function git(cwd, ...args) {
 
 function linesOf(text) {
   return text.split('\n').filter((line) => line !== '');
+}
+
+if (import.meta.main) {
+  const root = join(import.meta.dirname, '../..');
+  process.chdir(root);
+  const { selected, omitted } = ciSet(testFiles(), changedTests(root, process.env['CI_BASE'] || defaultBase(root)));
+  process.stdout.write(selected.map((file) => `${file}\n`).join(''));
+  if (omitted.length > 0) {
+    const command = ['npm test --', ...omitted].join(' \\\n  ');
+    process.stderr.write(`These changed files do not fit into CI's time; run them yourself:\n${command}\n`);
+  }
 }

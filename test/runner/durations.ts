@@ -1,4 +1,4 @@
-/** The recorded duration of each test file, from which the sets and their order are derived. */
+/** The recorded duration of each test file, by which files are divided among processes and fitted into CI. */
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 
 const FILE = new URL('durations.json', import.meta.url);

@@ -1,11 +1,11 @@
-/** Assigns test files to sets and to processes, by folder, suffix and duration. Paths are relative to the root. */
-import { readFileSync } from 'node:fs';
+/** Assigns test files to sets by their names, and to processes by their durations. Paths are relative to the root. */
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DURATIONS } from './durations.ts';
 
+export const SETS = ['quick', 'slow', 'long'];
+
 const LONG = /^test\/(cluster|house|package)\/|\.(long|alone|release)\.test\.ts$/;
-/** The layers whose tests need no build. */
-const UNIT = /^test\/(base|event|grpc|state-machines|raft|raft-group|service|stream|testing|web|codecs)\//;
 const SCALABLE = /^import .*\/(scale|fast-check)\.ts';$/m;
 /**
  * Matches files that need their own process: they have top-level hooks or setup, which would last for the whole
@@ -15,26 +15,32 @@ const PROCESS_WIDE =
   /^(before|after)(Each)?\(|^\w.*\b(await|sharedCluster)\b|process\.(env|memoryUsage|on)\b|open-resources|mock/m;
 /** Short enough that no process is left running alone at the end. */
 const BATCH_SECONDS = 40;
-/** Assumed for a file without a recorded duration. A new standard test is therefore part of `npm test`. */
-const UNRECORDED_SECONDS = { standard: 1, long: 60 };
-/** `npm test` runs the standard files that take less time than this. */
-const QUICK_SECONDS = 2;
-/** It also runs these, so that it covers every layer and a real failover. */
-const ALWAYS_QUICK = ['test/smoke/failover.test.ts', 'test/upgrade/upgrade.test.ts'];
+/** Assumed for a file without a recorded duration. */
+const UNRECORDED_SECONDS = { quick: 1, slow: 5, long: 60 };
 
-export const SETS = {
-  all: () => true,
-  quick: (file) => !isLong(file) && (secondsOf([file]) < QUICK_SECONDS || ALWAYS_QUICK.includes(file)),
-  standard: (file) => !isLong(file),
-  slow: (file) => !isLong(file) && !SETS.quick(file),
-  long: isLong,
-  release: (file) => !SETS.quick(file),
-  unit: (file) => UNIT.test(file) && !isLong(file),
-  soak: (file) => SCALABLE.test(readFileSync(file, 'utf8')),
-};
+/** Returns all test files in a fixed order. */
+export function testFiles(folder = 'test') {
+  return readdirSync(folder)
+    .sort()
+    .flatMap((name) => {
+      const path = `${folder}/${name}`;
+      if (statSync(path).isDirectory()) return testFiles(path);
+      return name.endsWith('.test.ts') ? [path] : [];
+    });
+}
+
+export function setOf(file) {
+  if (LONG.test(file)) return 'long';
+  return file.endsWith('.slow.test.ts') ? 'slow' : 'quick';
+}
 
 export function isLong(file) {
-  return LONG.test(file);
+  return setOf(file) === 'long';
+}
+
+/** Whether the file has random or repeated tests, which a soak run makes larger. */
+export function isScalable(file) {
+  return SCALABLE.test(readFileSync(file, 'utf8'));
 }
 
 /** Whether the file needs programs that only `.ci/run --release` installs. */
@@ -49,7 +55,7 @@ export function runsAlone(file) {
 
 /** Returns the expected total duration of the files. */
 export function secondsOf(files) {
-  const expected = (file) => DURATIONS[file] ?? UNRECORDED_SECONDS[isLong(file) ? 'long' : 'standard'];
+  const expected = (file) => DURATIONS[file] ?? UNRECORDED_SECONDS[setOf(file)];
   return files.reduce((total, file) => total + expected(file), 0);
 }
 

@@ -1,5 +1,5 @@
 /**
- * Tests the parts of validation that Ajv does not provide. test/schema/schema-suite.ts runs the complete public test suite.
+ * Tests the parts of validation that Ajv does not provide. schema-suite.ts runs the complete public test suite.
  */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';

@@ -1,4 +1,4 @@
-/** A short run of `npm run hostile`. */
+/** A short run of `node test/hostile/main.ts`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { CommandProcess, ROOT } from '../../support/processes/command-process.ts';

@@ -4,7 +4,8 @@ import { test } from 'node:test';
 import { gapsDuring, LEADER_OUTAGES } from '../../support/faults/leader-outages.ts';
 import { withReadyCluster } from '../../support/processes/cluster.ts';
 
-// The leader stays unavailable until every call has succeeded without it. `npm run faults -- leader` measures the gaps.
+// The leader stays unavailable until every call has succeeded without it.
+// `node test/faults/main.ts leader` measures the gaps.
 for (const [what, outage] of Object.entries(LEADER_OUTAGES))
   test(
     `no client call waits for a leader that ${what}`,

@@ -108,7 +108,7 @@ async function injectFaults(
 function optionsOf(args: readonly string[]): MixedOptions {
   const duration = (text: string): number => parseQuantity(text, DURATION_UNITS) ?? invalid('a duration such as 20m');
   const kinds = Object.keys({ ...FAULTS, ...INDEX_FAULTS });
-  const options = new Command('npm run faults -- mixed')
+  const options = new Command('node test/faults/main.ts mixed')
     .option('--duration <time>', 'how long to inject faults', duration, 120_000)
     .option('--seed <number>', 'random seed for fault selection', atLeast(0), randomInt(2 ** 31))
     .option('--streams <count>', 'number of streams', atLeast(BUSY_STREAMS), 200)

@@ -1,4 +1,4 @@
-/** The process of `npm run faults -- progress`. It changes limits and timers before the modules that use them load. */
+/** The process of a progress run. It changes limits and timers before the modules that use them load. */
 import { LIMITS } from '../../../src/base/index.ts';
 import { replaceTimers, startTime } from './virtual-time.ts';
 

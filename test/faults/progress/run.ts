@@ -115,7 +115,7 @@ function print(row: object): void {
 
 function optionsOf(args: readonly string[]): ProgressOptions {
   const kinds = Object.keys(FAULTS);
-  return new Command('npm run faults -- progress')
+  return new Command('node test/faults/main.ts progress')
     .option('--seed <number>', 'random seed', atLeast(0), randomInt(2 ** 31))
     .option('--count <faults>', 'number of faults', atLeast(1), 50)
     .addOption(new Option('--faults <kind...>', 'kinds of fault to inject').choices(kinds).default(kinds, 'all'))

@@ -17,7 +17,7 @@ export const COMMAND = join(
 );
 
 /**
- * The command that most tests start. The test runner provides a bundle that starts faster (test/runner/bundle-command.ts).
+ * The command that most tests start. The test runner provides a bundle that starts faster (bundle-command.ts).
  * `node --test` runs the sources, which are never out of date. Soak runs and the fault tools use the built command.
  */
 export const QUICK_COMMAND =
