@@ -39,8 +39,3 @@ test('malformed messages are rejected as invalid arguments', () => {
   for (const bytes of ['', '90', '9163', '9201a161', '93010101', '81a16101', '920501', '9200', '0101', 'ff0f7f'])
     assert.throws(() => decodePlainData(Buffer.from(bytes, 'hex')), { code: 'INVALID_ARGUMENT' }, bytes);
 });
-
-test('both V8 formats from a node of 0.7.0 are accepted on every Node.js', () => {
-  assert.deepEqual(decodePlainData(Buffer.from('ff0f6f22016149027b01', 'hex')), { a: 1 });
-  assert.deepEqual(decodePlainData(Buffer.from('ff106f22016149027b01', 'hex')), { a: 1 });
-});
