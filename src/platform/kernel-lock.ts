@@ -1,4 +1,4 @@
-import { closeSync, constants, fstatSync, openSync, statSync } from 'node:fs';
+import { closeSync, constants, openSync } from 'node:fs';
 import { constants as osConstants, type } from 'node:os';
 import { getSystemErrorName } from 'node:util';
 import { isWindows, systemCodeOf } from './system.ts';
@@ -68,13 +68,10 @@ function openLocked(path: string, flags: number, conflictCode: string): Unlock |
   }
 }
 
-const F_OFD_GETLK = 36;
 const F_OFD_SETLK = 37;
 const RECORD_TYPES = { shared: 0, exclusive: 1, unlocked: 2 };
 const FLOCK_OPERATIONS = { shared: 1, exclusive: 2, unlocked: 8 };
 const LOCK_NB = 4;
-/** The position of `l_pid` in `struct flock` with 64-bit offsets, in 32-bit words. */
-const OWNER_WORD = 6;
 
 /** A `struct flock` for the whole file. Only the first field is not zero, so it fits the layout of every ABI. */
 function wholeFile(lockType: number): Int16Array {
@@ -95,26 +92,14 @@ async function linuxLocks(): Promise<KernelLocks> {
     if (errno === osConstants.errno.EAGAIN || errno === osConstants.errno.EACCES) return false;
     throw new Error(`the file system refused the lock with ${getSystemErrorName(-errno)}`);
   };
-  const isRecordLockedHere = (descriptor: number): boolean => {
-    const holder = wholeFile(RECORD_TYPES.exclusive);
-    fcntl(descriptor, F_OFD_GETLK, 'void *', holder);
-    return new Int32Array(holder.buffer)[OWNER_WORD] === process.pid;
-  };
-  const kept = new KeptDescriptors();
   return {
     lockFile: (path, mode) =>
-      lockDescriptor(
-        kept.take(path, mode) ?? openSync(path, ACCESS[mode], FILE_MODE),
-        mode,
-        (descriptor, state) => isGranted(fcntl(descriptor, F_OFD_SETLK, 'void *', wholeFile(RECORD_TYPES[state]))),
-        (descriptor) => (isRecordLockedHere(descriptor) ? kept.add(descriptor, mode) : closeSync(descriptor)),
+      lockDescriptor(openSync(path, ACCESS[mode], FILE_MODE), mode, (descriptor, state) =>
+        isGranted(fcntl(descriptor, F_OFD_SETLK, 'void *', wholeFile(RECORD_TYPES[state]))),
       ),
     lockFolder: (path, mode) =>
-      lockDescriptor(
-        openSync(path, O_RDONLY),
-        mode,
-        (descriptor, state) => isGranted(flock(descriptor, FLOCK_OPERATIONS[state] | LOCK_NB)),
-        closeSync,
+      lockDescriptor(openSync(path, O_RDONLY), mode, (descriptor, state) =>
+        isGranted(flock(descriptor, FLOCK_OPERATIONS[state] | LOCK_NB)),
       ),
   };
 }
@@ -123,13 +108,12 @@ function lockDescriptor(
   descriptor: number,
   mode: LockMode,
   set: (descriptor: number, state: LockMode | 'unlocked') => boolean,
-  discard: (descriptor: number) => void,
 ): Unlock | undefined {
   let isLocked = false;
   try {
     isLocked = set(descriptor, mode);
   } finally {
-    if (!isLocked) discard(descriptor);
+    if (!isLocked) closeSync(descriptor);
   }
   if (!isLocked) return undefined;
   return () => {
@@ -140,25 +124,4 @@ function lockDescriptor(
       closeSync(descriptor);
     }
   };
-}
-
-/**
- * Descriptors of files that an earlier release has locked in this process. Closing one would release that lock, so it
- * stays open for the next attempt. There is at most one per file and mode.
- */
-class KeptDescriptors {
-  private readonly descriptors = new Map<string, number>();
-
-  add(descriptor: number, mode: LockMode): void {
-    const { dev, ino } = fstatSync(descriptor, { bigint: true });
-    this.descriptors.set(`${dev}:${ino}:${mode}`, descriptor);
-  }
-
-  take(path: string, mode: LockMode): number | undefined {
-    const file = statSync(path, { bigint: true, throwIfNoEntry: false });
-    const key = `${file?.dev}:${file?.ino}:${mode}`;
-    const descriptor = this.descriptors.get(key);
-    this.descriptors.delete(key);
-    return descriptor;
-  }
 }

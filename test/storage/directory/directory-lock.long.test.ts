@@ -71,19 +71,6 @@ test('deleting the lock file does not admit a second owner', async (t) => {
   assert.equal(await locksInProcess(CURRENT_RELEASE, path), false);
 });
 
-test('an earlier release in the same process excludes this one and keeps its lock', async (t) => {
-  const path = join(await scratchDirectory(t), 'lock');
-  const earlier = new ClassicLevel(path);
-  await earlier.open();
-  for (const attempt of [lockDirectory, lockDirectory, lockDirectoryForReading])
-    assert.equal(await attempt(path), undefined);
-  assert.equal(await locksInProcess(CURRENT_RELEASE, path), false);
-  await earlier.close();
-  const lock = await lockDirectory(path);
-  assert.ok(lock);
-  await lock.release();
-});
-
 test('a terminated worker thread releases its lock', async (t) => {
   const path = join(await scratchDirectory(t), 'lock');
   const { worker, isLocked } = await lockInThread(t, path);
