@@ -38,14 +38,3 @@ export async function mayHaveReceipt(
       'look it up with the API key or user that appended them, without narrowing its permissions',
   );
 }
-
-/** A key that is sent as a producer stamp is matched without comparing the events, so their namespaces can differ. */
-export async function placeWithin(stream: Stream, proposal: Promise<Proposed>, scope: Scope): Promise<Proposed> {
-  const place = await proposal;
-  if (!place.isDuplicate) return place;
-  const { namespaces } = await stream.keys.originOf(place);
-  if (namespaces.length > 0 && namespaces.every((namespace) => scope.matches(namespace))) return place;
-  throw new FlotillaError('SEQUENCE_REUSED', 'the idempotency key was already used; this request appended nothing', {
-    reason: 'IDEMPOTENCY_KEY_REUSED',
-  });
-}

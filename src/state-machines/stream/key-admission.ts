@@ -1,10 +1,9 @@
 import { FlotillaError, type LogIndex } from '../../base/index.ts';
-import { hashesOf, type ProducerStamp, producerIdOf } from '../../event/index.ts';
+import { hashesOf, producerIdOf } from '../../event/index.ts';
 import type { Decision } from '../state-machine.ts';
 import type { KeyClaim } from './commands.ts';
 import { OutdatedGuard } from './guards.ts';
 import { type BatchBody, isSameBatch } from './known-batches.ts';
-import { isFirstOfUnnamed } from './producers.ts';
 import type { KeyUse } from './recent-keys.ts';
 import type { StreamMachine } from './stream-machine.ts';
 
@@ -14,12 +13,11 @@ export type KeyState = Pick<StreamMachine, 'producers'> & Partial<Pick<StreamMac
  * Enforces idempotency keys on the leader. A key is in one of three places: in this term's unapplied records, in the
  * state's recent keys, or in an older record, which the command's lookup has searched.
  *
- * Before cluster version 5, the key of an HTTP request was stored as a producer with one batch, and a node of 0.7.0
- * sends that form until it has learned the active version. A key that was stored in either form is recognized in
- * the other.
+ * Before cluster version 5, the key of an HTTP request was stored as a producer with one batch. Such a key is still
+ * recognized.
  */
 export class KeyAdmission {
-  /** The unapplied records that hold a key or a producer's first batch, by producer id and in log order. */
+  /** The unapplied records that hold a key, by its `producerIdOf` and in log order. */
   private readonly pending = new Map<number, LogIndex>();
 
   /** Returns undefined if the key is unused. */
@@ -42,21 +40,8 @@ export class KeyAdmission {
     return { kind: 'refuse', error: new FlotillaError('PRODUCER_EXPIRED', message), isCertain: false };
   }
 
-  /**
-   * Handles a retry that carries its idempotency key in the old form, as a producer stamp. Returns undefined unless
-   * that key is already stored or pending.
-   */
-  decideStamp(stamp: ProducerStamp, sent: BatchBody, { keys }: KeyState): Decision | undefined {
-    if (!isFirstOfUnnamed(stamp)) return undefined;
-    const use = keys?.withId(stamp.producer);
-    if (use !== undefined) return repeated(use, use.count === sent.count);
-    const index = this.pending.get(stamp.producer);
-    return index === undefined ? undefined : { kind: 'wait', index };
-  }
-
-  appended(claim: KeyClaim | undefined, stamp: ProducerStamp, index: LogIndex): void {
-    if (claim !== undefined) this.pending.set(producerIdOf(claim.key.hash), index);
-    if (isFirstOfUnnamed(stamp)) this.pending.set(stamp.producer, index);
+  appended({ key }: KeyClaim, index: LogIndex): void {
+    this.pending.set(producerIdOf(key.hash), index);
   }
 
   applied(index: LogIndex): void {

@@ -71,12 +71,6 @@ export class RecentKeys {
     return this.get(hash) && this.cells.get(this.rows.get(producerIdOf(hash)), USED_MS);
   }
 
-  /** Finds a key by its `producerIdOf`. */
-  withId(id: number): KeyUse | undefined {
-    const row = this.rows.get(id);
-    return row === NO_ROW ? undefined : this.useAt(row);
-  }
-
   add(key: StoredKey, record: Pick<KeyUse, 'index' | 'term'>, timeMs: number): void {
     const id = producerIdOf(key.hash);
     // Another key has the same id, so only the index can find this one.

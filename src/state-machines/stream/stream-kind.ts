@@ -124,7 +124,8 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (ofImport !== undefined) return ofImport;
     const decision = this.decideStamp(command, machine.producers);
     if (decision.kind === 'known' || decision.kind === 'wait') return decision;
-    const repeated = decision.kind === 'append' ? this.decideKey(command, machine) : undefined;
+    const sent = check?.sent ?? command.body;
+    const repeated = claim && decision.kind === 'append' ? this.keys.decide(claim, sent, machine) : undefined;
     if (repeated !== undefined) return repeated;
     const { writer } = machine.validation ?? {};
     if (writer !== undefined && !isFromWriter(writer, command, machine.producers))
@@ -183,13 +184,6 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     return reject('DELIVERY_EXPIRED', `consumer group "${group}" was deleted or reset after the events were delivered`);
   }
 
-  private decideKey({ claim, stamp, check, body, job }: AppendCommand, state: KeyState): Decision | undefined {
-    // No node sends a job's key as a stamp, and the service does not check such a receipt against the caller's scope.
-    if (claim === undefined && job !== undefined) return undefined;
-    const sent = check?.sent ?? body;
-    return claim === undefined ? this.keys.decideStamp(stamp, sent, state) : this.keys.decide(claim, sent, state);
-  }
-
   private decideStamp({ stamp, body: appended, check }: AppendCommand, known: KnownProducers): Decision {
     const body = check?.sent ?? appended;
     if (stamp.producer === 0) return APPEND;
@@ -209,7 +203,7 @@ export class StreamAdmission implements Admission<StreamCommand, StreamMachine> 
     if (command.kind === 'events')
       this.guards.appended(command, { index, baseCounter: firstCounter, actor: command.actor });
     if (command.kind === 'events') this.untagged.appended(command, index, firstCounter);
-    if (command.kind === 'events') this.keys.appended(command.claim, command.stamp, index);
+    if (command.kind === 'events' && command.claim) this.keys.appended(command.claim, index);
     if (command.kind === 'events') this.jobs.appended(command, { index, firstCounter });
     if (command.kind === 'events' && command.schedule !== undefined)
       (command.schedule.isRecurring ? this.recurring : this.schedule).appended(index);

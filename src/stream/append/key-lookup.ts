@@ -78,7 +78,9 @@ export class KeyLookup {
     const { group } = this.options;
     const hashes = hashesOf({ hash, aliases });
     const [own, ...others] = hashes.map((each) => group.state.machine.producers.batch(producerIdOf(each), 1));
-    return own ?? (await this.searchOnce(hashes)) ?? others.find((use) => use !== undefined);
+    // A producer chooses its id, so it must not hide a stored key.
+    if (own !== undefined) return (await this.searchOnce([hash])) ?? own;
+    return (await this.searchOnce(hashes)) ?? others.find((use) => use !== undefined);
   }
 
   /**

@@ -115,26 +115,25 @@ test("an idempotency key never yields the receipt of events outside the caller's
     assert.equal(await b.findReceipt('both'), undefined);
   });
 
-  await context.test('in the form of a producer stamp', async () => {
+  await context.test('for a producer whose id is that of the key', async () => {
     const security = channelSecurity({ authorities: [ca], apiKey: token });
     const client = new RpcClient(proto.EventServiceDefinition, node.address, { security });
     context.after(() => client.close());
     const producerId = producerIdOf(hashOfKey({ principal: 'API key shop', permissions: [] }, 'pay:1'));
     const producer = { producerId, epoch: 1, sequence: 1, incarnation: '', firstSentMsAgo: 0, bornAfter: 0 };
     const events = [newEvent({ namespace: '/b/cart' })];
-    await assert.rejects(
-      client.unary('append', {
-        stream,
-        events,
-        producer,
-        packed: undefined,
-        conditions: [],
-        idempotencyKey: '',
-        contentDigest: undefined,
-        job: undefined,
-      }),
-      { code: 'SEQUENCE_REUSED' },
-    );
+    const { receipt } = await client.unary('append', {
+      stream,
+      events,
+      producer,
+      packed: undefined,
+      conditions: [],
+      idempotencyKey: '',
+      contentDigest: undefined,
+      job: undefined,
+    });
+    assert.equal((await b.get(receipt.firstId)).namespace, '/b/cart');
+    assert.equal((await shop.findReceipt('pay:1'))?.lastId, paid.lastId);
   });
 
   await context.test('for dead letters', async () => {

@@ -121,12 +121,10 @@ test('a key is dropped from the state after a week, but not because of a single 
   assert.deepEqual([leader.machine.keys?.size, leader.machine.keys?.forgottenIndex], [0, 1]);
 });
 
-test('a retry is deduplicated whether it or the original was sent before version 5 was active', () => {
+test('a key that was stored as a producer, before version 5, deduplicates a retry', () => {
   const leader = new Leader();
-  const asProducer = (name: string): AppendCommand =>
-    appendCommand(ACTOR, { body: BODY, stamp: { producer: producerIdOf(keyOf(name).hash), epoch: 1, sequence: 1 } });
-  assert.deepEqual([leader.send(asProducer('old')), leader.send(leader.keyed('new'))], ['appended 1', 'appended 2']);
-  assert.deepEqual([leader.send(leader.keyed('old')), leader.send(asProducer('new'))], ['wait 1', 'wait 2']);
+  const stamp = { producer: producerIdOf(keyOf('old').hash), epoch: 1, sequence: 1 };
+  assert.equal(leader.send(appendCommand(ACTOR, { body: BODY, stamp })), 'appended 1');
   leader.apply();
-  assert.deepEqual([leader.send(leader.keyed('old')), leader.send(asProducer('new'))], ['duplicate 1', 'duplicate 2']);
+  assert.equal(leader.send(leader.keyed('old')), 'duplicate 1');
 });
