@@ -12,6 +12,7 @@ import {
   tailAfter,
 } from '../../src/codecs/index.ts';
 import { BATCH_HEADER_BYTES, NO_PRODUCER, writeBatchHeader } from '../../src/event/index.ts';
+import { BASELINE } from '../../src/operations/index.ts';
 import type { RecordKind } from '../../src/state-machines/index.ts';
 import {
   type Erased,
@@ -126,7 +127,8 @@ export class ModelStream {
       throw new FlotillaError('POSITION_MISMATCH', 'diverged');
     const origin = { incarnation: this.incarnation, before, membership: membershipOf(1), membershipIndex: logIndex(0) };
     const checkpoint = after ? undefined : encodeCheckpoint({ state: this.stateAt(from), ...origin });
-    yield { kind: 'start', start: { throughIndex, confirmed: knownIndex === undefined, checkpoint } };
+    const confirmed = knownIndex === undefined;
+    yield { kind: 'start', start: { throughIndex, confirmed, activeVersion: BASELINE.version, checkpoint } };
     const records = this.records.slice(from - this.forgotten.index, throughIndex - this.forgotten.index);
     const hides = knownIndex === undefined || this.hidden.through <= throughIndex;
     yield { kind: 'records', records: records.map((record) => (hides ? purgeRecord(record, this.hidden) : record)) };

@@ -12,7 +12,8 @@ export type SourcePart =
       readonly start: {
         readonly throughIndex: number;
         readonly confirmed: boolean;
-        readonly activeVersion?: number | undefined;
+        /** Marks the backup, whatever it holds, so that the last release can restore it until an upgrade is complete. */
+        readonly activeVersion: number;
         readonly checkpoint: Uint8Array | undefined;
       };
     }

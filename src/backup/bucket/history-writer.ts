@@ -6,7 +6,7 @@ import {
   isSamePosition,
   type LogTail,
 } from '../../codecs/index.ts';
-import { backupVersionOf } from '../model/backup-version.ts';
+import { BASELINE } from '../../operations/index.ts';
 import { ChunkBuilder, checkpointNotesOf } from '../model/chunk-builder.ts';
 import type { BackupSource, TimedCatalogue } from './backup-source.ts';
 import { DeltaWriter, type NewPiece } from './delta-writer.ts';
@@ -268,7 +268,7 @@ async function copyRecords(round: Round, stream: CopiedStream, stored: StreamSta
   let start: NewPiece['start'];
   let end = { throughIndex: Number.POSITIVE_INFINITY, confirmed: false };
   let fullChunks = 0;
-  let version = backupVersionOf();
+  let version = BASELINE.version;
   const flush = async (): Promise<void> => {
     if (builder === undefined || (builder.isEmpty && start === undefined)) return;
     const piece = { name, incarnation, catalogueIndex, start, ...builder.take(version) };
@@ -280,7 +280,7 @@ async function copyRecords(round: Round, stream: CopiedStream, stored: StreamSta
     for await (const part of source.readLog(stream, tail)) {
       if (part.kind === 'start') {
         end = part.start;
-        version = backupVersionOf(part.start.activeVersion);
+        version = part.start.activeVersion;
         const { checkpoint, throughIndex: commitIndex } = part.start;
         if (builder !== undefined || checkpoint === undefined) continue;
         const decoded = decodeCheckpoint(checkpoint);

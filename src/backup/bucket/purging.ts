@@ -1,7 +1,7 @@
 import { CounterSet, logIndex } from '../../base/index.ts';
 import { encodeCheckpoint } from '../../codecs/index.ts';
+import { BASELINE } from '../../operations/index.ts';
 import { type Erased, mergeRanges, recurringRecordsOf, without } from '../../state-machines/stream/index.ts';
-import { backupVersionOf } from '../model/backup-version.ts';
 import { mayHoldErased, purgeCheckpoint, purgingChunk } from '../model/chunk-purge.ts';
 import type { Generation } from './generation.ts';
 import { type Chunk, type Run, type StoredErasure, type StreamState, tailOfStream } from './history-state.ts';
@@ -31,7 +31,7 @@ export async function purged(
     isComplete &&= checkpoint !== undefined;
     runs.push({ ...run, checkpoint: checkpoint ?? run.checkpoint, chunks });
   }
-  const rewritten = { ...stream, runs, version: backupVersionOf(stream.version) };
+  const rewritten = { ...stream, runs, version: Math.max(stream.version, BASELINE.version) };
   if (!isComplete) return rewritten;
   const [done, own] = [new Set(due), new Set(stream.erasures)];
   const inherited = due.flatMap((erasure) => (own.has(erasure) ? [] : erasure.ranges));

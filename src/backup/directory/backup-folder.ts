@@ -2,6 +2,7 @@ import { join, resolve } from 'node:path';
 import { FlotillaError, finish } from '../../base/index.ts';
 import { type Checkpoint, decodeCheckpoint, type LogRecord, type LogTail, sha256Hex } from '../../codecs/index.ts';
 import { isObjectUrl } from '../../object-store/index.ts';
+import { BASELINE } from '../../operations/index.ts';
 import { Ancestry, type CounterGap, type CounterRange, type LinkExtent } from '../../state-machines/stream/index.ts';
 import { lockDirectory, makeDirectories } from '../../storage/directory/index.ts';
 import {
@@ -14,7 +15,6 @@ import {
 } from '../../storage/disk/index.ts';
 import { nodeDisk } from '../../storage/level/index.ts';
 import type { BackedUpRun, BackedUpStream, StreamIdentity } from '../model/backed-up-stream.ts';
-import { backupVersionOf } from '../model/backup-version.ts';
 import { corruptionError, openingChunk, piecesOfChunk } from '../model/chunks.ts';
 
 const MANIFEST = 'manifest';
@@ -145,7 +145,7 @@ export class BackupFolder implements BackedUpRun, StreamIdentity {
    * raised in the same step, so its release cannot open the files that were added.
    */
   async writeManifest(manifest: BackupManifest): Promise<void> {
-    const guarded = guardedFor(manifest, backupVersionOf());
+    const guarded = guardedFor(manifest, BASELINE.version);
     await replaceCheckedFile(this.disk, join(this.path, MANIFEST), guarded);
     this.current = guarded;
   }

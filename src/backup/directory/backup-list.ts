@@ -1,6 +1,7 @@
 import { join, resolve } from 'node:path';
 import { invalidArgument } from '../../base/index.ts';
 import type { CatalogueCopy, CopiedStream } from '../../codecs/index.ts';
+import { BASELINE } from '../../operations/index.ts';
 import { lockDirectory, makeDirectories } from '../../storage/directory/index.ts';
 import {
   guardFormatOf,
@@ -10,7 +11,6 @@ import {
   unlessDataLoss,
 } from '../../storage/disk/index.ts';
 import { nodeDisk } from '../../storage/level/index.ts';
-import { backupVersionOf } from '../model/backup-version.ts';
 import { BackupFolder } from './backup-folder.ts';
 
 /** Stream names cannot contain `@`. */
@@ -78,7 +78,7 @@ export function readBackupList(directory: string): Promise<BackupList | undefine
 }
 
 export function writeBackupList(directory: string, list: BackupList): Promise<void> {
-  return replaceCheckedFile(nodeDisk, join(directory, LIST), { ...list, format: guardFormatOf(backupVersionOf()) });
+  return replaceCheckedFile(nodeDisk, join(directory, LIST), { ...list, format: guardFormatOf(BASELINE.version) });
 }
 
 /** Lists the stream backups from the latest run, or returns undefined if this is not a backup of all streams. */
