@@ -36,7 +36,6 @@ export * from './retention-hold.ts';
 export { checkRuntime } from './runtime.ts';
 export * from './secret-file.ts';
 export * from './secrets.ts';
-export { requireCheckedStreams } from './unchecked-streams.ts';
 export * from './version-error.ts';
 export type { WarningCode } from './warning-codes.ts';
 export * from './words.ts';

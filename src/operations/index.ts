@@ -1,7 +1,6 @@
 /** Defines every operation and every versioned feature once, as data that the node, the client and the tests read. */
 
 export { ActiveVersion } from './active-version.ts';
-export { cancelledState } from './cancelled-state.ts';
 export {
   type ConnectionString,
   type Endpoint,
@@ -10,6 +9,6 @@ export {
   parseConnectionString,
   streamForKey,
 } from './connection-string.ts';
-export { BASELINE, FEATURES, type Feature, versionHas } from './features.ts';
+export { BASELINE, type Feature, versionHas } from './features.ts';
 export { type Operation, type Placement, requirementOf } from './operation.ts';
 export { OPERATIONS, operationOfRpc } from './table.ts';

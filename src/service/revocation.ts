@@ -1,13 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import {
-  type Account,
-  type Caller,
-  FlotillaError,
-  ignoreFailure,
-  LIMITS,
-  requireCheckedStreams,
-  unrestricted,
-} from '../base/index.ts';
+import { type Account, type Caller, FlotillaError, ignoreFailure, LIMITS, unrestricted } from '../base/index.ts';
 import { type AccountRef, accountOf, currentRef } from './auth/account-ref.ts';
 import type { AccountWebhook, WebhookUseCases } from './consumers/webhooks.ts';
 import { uncounted } from './context/authorize.ts';
@@ -114,4 +106,15 @@ export class Revocations {
     const all = await this.recurring.list(unrestricted(principal), { stream }, signal);
     return all.filter(({ owner }) => owner === `${account.kind}:${account.name}`).map(({ name }) => ({ stream, name }));
   }
+}
+
+/** Throws if a revocation that pauses webhooks has not reached every stream. The account is removed either way. */
+function requireCheckedStreams(account: string, uncheckedStreams: readonly string[]): void {
+  if (uncheckedStreams.length === 0) return;
+  throw new FlotillaError(
+    'OUTCOME_UNKNOWN',
+    `"${account}" has lost its access, but its webhooks may still be running in these streams, which did not answer: ` +
+      `${uncheckedStreams.join(', ')}. When they are available, run "flotilla webhook list --stream STREAM", and ` +
+      'stop each with "flotilla webhook pause NAME --stream STREAM"',
+  );
 }

@@ -1,11 +1,9 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex, type RetentionHold, withHold } from '../base/index.ts';
 import type { LogRecord } from '../codecs/index.ts';
-import { FEATURES } from '../operations/index.ts';
 import type { Deadline } from '../raft-group/index.ts';
 import {
   changedSettings,
   hasRetention,
-  keepsEarlierJobRules,
   LIMIT_NAMES,
   type LogBeginContent,
   mergeRanges,
@@ -106,19 +104,9 @@ export class Retention {
     const { group, initialSettings } = this.options;
     if (initialSettings === undefined || this.state.settings !== undefined) return;
     const { validation, ...given } = initialSettings;
-    // The catalogue marks the settings of all other streams, because they may be older than this leader's version.
-    const changes = group.id === DEFAULT_GROUP ? this.marked(given) : given;
+    // The catalogue marks the settings of all other streams, because those of a restored stream keep their rules.
+    const changes = group.id === DEFAULT_GROUP ? withJobRules(given) : given;
     await group.execute(settingsCommand(group.self, { changes, validation, onlyFirst: true }));
-  }
-
-  /** Returns changes as they are stored under the active cluster version. */
-  marked(changes: SettingsChanges): SettingsChanges {
-    return this.canProtectJobs && !keepsEarlierJobRules(this.state.settings, changes) ? withJobRules(changes) : changes;
-  }
-
-  /** Whether the active cluster version has the current rules for unfinished jobs. */
-  get canProtectJobs(): boolean {
-    return this.options.activeVersion.has(FEATURES.keptJobs);
   }
 
   stop(): void {
@@ -133,7 +121,7 @@ export class Retention {
     const { nextCounter, settings: before, ancestry } = this.state;
     const { firstCounter } = firstOf(this.options.group);
     const { applied } = this.sizes;
-    const after = changedSettings(before, this.marked(changes));
+    const after = changedSettings(before, withJobRules(changes));
     const endsHold = waitsForJobs(before) && after.keepUnfinished !== before?.keepUnfinished;
     const unchanged = LIMIT_NAMES.filter((name) => !endsHold && after[name] === before?.[name]);
     const settings = { ...after, ...Object.fromEntries(unchanged.map((name) => [name, undefined])) };
@@ -162,7 +150,7 @@ export class Retention {
   /** Rejects with CONDITION_FAILED if a change of a consumer group would let the limits delete its unfinished jobs. */
   async requireNoLoss(name: string, release: Release): Promise<void> {
     const { settings = {}, groups } = this.state;
-    if (!hasRetention(settings) || !waitsForJobs(settings) || !this.canProtectJobs) return;
+    if (!hasRetention(settings) || !waitsForJobs(settings)) return;
     const waitsForNext = settings.keepUnfinished === true && release.action === 'delete' && groups.size === 1;
     const { maxBytes } = settings;
     const limits = waitsForNext ? { ...(maxBytes !== undefined && { maxBytes }) } : settings;

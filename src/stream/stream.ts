@@ -17,7 +17,7 @@ import {
   type Query,
   timestampOfBatch,
 } from '../event/index.ts';
-import { BASELINE, FEATURES } from '../operations/index.ts';
+import { BASELINE } from '../operations/index.ts';
 import { CommitWaiters } from '../raft-group/index.ts';
 import type { Proposed } from '../state-machines/index.ts';
 import {
@@ -36,6 +36,7 @@ import {
   settingsCommand,
   type ValidationChanges,
   withImportStep,
+  withJobRules,
 } from '../state-machines/stream/index.ts';
 import { findGained } from './added-tags/gained-events.ts';
 import { Tagger } from './added-tags/tagger.ts';
@@ -109,10 +110,7 @@ export class Stream {
   readonly projectionMonitor: ProjectionMonitor;
   readonly eraser: Eraser;
   readonly tagger: Tagger;
-  readonly retention: Pick<
-    Retention,
-    'preview' | 'hold' | 'initialize' | 'marked' | 'canProtectJobs' | 'requireNoLoss'
-  >;
+  readonly retention: Pick<Retention, 'preview' | 'hold' | 'initialize' | 'requireNoLoss'>;
   readonly purge: Pick<Purger, 'progress'>;
   private readonly options: StreamOptions;
   private readonly positions: LogPositions;
@@ -139,7 +137,7 @@ export class Stream {
     this.positions = new LogPositions(arrivalMs(clock), this.state.appliedIndex);
     const observer = streamObserver?.index;
     const purgedThrough = (): number => stored.purge?.through ?? 0;
-    const peerIndexes = () => (options.activeVersion.has(FEATURES.indexCopies) ? budget.peerIndexes : undefined);
+    const peerIndexes = () => (options.activeVersion.has(BASELINE) ? budget.peerIndexes : undefined);
     const indexed = { log: group, stored, purgedThrough, peerIndexes };
     const index = new EventIndex({ budget: budget.index, clock, observer, onFatal, ...indexed });
     this.index = index;
@@ -189,9 +187,9 @@ export class Stream {
     this.listen();
   }
 
-  /** Whether calls that state no history need every event. They do not before an operator can change the setting. */
+  /** Whether calls that state no history need every event. */
   get requiresHistory(): boolean {
-    return this.state.settings?.history !== 'partial' && this.options.activeVersion.has(FEATURES.streamHistory);
+    return this.state.settings?.history !== 'partial';
   }
 
   private newAppender(conditions: ConditionLookup, { capacity, withCause }: Retention): Appender {
@@ -356,7 +354,7 @@ export class Stream {
     const validation = given && (await this.checkValidation(given));
     // The initial settings would be ignored once the stream has others.
     await this.retention.initialize();
-    const command = { changes: this.retention.marked(changes), validation, onlyFirst: false };
+    const command = { changes: withJobRules(changes), validation, onlyFirst: false };
     await this.group.execute(settingsCommand(this.group.self, command));
   }
 

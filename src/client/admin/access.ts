@@ -7,7 +7,6 @@ import {
   knownPermission,
   LIMITS,
   namesGroups,
-  requireCheckedStreams,
 } from '../../base/index.ts';
 import { proto } from '../../codecs/index.ts';
 import { checkTokenLimits, orUnrestricted } from '../../event/index.ts';
@@ -345,7 +344,5 @@ async function removeAccount(
     { name, pauseWebhooks },
     { signal },
   );
-  // A node of release 0.7.0 only lists these streams.
-  if (pauseWebhooks) requireCheckedStreams(name, uncheckedStreams);
   return { webhooks, uncheckedStreams, ...(schedules.length > 0 && { schedules }) };
 }

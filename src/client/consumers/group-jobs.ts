@@ -1,7 +1,6 @@
 import { FlotillaError, JOB_REASONS, JOB_STATES, type JobState, LIMITS, LISTED_JOB_STATES } from '../../base/index.ts';
 import { proto } from '../../codecs/index.ts';
 import { checkRestriction, parseEventId } from '../../event/index.ts';
-import { cancelledState } from '../../operations/index.ts';
 import { callWithRetry } from '../connection/call-with-retry.ts';
 import type { ClientContext } from '../connection/client-context.ts';
 import { type CallOptions, signalOf } from '../connection/signals.ts';
@@ -129,7 +128,7 @@ export async function cancelJob(
   parseEventId(id, 'id');
   const request = { stream: context.stream, name, id, metadata: new Map(defaults) };
   const signal = signalOf(options);
-  return cancelledState(stateOf((await callWithRetry(context, GROUP, 'cancelJob', request, { signal })).state));
+  return stateOf((await callWithRetry(context, GROUP, 'cancelJob', request, { signal })).state);
 }
 
 /** Retries or parks the selected events, and resolves with the number of events affected. */

@@ -1,6 +1,6 @@
 import { FlotillaError, hasCode, invalidArgument } from '../../base/index.ts';
 import type { NewEvent } from '../../event/index.ts';
-import { FEATURES } from '../../operations/index.ts';
+import { BASELINE } from '../../operations/index.ts';
 import { requireFeature } from '../connection/call-with-retry.ts';
 import type { ClientContext } from '../connection/client-context.ts';
 import { abortable } from '../connection/signals.ts';
@@ -60,8 +60,9 @@ export class JobProducer<In> {
 
   private async send(events: readonly NewEvent[], terms: AppendTerms, signal?: AbortSignal): Promise<Receipt> {
     const { context, producer, create } = this.target;
-    if (this.preparing !== undefined || !context.pool.versionCheck.has(FEATURES.enqueue))
-      await this.prepare(() => requireFeature(context, FEATURES.enqueue, {}), signal);
+    // Before the baseline version, a node may relay the batch to an unsupported one, which would ignore its terms.
+    if (this.preparing !== undefined || context.pool.versionCheck.isNeeded)
+      await this.prepare(() => requireFeature(context, BASELINE, {}), signal);
     try {
       return await producer.appendChecked(events, terms, signal);
     } catch (error) {

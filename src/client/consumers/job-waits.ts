@@ -1,8 +1,6 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.ts';
 import { eventFromProto, failureFromProto, type proto } from '../../codecs/index.ts';
 import { parseEventId } from '../../event/index.ts';
-import { FEATURES } from '../../operations/index.ts';
-import { requireFeature } from '../connection/call-with-retry.ts';
 import type { ClientContext } from '../connection/client-context.ts';
 import type { DuplexCall } from '../connection/duplex-call.ts';
 import { RetryState } from '../connection/retry-state.ts';
@@ -122,7 +120,6 @@ class JobWaits {
     const { context } = this;
     const { signal } = this.over;
     try {
-      await requireFeature(context, FEATURES.awaitedJobs, { signal });
       const retry = new RetryState(context, { isRead: true, needsLeader: true, signal });
       for (;;) {
         const startMs = context.clock.runningMs();

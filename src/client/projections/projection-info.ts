@@ -69,17 +69,10 @@ export interface Status extends Omit<proto.Projection, 'filter' | 'details'> {
 }
 
 export function statusOf({ projection }: proto.GetProjectionResponse): Status {
-  if (projection?.filter === undefined) throw new FlotillaError('INTERNAL', 'the node responded without a projection');
-  const { details, filter } = projection;
-  if (details === undefined) throw notUpgraded();
+  const { details, filter } = projection ?? {};
+  if (projection === undefined || details === undefined || filter === undefined)
+    throw new FlotillaError('INTERNAL', 'the node responded without a projection');
   return Object.assign({}, projection, { details, filter: filterInfoFrom(filter) });
-}
-
-function notUpgraded(): FlotillaError {
-  return new FlotillaError(
-    'UPGRADE_NEEDED',
-    'a cluster member is too old for projections; upgrade and start every member',
-  );
 }
 
 export function counterOf(id: string): number {
@@ -144,7 +137,7 @@ export async function findEvent(
 
 export function infoOf(status: Status): ProjectionInfo {
   const { name, checkpoint, instance, details, health } = status;
-  if (health === undefined) throw notUpgraded();
+  if (health === undefined) throw new FlotillaError('INTERNAL', "the node responded without the projection's health");
   const { state, lag } = health;
   const { failure } = details;
   return {

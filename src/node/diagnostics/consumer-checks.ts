@@ -48,9 +48,8 @@ function checkDots(stream: string, { dots }: Stream): Finding[] {
   return [{ check: 'dotted-names', severity: 'warning', stream, evidence, command }];
 }
 
-function checkJobRules(stream: string, { state: { settings, groups }, retention }: Stream): Finding[] {
-  if (groups.size === 0 || !hasRetention(settings) || !hasEarlierJobRules(settings) || !retention.canProtectJobs)
-    return [];
+function checkJobRules(stream: string, { state: { settings, groups } }: Stream): Finding[] {
+  if (groups.size === 0 || !hasRetention(settings) || !hasEarlierJobRules(settings)) return [];
   const isKept = settings?.keepUnfinished === true;
   const effect = isKept ? 'parked jobs hold the log, and a max-bytes deletes' : 'they delete';
   const evidence =

@@ -8,6 +8,7 @@ import {
   shellCommand,
 } from '../../base/index.ts';
 import { SUPPORTED_VERSIONS } from '../../codecs/index.ts';
+import { BASELINE } from '../../operations/index.ts';
 import type { BackupAgent, NodeReport } from '../../service/index.ts';
 import { describeLost, type Stream } from '../../stream/index.ts';
 import type { ClusterMember } from '../cluster-member.ts';
@@ -154,6 +155,8 @@ async function checkStreams(
 ): Promise<Finding[]> {
   if (member === undefined) return [];
   const { cluster, streams } = member.replication;
+  // Before the baseline version, streams do no work and refuse the commands that a finding suggests.
+  if (!cluster.has(BASELINE)) return [];
   const checks = cluster.state.streams.flatMap(({ name, group }) => {
     const stream = streams.get(group);
     if (stream?.group.role !== 'leader') return [];

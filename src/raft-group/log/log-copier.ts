@@ -1,6 +1,6 @@
 import { type ActorId, FlotillaError, LIMITS, type LogIndex, present } from '../../base/index.ts';
 import { decodeCheckpoint, type LogRecord, sha256Hex } from '../../codecs/index.ts';
-import { FEATURES } from '../../operations/index.ts';
+import { BASELINE } from '../../operations/index.ts';
 import type { Append } from '../../raft/index.ts';
 import type { GroupParts } from '../group-parts.ts';
 import type { CheckpointPart, LogCopy, LogPart, RoundEnd, Timer } from '../ports.ts';
@@ -41,7 +41,7 @@ export class LogCopier {
     if ((commitIndex - core.lastIndex) * meanBytes < copying.backlogBytes) return;
     // An uncommitted suffix might have to be truncated, which is left to appends.
     if (term !== core.term || core.commitIndex < core.lastIndex || core.diskPressure !== 'ok') return;
-    if (stored.copies === undefined || !activeVersion.has(FEATURES.logCopies)) return;
+    if (stored.copies === undefined || !activeVersion.has(BASELINE)) return;
     if (clock.nowMs() < this.retryMs || copying.running.size >= LIMITS.logCopiesAtOnce) return;
     copying.running.add(this.parts.group);
     this.target = commitIndex;

@@ -56,12 +56,6 @@ export function withJobRules<Changes extends RetentionChanges>(changes: Changes)
   return hasRetention(changes) || changes.keepUnfinished !== undefined ? { ...changes, jobRules: VERSION_9 } : changes;
 }
 
-/** Whether changes leave a stream with earlier rules as it is even without a mark, which the last release refuses. */
-export function keepsEarlierJobRules(before: RetentionSettings | undefined, changes: RetentionChanges): boolean {
-  const { maxEvents = 0, maxBytes = 0, maxAgeMs = 0, keepUnfinished } = changes;
-  return hasEarlierJobRules(before) && keepUnfinished === undefined && Math.max(maxEvents, maxBytes, maxAgeMs) > 0;
-}
-
 /** The fields about jobs after a change. */
 export function changedJobRules(
   before: RetentionSettings | undefined,

@@ -14,7 +14,6 @@ import {
   skipsDots,
 } from '../../codecs/index.ts';
 import { excerpt, formatEventId, type NamespaceFilter } from '../../event/index.ts';
-import { FEATURES } from '../../operations/index.ts';
 import type { EventSchema, StoredFilter } from '../../state-machines/stream/index.ts';
 import type { NamespaceCount } from '../base/ports.ts';
 import { firstOf, retryIfOvertaken } from '../base/stream-group.ts';
@@ -56,7 +55,7 @@ export class DotGuard {
 
   /** The filters and schemas that were stored by an earlier release, and may overlook events. */
   unguarded(): GlobOwner[] {
-    return this.isActive ? this.owners().filter(({ stored }) => isUnguarded(stored)) : [];
+    return this.owners().filter(({ stored }) => isUnguarded(stored));
   }
 
   /** Returns the error for a batch in which a guarded filter or schema would overlook an event. */
@@ -70,7 +69,6 @@ export class DotGuard {
    */
   async marked(wanted: StoredFilter, unchanged?: StoredFilter): Promise<StoredFilter> {
     const { skipDotted, guardsDots: _, ...filter } = wanted;
-    if (!this.isActive) return filter;
     if (skipDotted) return { ...filter, skipDotted };
     const remedy = 'select by subtree, or add skipDotted: true (--skip-dotted) if you mean that';
     return (await this.canGuard(filter, unchanged, 'filter', remedy)) ? { ...filter, guardsDots: true } : filter;
@@ -83,15 +81,10 @@ export class DotGuard {
       const entry = { glob, schema };
       const unchanged = this.options.group.state.machine.validation?.schemas.find((each) => each.glob === glob);
       const remedy = 'add "skipDotted": true to the schema if you mean that';
-      const isGuarded =
-        this.isActive && schema !== '' && (await this.canGuard(entry, unchanged, `schemas[${excerpt(glob)}]`, remedy));
+      const isGuarded = schema !== '' && (await this.canGuard(entry, unchanged, `schemas[${excerpt(glob)}]`, remedy));
       marked.push(isGuarded ? { ...entry, guardsDots: true } : entry);
     }
     return marked;
-  }
-
-  private get isActive(): boolean {
-    return this.options.activeVersion.has(FEATURES.guardedDots);
   }
 
   private async canGuard(

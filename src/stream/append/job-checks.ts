@@ -1,8 +1,7 @@
 import { runSliced, SerialQueue } from '../../async/index.ts';
-import { actorId, counter, FlotillaError, invalidArgument, versionError, type Work } from '../../base/index.ts';
+import { actorId, counter, FlotillaError, invalidArgument, type Work } from '../../base/index.ts';
 import { compileStoredFilter, type Filter, openingBody, type PackedBody } from '../../codecs/index.ts';
 import { type Event, excerpt } from '../../event/index.ts';
-import { FEATURES } from '../../operations/index.ts';
 import type { JobCheck, JobClaim, JobSearch, JobTerms, StoredFilter } from '../../state-machines/stream/index.ts';
 import type { StreamOptions } from '../context/stream-options.ts';
 import { deadLettersIn } from './event-checks.ts';
@@ -28,9 +27,7 @@ export class JobChecks {
 
   /** `body` is the batch as it would be stored, with its dead letters. */
   async claim(terms: JobTerms, body: PackedBody): Promise<JobClaim> {
-    const { group, activeVersion } = this.options;
-    // An older leader would ignore the terms.
-    if (!activeVersion.has(FEATURES.enqueue)) throw versionError(FEATURES.enqueue, activeVersion.current);
+    const { group } = this.options;
     if (group.role !== 'leader') return { terms };
     const { term } = group;
     // A replaced leader could return a job that has finished, and a new one could miss a job.

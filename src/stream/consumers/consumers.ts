@@ -2,7 +2,6 @@ import { SerialQueue } from '../../async/index.ts';
 import type { Term } from '../../base/index.ts';
 import { type CounterSet, FlotillaError, ignoreFailure, LIMITS } from '../../base/index.ts';
 import { areSameRules, type EventId, findRegroupedKey, formatEventId } from '../../event/index.ts';
-import { FEATURES } from '../../operations/index.ts';
 import type { Proposed } from '../../state-machines/index.ts';
 import {
   type ConsumerGroup,
@@ -94,7 +93,7 @@ export class Consumers {
   readonly failures: JobFailures;
   readonly moves: ParkedMoves;
   readonly holders: LeaseHolders;
-  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun' | 'activeVersion'> & {
+  private readonly options: Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun'> & {
     readonly index: EventIndex;
     readonly events: EventLookup;
     readonly deferred: DeferredProgress;
@@ -299,8 +298,9 @@ export class Consumers {
       this.requireRetained(change);
     }
     const isNew = group.isEstablishedLeader && group.state.machine.groups.get(change.name) === undefined;
-    const keepsReplays = change.action === 'reset' && this.options.activeVersion.has(FEATURES.keptJobs);
-    await group.execute(groupCommand(group.self, keepsReplays ? { ...change, parksReplays: true } : change));
+    await group.execute(
+      groupCommand(group.self, change.action === 'reset' ? { ...change, parksReplays: true } : change),
+    );
     if (change.action === 'delete') this.prune();
     else if (isNew && change.action === 'create' && (rateLimitOf(change) ?? change.settings.fairness?.rateLimit))
       this.localOf(change).created();
@@ -371,13 +371,9 @@ export class Consumers {
       const plan = async (state: ConsumerGroup): Promise<LedgerChange | undefined> =>
         missedSpansOf(state.ledger).length === 0 ? undefined : this.passed.planReplay(state);
       if (isReplay) await this.regroup(before, { action: 'set', name }, plan);
-      else await this.change({ action: 'set', name, ledger: { generation, missed: 'drop', ...this.dropRecord } });
+      else await this.change({ action: 'set', name, ledger: { generation, missed: 'drop', recordsDrop: true } });
       return missed;
     });
-  }
-
-  private get dropRecord(): Pick<Unparking, 'recordsDrop'> {
-    return this.options.activeVersion.has(FEATURES.droppedJobs) ? { recordsDrop: true } : {};
   }
 
   get passed(): PassedEvents {
@@ -486,7 +482,7 @@ export class Consumers {
     if (chosen === undefined || chosen.count + chosen.lost === 0) return;
     const { jobs = [], ...unparking } = chosen;
     if (unparking.isReplay || unparking.count === 0) await this.commit(term, state, { unparking });
-    else if (!needsMarkers) await this.commit(term, state, { unparking: { ...unparking, ...this.dropRecord } });
+    else if (!needsMarkers) await this.commit(term, state, { unparking: { ...unparking, recordsDrop: true } });
     else {
       const cancellations = jobs.map((id) => ({ id }));
       await this.commit(term, state, { unparking }, { body: cancelMarkers(state, cancellations), isOwn: true });

@@ -1,6 +1,5 @@
 import { type Waiter, withTimeout } from '../../async/index.ts';
 import { ignoreFailure, LIMITS, logIndex } from '../../base/index.ts';
-import { FEATURES } from '../../operations/index.ts';
 import {
   type ConsumerGroup,
   type FailedJob,
@@ -19,7 +18,7 @@ import { type IndexView, RETRIED } from '../event-index/index.ts';
 import type { ScannedLog } from '../lookup/log-scan.ts';
 import { type FailureReport, storedFailureOf, withDistinct } from './base/failure-report.ts';
 
-interface JobFailuresOptions extends Pick<StreamOptions, 'clock' | 'activeVersion'> {
+interface JobFailuresOptions extends Pick<StreamOptions, 'clock'> {
   readonly log: ScannedLog;
 }
 
@@ -55,10 +54,9 @@ export class JobFailures {
   }
 
   add({ name, generation }: Pick<ConsumerGroup, 'name' | 'generation'>, report: FailureReport): void {
-    const { activeVersion, clock } = this.options;
-    if (!activeVersion.has(FEATURES.jobFailures) || this.queuedBytes >= LIMITS.queuedFailureBytes) return;
+    if (this.queuedBytes >= LIMITS.queuedFailureBytes) return;
     const batch = this.batchFor({ group: groupKey(name), generation });
-    const failure = storedFailureOf(report, generation, Math.round(clock.utcMs()));
+    const failure = storedFailureOf(report, generation, Math.round(this.options.clock.utcMs()));
     const earlier = batch.jobs.get(report.job) ?? [];
     const failures = withDistinct(earlier, [failure]);
     if (failures.length === earlier.length) return;

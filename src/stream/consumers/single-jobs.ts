@@ -1,7 +1,6 @@
 import { Semaphore } from '../../async/index.ts';
-import { FlotillaError, type JobState, LIMITS, type Term, versionError } from '../../base/index.ts';
+import { FlotillaError, type JobState, LIMITS, type Term } from '../../base/index.ts';
 import type { EventId } from '../../event/index.ts';
-import { FEATURES } from '../../operations/index.ts';
 import type { Proposed } from '../../state-machines/index.ts';
 import {
   type ConsumerGroup,
@@ -14,7 +13,6 @@ import {
 } from '../../state-machines/stream/index.ts';
 import type { SubmittedBatch } from '../base/ports.ts';
 import { firstOf } from '../base/stream-group.ts';
-import type { StreamOptions } from '../context/stream-options.ts';
 import { RETRIED } from '../event-index/index.ts';
 import type { QueuedEvent } from '../lookup/due-copies.ts';
 import { type Cancellation, cancelMarkers, checkMarkerMetadata } from './base/cancel-marker.ts';
@@ -27,7 +25,7 @@ import { type FoundJob, findJob, infoOf, type JobSource } from './outcomes/job-s
 import type { Status } from './running/job-list.ts';
 import { type LocalGroup, unknownGroup } from './running/local-group.ts';
 
-export interface SingleJobsOptions extends Omit<JobSource, 'singles'>, Pick<StreamOptions, 'activeVersion'> {
+export interface SingleJobsOptions extends Omit<JobSource, 'singles'> {
   /** No scheduled event is released while `run` runs. */
   readonly withoutReleases: <Result>(run: () => Promise<Result>) => Promise<Result>;
   readonly log: CountedLog;
@@ -122,12 +120,8 @@ export class SingleJobs {
     // A caller that may not see the job must not delay its outcome either.
     const { state } = (await this.lookUp(name, id, isVisible)) ?? {};
     if (state === undefined || state === 'cancelled' || state === 'finished') return state;
-    const wasScheduled = state === 'scheduled';
-    const { activeVersion } = this.options;
-    if (wasScheduled && !activeVersion.has(FEATURES.cancelledScheduledJobs))
-      throw versionError(FEATURES.cancelledScheduledJobs, activeVersion.current);
     const { ids, results } = this.queued.get(name) ?? this.enqueue(name);
-    if (!ids.has(id.counter)) ids.set(id.counter, { id, metadata, wasScheduled });
+    if (!ids.has(id.counter)) ids.set(id.counter, { id, metadata, wasScheduled: state === 'scheduled' });
     if (ids.size === CANCELLATIONS_PER_COMMIT) this.queued.delete(name);
     return (await results).get(id.counter);
   }

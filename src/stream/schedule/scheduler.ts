@@ -20,10 +20,7 @@ import { DueTimer } from './due-timer.ts';
 import { findUnlinkedCopy } from './find-due-copy.ts';
 import { PendingEvents, type PendingPage, type PendingSelection, type ScheduleSource } from './pending-events.ts';
 
-type SchedulerOptions = Pick<
-  StreamOptions,
-  'group' | 'clock' | 'deadlines' | 'budget' | 'streamObserver' | 'onFatal' | 'activeVersion'
->;
+type SchedulerOptions = Pick<StreamOptions, 'group' | 'clock' | 'deadlines' | 'budget' | 'streamObserver' | 'onFatal'>;
 
 /** Appends an update and a batch atomically. */
 export type AppendUpdate = (update: EncodedScheduleUpdate, body: PackedBody) => Promise<Proposed>;

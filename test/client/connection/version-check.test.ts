@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { VERSION_8, VERSION_9 } from '../../../src/base/index.ts';
 import { proto } from '../../../src/codecs/index.ts';
+import { OPERATIONS } from '../../../src/operations/index.ts';
 import { startFixture } from '../../grpc-transport/rpc-fixture.ts';
 import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.ts';
 
@@ -52,6 +53,25 @@ test('until the version is active, a new connection is checked again, because it
   node.highestVersion = VERSION_8;
   await node.start();
   await assert.rejects(client.get(id), REFUSED);
+});
+
+test('a request that uses a versioned feature is sent only once its version is active', async (context) => {
+  const feature = { version: VERSION_9 + 1, name: 'removing actor 3', usedBy: ({ actorId }) => actorId === 3 };
+  Object.assign(OPERATIONS.removeMember, { requires: [feature] });
+  context.after(() => Object.assign(OPERATIONS.removeMember, { requires: undefined }));
+  const node = only((await cluster(1)).nodes);
+  const removed: number[] = [];
+  node.onRemove = async (actor) => {
+    removed.push(actor);
+    return proto.RemoveMemberResponse.decode(new Uint8Array());
+  };
+  const client = clientOf([node]);
+  await client.removeMember(2);
+  await assert.rejects(client.removeMember(3), { code: 'UPGRADE_NEEDED', message: /removing actor 3/ });
+  assert.deepEqual(removed, [2]);
+  node.activeVersion = feature.version;
+  await client.removeMember(3);
+  assert.deepEqual(removed, [2, 3]);
 });
 
 test('a login returns no token whose consumer group restriction the node has ignored', async (context) => {

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { chmodSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, type TestContext, test } from 'node:test';
+import { OLDEST_SUPPORTED } from '../../../src/base/index.ts';
 import { FlotillaClient } from '../../../src/client/index.ts';
 import { VERSION } from '../../../src/node/version.ts';
 import { freePort } from '../../support/processes/free-ports.ts';
@@ -131,24 +132,26 @@ test('under a quota, a release installs, backs up, upgrades, rolls back, grows a
 });
 
 test('the last release upgrades with its values, first the chart and then the image', async (context) => {
-  const release = '0.7.0';
+  const release = OLDEST_SUPPORTED.release;
+  // The checkout has the same version until the next one is set.
+  const releasedTag = `${release}-released`;
   const released = await releaseBuild(LAST_RELEASE);
   // The pods run as another user.
   chmodSync(released, 0o755);
-  const commands = { [`flotilla:${release}`]: join(released, 'cli/flotilla.cjs') };
+  const commands = { [`flotilla:${releasedTag}`]: join(released, 'cli/flotilla.cjs') };
   const { kubelet, client, ports, run, assertReady } = await setUp(context, 'released', commands);
-  const assertRuns = async (version: string) => {
-    await assertReady(1, version);
+  const assertRuns = async (version: string, tag = version) => {
+    await assertReady(1, tag);
     assert.ok(kubelet.pod('flotilla-0').command.stdout.includes(`"version":"${version}"`));
   };
-  const values = `replicas=1,backup.enabled=true,image.tag=${release}`;
+  const values = `replicas=1,backup.enabled=true,image.tag=${releasedTag}`;
   await run(`helm install flotilla '${released}/cluster-examples/helm' --wait ${ports} --set ${values}`);
   await client.produce({ namespace: '/kept' });
   const { uid } = kubelet.pod('flotilla-0');
 
   await run(UPGRADE);
   assert.equal(kubelet.pod('flotilla-0').uid, uid, 'an unchanged pod is not replaced');
-  await assertRuns(release);
+  await assertRuns(release, releasedTag);
   await run(`${UPGRADE} --set image.tag=${VERSION}`);
   await assertRuns(VERSION);
 });

@@ -5,9 +5,10 @@ import { describe, test } from 'node:test';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import type { Delivery } from '../../../src/client/index.ts';
+import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
 import { withCluster, withReadyCluster } from '../../support/processes/cluster.ts';
 import { until } from '../../support/until.ts';
-import { releasedClient } from '../compat/release-build.ts';
+import { LAST_RELEASE, releasedClient } from '../compat/release-build.ts';
 import { start, versionActive } from '../upgrade/releases.ts';
 import { appendJobs, blockEventLoop, gate, reaches, startWorker } from './jobs.ts';
 
@@ -79,9 +80,9 @@ describe('a job runs once', { concurrency: 2 }, () => {
   test(
     'on a worker of the last release during a rolling upgrade',
     withCluster({}, async (cluster) => {
-      await start(cluster, 'ef64fd6');
+      await start(cluster, LAST_RELEASE);
       const hosts = cluster.nodes.map(({ address }) => address);
-      await using released = new (await releasedClient('ef64fd6'))({ hosts });
+      await using released = new (await releasedClient(LAST_RELEASE))({ hosts });
       await appendJobs(released, 10);
       const { opened, open } = gate();
       const started: Delivery[] = [];
@@ -93,7 +94,7 @@ describe('a job runs once', { concurrency: 2 }, () => {
         await start(cluster, 'current', [node]);
         await reaches(released.group('g'), { inFlight: 10 });
       }
-      await versionActive(await cluster.leader(), 9);
+      await versionActive(await cluster.leader(), SUPPORTED_VERSIONS.highest);
       await (await cluster.leader()).kill();
       await reaches(released.group('g'), { inFlight: 10 });
       open();

@@ -4,7 +4,7 @@ import { type TestContext, test } from 'node:test';
 import { LIMITS, seededRandom } from '../../../src/base/index.ts';
 import { packBody, SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
 import type { NewEvent } from '../../../src/event/index.ts';
-import { FEATURES } from '../../../src/operations/index.ts';
+import { BASELINE } from '../../../src/operations/index.ts';
 import { planCopy } from '../../../src/stream/event-index/copy/copy-plan.ts';
 import { MemoryTable } from '../../../src/stream/event-index/tree/memory-table.ts';
 import type { IndexRequest } from '../../../src/stream/index.ts';
@@ -322,7 +322,7 @@ test('a replica asks no peer before the cluster version allows it', async () => 
   const { files } = filesOf(cluster, 3);
   cluster.crash(3, 'refused');
   files.clear();
-  cluster.start(3, { versions: { ...SUPPORTED_VERSIONS, highest: FEATURES.indexCopies.version - 1 } });
+  cluster.start(3, { versions: { ...SUPPORTED_VERSIONS, highest: BASELINE.version - 1 } });
   await requireComplete(cluster, 3);
 });
 

@@ -1,6 +1,5 @@
 import { LIMITS, present } from '../../../base/index.ts';
 import type { DerivedTag } from '../../../event/index.ts';
-import { FEATURES } from '../../../operations/index.ts';
 import type { ClientContext } from '../../connection/client-context.ts';
 import { abortable, pause } from '../../connection/signals.ts';
 import type { TagCheck } from '../../produce/tag-guard.ts';
@@ -35,7 +34,8 @@ export class SelectionCheck implements TagCheck {
 
   get suitsLeader(): boolean {
     const { context, watches } = this;
-    if (!context.pool.versionCheck.has(FEATURES.derivedTags)) return false;
+    // Before the baseline version, the leader may be an unsupported node, which would skip the check.
+    if (context.pool.versionCheck.isNeeded) return false;
     const sinceMs = context.clock.nowMs() - LIMITS.ownTagChecksMs;
     return watches.every(({ optionalMs }) => optionalMs < sinceMs);
   }

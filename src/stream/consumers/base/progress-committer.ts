@@ -31,7 +31,7 @@ export type AppendProgress = (progress: Progress, batch?: SubmittedBatch) => Pro
 /** Serves the callers that wait for jobs. */
 export interface OutcomeListener {
   /** The mark for progress that acknowledges these events with a response, or without one. */
-  markOf(events: readonly OpenEvent[], response?: PackedBody): Responded | undefined;
+  markOf(events: readonly OpenEvent[], response?: PackedBody): Responded;
   isAwaited(events: readonly OpenEvent[]): boolean;
   /** Called after the commit, like `parked`. */
   acknowledged(events: readonly OpenEvent[], response?: CounterRange): void;

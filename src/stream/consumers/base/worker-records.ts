@@ -1,7 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { SerialQueue } from '../../../async/index.ts';
 import { FlotillaError, ignoreFailure, LIMITS, type Term } from '../../../base/index.ts';
-import { type ActiveVersion, FEATURES } from '../../../operations/index.ts';
 import type { Clock, Timer } from '../../../raft-group/index.ts';
 import {
   type GroupSettings,
@@ -16,7 +15,6 @@ import type { OpenEvent } from './open-event.ts';
 export interface WorkerRecordsOptions {
   readonly group: StreamGroup;
   readonly clock: Clock;
-  readonly activeVersion: ActiveVersion;
   readonly storeRun?: string | undefined;
   /** The ids of the workers that hold leases in the current runner. */
   readonly holders: () => ReadonlySet<string>;
@@ -76,10 +74,6 @@ export class WorkerRecords {
     const seconds = Math.max(1, Math.ceil((Math.max(...this.awaited.values()) - this.options.clock.nowMs()) / 1000));
     const workers = size === 1 ? '1 absent worker' : `${size} absent workers`;
     return `the leader waits up to ${seconds} s for ${workers}, which may still be running jobs`;
-  }
-
-  get recordsLate(): boolean {
-    return this.options.activeVersion.has(FEATURES.lateRecords);
   }
 
   /** How much longer a worker may be running this job from before a reset, or 0. */
@@ -178,14 +172,14 @@ export class WorkerRecords {
 
   /** Removes the records that are not needed, and commits the rest of each wait, so that no election restarts it. */
   private async update(): Promise<void> {
-    const { clock, holders, activeVersion } = this.options;
+    const { clock, holders } = this.options;
     const write = async (): Promise<void> => {
       if (!this.isLeading) return;
       const fenced = Array.from(this.fences.values(), ({ workerId }) => workerId);
       const used = new Set([...this.sessions.keys(), ...this.awaited.keys(), ...holders(), ...fenced]);
       const removed = this.stored.map(({ id }) => id).filter((id) => !used.has(id));
       const absent = [...this.awaited]
-        .filter(([id]) => !this.sessions.has(id) && activeVersion.has(FEATURES.absenceCountdown))
+        .filter(([id]) => !this.sessions.has(id))
         .map(([id, untilMs]) => [id, Math.max(0, Math.ceil(untilMs - clock.nowMs()))] as const);
       if (removed.length + absent.length > 0) await this.write({ removed, ...(absent.length > 0 && { absent }) });
     };

@@ -9,7 +9,6 @@ import {
   toFlotillaError,
 } from '../../../base/index.ts';
 import { type Event, formatEventId, sizeOf } from '../../../event/index.ts';
-import { FEATURES } from '../../../operations/index.ts';
 import { type ConsumerGroup, groupKey } from '../../../state-machines/stream/index.ts';
 import { firstOf, retryIfOvertaken } from '../../base/stream-group.ts';
 import type { StreamOptions } from '../../context/stream-options.ts';
@@ -23,7 +22,7 @@ import { type AwaitedJob, failed, findOutcome, type OutcomeSource } from './find
 import { respondedTo, type StoredResponse } from './job-responses.ts';
 import { JobWatch } from './job-watch.ts';
 
-interface JobWaitersOptions extends OutcomeSource, Pick<StreamOptions, 'clock' | 'activeVersion'> {
+interface JobWaitersOptions extends OutcomeSource, Pick<StreamOptions, 'clock'> {
   readonly log: CountedLog;
   readonly events: EventLookup;
   readonly catchUp: (name: string) => Promise<unknown> | undefined;
@@ -112,7 +111,7 @@ export class JobWaiters {
   /** Connects the progress of a consumer group's runner. */
   listenerOf(name: string): OutcomeListener {
     const key = groupKey(name);
-    const { log, activeVersion } = this.options;
+    const { log } = this.options;
     const each = (events: readonly OpenEvent[], tell: (watch: JobWatch, open: OpenEvent) => void): void => {
       const watches = this.groups.get(key)?.watches;
       if (watches === undefined) return;
@@ -120,7 +119,6 @@ export class JobWaiters {
     };
     return {
       markOf: (events, body) => {
-        if (!activeVersion.has(FEATURES.awaitedJobs)) return undefined;
         const jobs = events.map(({ jobCounter }) => jobCounter);
         return body === undefined ? { jobs: [] } : respondedTo(jobs, body);
       },

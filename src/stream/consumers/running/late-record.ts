@@ -85,7 +85,7 @@ export class LateRecord {
   private async sendClaims(): Promise<void> {
     const { member, options } = this;
     const through = this.held.at(-1)?.delivery ?? 0;
-    if (through <= this.claimedThrough || !options.records.recordsLate) return;
+    if (through <= this.claimedThrough) return;
     const worker = member.worker ?? (await this.record());
     // A worker counts these leases from the start of their jobs, which must not follow the next election.
     await options.confirmLeadership();

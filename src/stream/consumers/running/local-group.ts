@@ -25,8 +25,7 @@ import { PullConsumer, type PullConsumerOptions } from './pull-consumer.ts';
 import { changedGroup, Runner, type RunnerOptions, type RunnerStats } from './runner.ts';
 import type { Cancelling } from './settlements.ts';
 
-export interface LocalGroupOptions
-  extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun' | 'activeVersion'> {
+export interface LocalGroupOptions extends Pick<StreamOptions, 'group' | 'clock' | 'budget' | 'storeRun'> {
   readonly handover: RunnerOptions['handover'];
   readonly deferred: DeferredProgress;
   readonly log: CountedLog;
