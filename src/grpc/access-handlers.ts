@@ -45,7 +45,7 @@ export function accessHandlers(
   };
 }
 
-function revocationToProto({ webhooks, schedules = [], uncheckedStreams }: Revocation): proto.RevokeApiKeyResponse {
+function revocationToProto({ webhooks, schedules, uncheckedStreams }: Revocation): proto.RevokeApiKeyResponse {
   return { webhooks: [...webhooks], schedules: [...schedules], uncheckedStreams: [...uncheckedStreams] };
 }
 

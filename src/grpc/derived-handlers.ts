@@ -33,12 +33,5 @@ export function projectionHandlers(useCases: ProjectionUseCases): Handlers<typeo
 }
 
 function toProto(status: ProjectionStatus): proto.Projection {
-  const filter = filterToProto(status.filter);
-  return {
-    erasureGeneration: 0,
-    ...status,
-    filter,
-    details: status.details,
-    health: status.health,
-  };
+  return { ...status, filter: filterToProto(status.filter), health: status.health };
 }

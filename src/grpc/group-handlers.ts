@@ -32,7 +32,6 @@ import {
   type MemberAnswer,
   type MemberRequest,
   type NewGroupSettings,
-  parkedLossOf,
 } from '../service/index.ts';
 import type { GroupSettings } from '../state-machines/stream/index.ts';
 import type { Job, JobDetails, JobInfo } from '../stream/index.ts';
@@ -43,7 +42,7 @@ import { deliveriesToProto, responseOf, settledToProto, settlementFromProto } fr
 export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.GroupServiceDefinition> {
   return {
     createGroup: async ({ stream, name, settings, start, growFilter, derivedOrderBy, definitions }, { caller }) => {
-      const { missedEvent = '', ...info } = await groups.create(caller, {
+      const { missedEvent, ...info } = await groups.create(caller, {
         stream,
         name,
         settings: settingsFromProto(settings),
@@ -167,38 +166,23 @@ export function startFromProto(message: proto.GroupStart | undefined): GroupStar
 }
 
 export function groupToProto(group: GroupInfo): proto.Group {
-  const { settings, members } = group;
-  const { name, generation, lag, inFlight, acknowledged, parked, skipped, redelivered } = group;
+  const { name, generation, paused, lag, inFlight, acknowledged, parked, skipped, redelivered } = group;
+  const { failing, declined, throttled, postponed, heldKeys, missed, parkedLost, releasedKeys } = group;
+  // These are absent unless they apply, which JSON can express but the protocol cannot.
+  const { blockedReason = '', backlogByPriority = [], tenants = [], tenantCount = 0, hasTooManyTenants } = group;
   return {
-    name,
-    generation,
-    lag,
+    ...{ name, generation, paused, lag, inFlight, acknowledged, parked, skipped, redelivered },
+    ...{ failing, declined, throttled, postponed, heldKeys, missed, parkedLost, releasedKeys },
     ...backlogOf(group),
-    ...parkedLossOf(group),
-    startCounter: group.start ?? 0,
-    paused: group.paused ?? false,
-    inFlight,
-    failing: group.failing ?? 0,
-    declined: group.declined ?? 0,
-    throttled: group.throttled ?? 0,
-    postponed: group.postponed ?? 0,
-    heldKeys: group.heldKeys ?? 0,
-    blockedReason: group.blockedReason ?? '',
-    missed: group.missed ?? 0,
-    missedGlobs: [...(group.missedGlobs ?? [])],
-    backlogByPriority: [...(group.backlogByPriority ?? [])],
-    tenants: (group.tenants ?? []).map(({ limitedBy, ...tenant }) => ({
-      ...tenant,
-      limitedBy: enumValue(TENANT_LIMITS, limitedBy),
-    })),
-    tenantCount: group.tenantCount ?? 0,
-    hasTooManyTenants: group.hasTooManyTenants ?? false,
-    members: members.map(({ name = '', ...member }) => ({ name, ...member })),
-    acknowledged,
-    parked,
-    skipped,
-    redelivered,
-    settings: settingsToProto(settings),
+    startCounter: group.start,
+    blockedReason,
+    missedGlobs: [...group.missedGlobs],
+    backlogByPriority: [...backlogByPriority],
+    tenants: tenants.map(({ limitedBy, ...tenant }) => ({ ...tenant, limitedBy: enumValue(TENANT_LIMITS, limitedBy) })),
+    tenantCount,
+    hasTooManyTenants: hasTooManyTenants === true,
+    members: group.members.map(({ name = '', ...member }) => ({ name, ...member })),
+    settings: settingsToProto(group.settings),
   };
 }
 
@@ -216,26 +200,12 @@ function settingsToProto(settings: GroupSettings): proto.GroupSettings {
   };
 }
 
-function detailsToProto({ failures, ...job }: JobDetails): proto.GetJobResponse {
-  return { job: jobToProto(job), failures: [...failures] };
+function detailsToProto({ failures, copyId: _, ...job }: JobDetails): proto.GetJobResponse {
+  return { job: jobToProto({ ...job, key: '', behind: 0, behindComplete: false }), failures: [...failures] };
 }
 
-function jobToProto({
-  copyId: _,
-  reason,
-  key = '',
-  behind = 0,
-  behindComplete = false,
-  ...job
-}: JobInfo & Omit<Job, 'state'>): proto.Job {
-  return {
-    ...job,
-    reason: enumValue(JOB_REASONS, reason),
-    key,
-    behind,
-    behindComplete,
-    state: enumValue(JOB_STATES, job.state),
-  };
+function jobToProto(job: JobInfo & Omit<Job, 'state'>): proto.Job {
+  return { ...job, reason: enumValue(JOB_REASONS, job.reason), state: enumValue(JOB_STATES, job.state) };
 }
 
 function parkedToProto(parked: ParkedEvent): proto.ParkedEvent {
@@ -287,7 +257,7 @@ function consumeResponseToProto(answer: MemberAnswer, isPacked: boolean): proto.
       blockedReason: answer.blockedReason ?? '',
     };
   if (answer.kind === 'settings') return responseOf({ $case: 'settings', value: settingsToProto(answer.settings) });
-  const { group, incarnation, tracksLeases = false, followsChanges = false, defersCommits = false } = answer;
+  const { group, incarnation, tracksLeases, followsChanges, defersCommits } = answer;
   const response = { $case: 'joined', value: groupToProto(group) } as const;
   const { leaseMs = 0, deliveryIds = [], cancelled = [] } = answer.worker ?? {};
   const worker = answer.worker && { leaseMs, deliveryIds: [...deliveryIds], cancelled: [...cancelled] };

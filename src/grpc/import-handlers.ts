@@ -6,21 +6,13 @@ import { type BatchRequest, contentFromProto } from './batch-mapping.ts';
 /** Implements proto/flotilla/v1/import_service.proto. */
 export function importHandlers({ imports }: Service): Handlers<typeof proto.ImportServiceDefinition> {
   return {
-    listImports: async ({ withOutlook, ...request }, { caller, signal }) => {
-      const listed = await imports.list(caller, withOutlook ? { withOutlook, ...request } : request, signal);
-      return {
-        outlook: undefined,
-        ...listed,
-        imports: listed.imports.map((each) => ({ previousCursor: '', ...each })),
-      };
-    },
+    listImports: (request, { caller, signal }) => imports.list(caller, request, signal),
     appendToImport: async (request: proto.AppendToImportRequest & Pick<BatchRequest, 'taken'>, { caller }) => {
-      const { events, packed, taken, previousCursor, requireVersion, ...step } = request;
+      const { events, packed, taken, requireVersion, ...step } = request;
       const content = events.length === 0 && (packed ?? taken) === undefined ? undefined : contentFromProto(request);
       const receipt = await imports.append(caller, {
         content,
         ...step,
-        ...(previousCursor && { previousCursor }),
         ...(requireVersion && { versionExemptions: [] }),
       });
       return { receipt: receipt && receiptToProto(receipt) };

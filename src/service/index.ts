@@ -22,7 +22,7 @@ export {
 } from './cluster/cluster.ts';
 export type { StatusEvent } from './cluster/status-events.ts';
 export type { GroupInfo, GroupStart, NewGroupSettings } from './consumers/group-info.ts';
-export { backlogOf, parkedLossOf } from './consumers/group-info.ts';
+export { backlogOf } from './consumers/group-info.ts';
 export type * from './consumers/group-member.ts';
 export type * from './consumers/groups.ts';
 export type * from './consumers/member-messages.ts';

@@ -16,7 +16,7 @@ export interface Revocation {
   /** The webhooks that the account created, or whose URL it changed last. */
   readonly webhooks: readonly AccountWebhook[];
   /** The recurring schedules that have lost their owner. */
-  readonly schedules?: readonly AccountSchedule[];
+  readonly schedules: readonly AccountSchedule[];
   /** Streams that did not respond in time. They may have more webhooks and schedules. */
   readonly uncheckedStreams: readonly string[];
 }
@@ -52,7 +52,7 @@ export class Revocations {
     await cluster.group.confirmReadIndex();
     const account = currentRef(named, cluster.state);
     await remove();
-    if (account === undefined) return { webhooks: [], uncheckedStreams: [] };
+    if (account === undefined) return { webhooks: [], schedules: [], uncheckedStreams: [] };
     const streams = cluster.state.streams.map(({ name }) => name).sort();
     const revocation = await this.search(uncounted(caller), streams, account, pauseWebhooks);
     if (pauseWebhooks) requireCheckedStreams(named.name, revocation.uncheckedStreams);

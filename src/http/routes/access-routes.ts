@@ -254,7 +254,7 @@ function removalRoute(access: Service['access'], kind: 'key' | 'user'): Route {
 }
 
 function revocationToJson(revocation: Revocation): Json<typeof responses.REVOCATION> {
-  const { schedules = [], uncheckedStreams } = revocation;
+  const { schedules, uncheckedStreams } = revocation;
   const webhooks = revocation.webhooks.map(({ stream, name, url, paused }) => ({ stream, name, url, paused }));
   return jsonOf(responses.REVOCATION, {
     ...(webhooks.length > 0 && { webhooks }),

@@ -4,7 +4,7 @@ import type { ParkedEvent } from '../../event/index.ts';
 import { formatEventId, parseEventId } from '../../event/index.ts';
 import { OPERATIONS } from '../../operations/index.ts';
 import type { JobResponse } from '../../service/index.ts';
-import { backlogOf, type GroupInfo, type GroupStart, parkedLossOf, type Service } from '../../service/index.ts';
+import { backlogOf, type GroupInfo, type GroupStart, type Service } from '../../service/index.ts';
 import type { Channel, StoredFilter } from '../../state-machines/stream/index.ts';
 import { receiptToJson } from '../events/append.ts';
 import { JSON_TYPE } from '../events/json-texts.ts';
@@ -428,7 +428,7 @@ function groupToJson(info: GroupInfo): Json<typeof responses.GROUP> {
     generation: info.generation,
     acknowledged: info.acknowledged,
     redelivered: info.redelivered,
-    paused: info.paused ?? false,
+    paused: info.paused,
     blockedReason: info.blockedReason,
     inFlight: info.inFlight,
     members: info.members.map(({ address, name, inFlight }) => ({ address, name, inFlight })),
@@ -437,14 +437,15 @@ function groupToJson(info: GroupInfo): Json<typeof responses.GROUP> {
     parked: info.parked,
     ...backlogOf(info),
     ...queueBacklogToJson(info),
-    ...parkedLossOf(info),
-    failing: info.failing ?? 0,
-    declined: info.declined ?? 0,
-    throttled: info.throttled ?? 0,
-    postponed: info.postponed ?? 0,
-    heldKeys: info.heldKeys ?? 0,
-    missed: info.missed ?? 0,
-    missedGlobs: info.missedGlobs ?? [],
+    parkedLost: info.parkedLost,
+    releasedKeys: info.releasedKeys,
+    failing: info.failing,
+    declined: info.declined,
+    throttled: info.throttled,
+    postponed: info.postponed,
+    heldKeys: info.heldKeys,
+    missed: info.missed,
+    missedGlobs: info.missedGlobs,
   });
 }
 

@@ -156,7 +156,7 @@ function detailsToJson({ failures, ...job }: JobDetails): Json<typeof responses.
 }
 
 function jobToJson(job: Job): Json<typeof responses.JOB> {
-  const { state, key = '', behind = 0, behindComplete = false } = job;
+  const { state, key, behind, behindComplete } = job;
   const { copyId: _, ...info } = infoToJson(job);
   return jsonOf(responses.JOB, { ...info, state, key, behind, behindComplete });
 }

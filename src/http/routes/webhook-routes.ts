@@ -1,6 +1,6 @@
 import { LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.ts';
 import { OPERATIONS } from '../../operations/index.ts';
-import { backlogOf, parkedLossOf, type Service, type WebhookInfo } from '../../service/index.ts';
+import { backlogOf, type Service, type WebhookInfo } from '../../service/index.ts';
 import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../state-machines/stream/index.ts';
 import { JSON_TYPE } from '../events/json-texts.ts';
 import * as responses from '../openapi/response-schemas.ts';
@@ -200,14 +200,15 @@ function webhookToJson({ settings, ...info }: WebhookInfo): Json<typeof response
     ...mapSettings(SHARED_SETTING_NAMES, (setting) => settings[setting]),
     ...{ onUndeliverable, maxRedirects, maxPerMinute, lag, acknowledged, redelivered, parked, skipped },
     ...backlogOf(info),
-    ...parkedLossOf(info),
-    failing: info.failing ?? 0,
+    parkedLost: info.parkedLost,
+    releasedKeys: info.releasedKeys,
+    failing: info.failing,
     blockedReason: info.blockedReason,
     ...(orderBy && { orderBy }),
     ...queueSettingsToJson(settings),
     ...queueBacklogToJson(info),
-    headerNames: info.headerNames ?? [],
-    uniqueIds: info.uniqueIds ?? false,
+    headerNames: info.headerNames,
+    uniqueIds: info.uniqueIds,
     ...(info.createdBy && { createdBy: info.createdBy }),
   });
 }

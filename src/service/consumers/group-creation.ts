@@ -38,7 +38,7 @@ export interface NewGroup extends GroupName {
 
 export interface CreatedGroup extends GroupInfo {
   /** See `CreateGroupResponse` in the protocol. */
-  readonly missedEvent?: string;
+  readonly missedEvent: string;
 }
 
 /**
@@ -80,14 +80,14 @@ export async function create(context: StreamContext, request: NewGroup): Promise
   }
   let given: NewGroup = { ...request, settings: { ...settings, filter: settings.filter && filter } };
   const found = groupOf(stream, name);
-  let missedEvent: string | undefined;
+  let missedEvent = '';
   if (isVisible(found, scope)) {
     requireAccess(stream, name, context);
     const stored = { filter: found.settings.filter, ...found };
     if (settings.filter === undefined)
       requireAdoptable(`consumer group "${found.name}"`, stored, scope, 'change the filter of the group');
     given = withPermittedGrowth(context, found, given);
-    missedEvent = await grow(context, given);
+    missedEvent = (await grow(context, given)) ?? '';
     requireSameDots(`consumer group "${found.name}"`, settings.filter, groupOf(stream, name).settings.filter);
   }
   const created = infoOf(stream, name, context);
@@ -97,7 +97,7 @@ export async function create(context: StreamContext, request: NewGroup): Promise
       created.lag > COUNTED_AT_CREATION && groupOf(stream, name).ledger === undefined
         ? created
         : await countedInfoOf(context, name);
-    return missedEvent === undefined ? info : { missedEvent, ...info };
+    return { missedEvent, ...info };
   }
   const conflict = `consumer group "${created.name}" already exists with different settings`;
   const hint = isVisible(created, scope) ? settingsHint(created.settings, requested) : '';

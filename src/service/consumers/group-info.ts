@@ -62,25 +62,22 @@ export type GroupStart =
 
 /** A consumer group's settings and progress. */
 export interface GroupInfo
-  extends Pick<
-      ConsumerGroup,
-      'name' | 'settings' | 'generation' | 'position' | 'start' | 'acknowledged' | 'redelivered'
-    >,
-    Omit<ConsumerGroupStats, keyof BacklogStats | 'declined'>,
-    BacklogStats {
+  extends Pick<ConsumerGroup, 'name' | 'settings' | 'generation' | 'position' | 'acknowledged' | 'redelivered'>,
+    Omit<ConsumerGroupStats, OptionalCount>,
+    Required<Pick<ConsumerGroupStats, OptionalCount>> {
+  /** The position at the creation or the last reset, or 0 if it is unknown. */
+  readonly start: number;
   readonly paused: boolean;
-  /**
-   * The number of unsettled events with a failed attempt, and of events for which no connected consumer has a
-   * definition. Each is absent if 0.
-   */
-  readonly failing?: number;
-  readonly declined?: number;
-  /** The added patterns that the missed events match. Absent if there are none. */
-  readonly missedGlobs?: readonly string[];
-  /** The parked events that retention has deleted, and the ordering keys that they held. Absent if there are none. */
-  readonly parkedLost?: number;
-  readonly releasedKeys?: number;
+  /** The number of unsettled events with a failed attempt. */
+  readonly failing: number;
+  /** The added patterns that the missed events match. */
+  readonly missedGlobs: readonly string[];
+  /** The parked events that retention has deleted, and the ordering keys that they held. */
+  readonly parkedLost: number;
+  readonly releasedKeys: number;
 }
+
+type OptionalCount = 'throttled' | 'postponed' | 'heldKeys' | 'missed';
 
 /**
  * Describes a consumer group on the leader without reading the log. Throws NOT_FOUND if it does not exist. Without a
@@ -105,26 +102,25 @@ export async function countedInfoOf(context: Viewer & { readonly stream: Stream 
 function describe(
   stream: Stream,
   group: ConsumerGroup,
-  { declined, isFull: _, backlogByPriority, tenants, tenantCount, hasTooManyTenants, ...stats }: ConsumerGroupStats,
+  { isFull: _, backlogByPriority, tenants, tenantCount, hasTooManyTenants, ...stats }: ConsumerGroupStats,
   viewer: Viewer | undefined,
 ): GroupInfo {
-  const failing = failingCountOf(group);
-  const { name, settings, generation, position, acknowledged, redelivered, parkedLoss } = group;
+  const { name, settings, generation, position, start = 0, acknowledged, redelivered, parkedLoss } = group;
   return {
     name,
     settings,
     generation,
     position,
-    ...(group.start && { start: group.start }),
+    start,
     acknowledged,
     redelivered,
     paused: isPausedIn(stream, group),
-    ...stats,
+    ...{ throttled: 0, postponed: 0, heldKeys: 0, missed: 0, ...stats },
     ...queueBacklogOf(group, { backlogByPriority, tenants, tenantCount, hasTooManyTenants }, viewer),
-    ...(failing > 0 && { failing }),
-    ...(declined > 0 && { declined }),
-    ...(stats.missed !== undefined && { missedGlobs: missedGlobsOf(group) }),
-    ...(parkedLoss && { parkedLost: parkedLoss.count, releasedKeys: parkedLoss.keys }),
+    failing: failingCountOf(group),
+    missedGlobs: stats.missed === undefined ? [] : missedGlobsOf(group),
+    parkedLost: parkedLoss?.count ?? 0,
+    releasedKeys: parkedLoss?.keys ?? 0,
   };
 }
 
@@ -134,14 +130,8 @@ function missedGlobsOf({ ledger, settings }: ConsumerGroup): string[] {
   return globsOfPatterns(patternsOf(settings.filter)).filter((glob) => missed.has(glob));
 }
 
-export function parkedLossOf(info: Pick<GroupInfo, ParkedLossField>): Record<ParkedLossField, number> {
-  return { parkedLost: info.parkedLost ?? 0, releasedKeys: info.releasedKeys ?? 0 };
-}
-
-type ParkedLossField = 'parkedLost' | 'releasedKeys';
-
 export function backlogOf(info: BacklogStats): BacklogStats {
-  const { backlog = 0, backlogAgeMs = 0, backlogComplete = false, backlogCountedThrough = 0 } = info;
+  const { backlog, backlogAgeMs, backlogComplete, backlogCountedThrough } = info;
   return { backlog, backlogAgeMs, backlogComplete, backlogCountedThrough };
 }
 

@@ -244,7 +244,7 @@ export class MemberSession {
       group: infoOf(stream, group),
       incarnation: stream.group.incarnation,
       tracksLeases,
-      ...(followsChanges && { followsChanges }),
+      followsChanges,
       defersCommits: true,
       ...(handle.worker && { worker: handle.worker }),
     });

@@ -41,9 +41,9 @@ export type MemberAnswer =
       readonly kind: 'joined';
       readonly group: GroupInfo;
       readonly incarnation: string;
-      readonly tracksLeases?: boolean;
-      readonly followsChanges?: true;
-      readonly defersCommits?: true;
+      readonly tracksLeases: boolean;
+      readonly followsChanges: boolean;
+      readonly defersCommits: true;
       readonly worker?: WorkerJoined;
     }
   /** Sent only to consumers that set `followsChanges`. */

@@ -86,7 +86,8 @@ export interface AttemptsRequest extends GroupName {
 export interface WebhookInfo
   extends Omit<Webhook, 'secrets' | 'incarnation' | 'headers' | 'createdBy' | 'urlChangedBy'>,
     GroupInfo {
-  readonly headerNames?: readonly string[];
+  readonly uniqueIds: boolean;
+  readonly headerNames: readonly string[];
   /**
    * The creator, such as `API key shop`. Absent if it is unknown, or if the caller is neither that account nor an
    * administrator.
@@ -304,6 +305,7 @@ async function webhookInfoOf(context: StreamContext, name: string): Promise<Webh
     secrets,
     incarnation,
     headers = {},
+    uniqueIds = false,
     createdBy,
     urlChangedBy: _,
     ...webhook
@@ -311,7 +313,8 @@ async function webhookInfoOf(context: StreamContext, name: string): Promise<Webh
   const pausedFor = pauseOf({ ...webhook, incarnation }, stream.group.incarnation);
   const creator = createdBy === undefined ? undefined : shownAccount(context, createdBy);
   const info = await countedInfoOf(context, name);
-  return { ...webhook, pausedFor, headerNames: Object.keys(headers), ...(creator && { createdBy: creator }), ...info };
+  const headerNames = Object.keys(headers);
+  return { ...webhook, pausedFor, uniqueIds, headerNames, ...(creator && { createdBy: creator }), ...info };
 }
 
 /** The caller's account. Undefined in an unsecured cluster. */

@@ -10,6 +10,7 @@ import {
 import { permissionToProto } from '../../codecs/index.ts';
 import type { InboundRelay, OutboundRelay, RelayedCall, RelayOptions } from '../../peer/index.ts';
 import { CallerShares } from './caller-shares.ts';
+import { COMPLETIONS } from './omitted-fields.ts';
 
 /** The transport for forwarding calls to other nodes. */
 export interface Relay {
@@ -125,8 +126,9 @@ export class RelayedCalls {
       hasGoneOut: () => relay.hasGoneOut(),
       cancel: () => relay.cancel(),
       receive: async (onAnswer) => {
+        const complete = COMPLETIONS.get(call.name);
         try {
-          await relay.receive(onAnswer);
+          await relay.receive(complete === undefined ? onAnswer : (answer) => onAnswer(complete(answer)));
         } finally {
           this.forwarded[kind].add(caller, -1);
           count(-unsentBytes);

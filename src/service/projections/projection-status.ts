@@ -27,7 +27,7 @@ export interface ProjectionStatus
   readonly details: ProjectionDetails;
   readonly health?: ProjectionHealth | undefined;
   readonly defersCommits: boolean;
-  readonly erasureGeneration?: number;
+  readonly erasureGeneration: number;
 }
 
 /** The context of one call on the stream's leader. */
@@ -55,7 +55,7 @@ function storedStatus(context: LeaseContext, projection: Projection, recipient?:
     defersCommits: true,
     endCounter: stream.state.lastCounter,
     ...{ name, filter, incarnation, generation, pending, checkpoint, epoch, instance, leaseMs },
-    ...(stream.state.erasureIndex > 0 && { erasureGeneration: stream.state.erasureRevision }),
+    erasureGeneration: stream.state.erasureIndex > 0 ? stream.state.erasureRevision : 0,
   };
   if (instance === recipient) {
     // Another account uses the same instance name. The recipient must not conclude that it is active.

@@ -25,23 +25,21 @@ import {
 import { Reader, type ReadResources } from '../read/read-resources.ts';
 import { outlookOf } from './import-outlook.ts';
 
-/** Nodes omit an empty `previousCursor` when they relay a message. */
-type Relayed<Message> = Omit<Message, 'previousCursor'> & { readonly previousCursor?: string };
+interface StepRequest
+  extends Omit<proto.AppendToImportRequest, 'events' | 'packed' | 'requireVersion' | 'previousCursor'>,
+    Pick<NewBatch, 'versionExemptions'> {
+  /** A node of 0.8.0 omits it if it is empty. */
+  readonly previousCursor?: string;
+}
 
-type StepRequest = Relayed<Omit<proto.AppendToImportRequest, 'events' | 'packed' | 'requireVersion'>> &
-  Pick<NewBatch, 'versionExemptions'>;
-type ListRequest = Omit<proto.ListImportsRequest, 'withOutlook'> & { readonly withOutlook?: true };
-type ImportList = Omit<proto.ListImportsResponse, 'imports' | 'outlook'> & {
-  imports: Relayed<proto.NamedImport>[];
-  outlook?: proto.ImportOutlook;
-};
+type ListRequest = Omit<proto.ListImportsRequest, 'withOutlook'> & { readonly withOutlook?: boolean };
 
 /** The receiving node has validated the body. */
 type CheckedRequest = StepRequest & { readonly body: PackedBody | undefined };
 
 /** Appends the batches of named imports, and manages their cursors. */
 export class ImportUseCases {
-  readonly list: Call<ListRequest, ImportList>;
+  readonly list: Call<ListRequest, proto.ListImportsResponse>;
   /** Without content, only the cursor changes, and there is no receipt. */
   readonly append: Call<StepRequest & { readonly content: BatchContent | undefined }, Receipt | undefined>;
   readonly ranges: Call<proto.ListImportRangesRequest, proto.ListImportRangesResponse>;
@@ -115,15 +113,15 @@ function requireImport(context: StreamContext, name: string): NamedImport {
   throw new FlotillaError('NOT_FOUND', `name: the stream has no import "${name}"${limit}`);
 }
 
-function list(context: StreamContext, request: ListRequest): ImportList {
+function list(context: StreamContext, request: ListRequest): proto.ListImportsResponse {
   const { group, state } = context.stream;
   const selected = request.name === '' ? visibleImports(context) : [importToContinue(context, request.name) ?? []];
   const imports = selected
     .flat()
     .sort((left, right) => (left.name < right.name ? -1 : 1))
-    .map(({ scope, firstIndex, last, ...listed }) => listed);
-  const listed = { imports, incarnation: group.incarnation, receiverCount: state.groups.all().length };
-  return request.withOutlook ? { outlook: outlookOf(context), ...listed } : listed;
+    .map(({ scope, firstIndex, last, ...listed }) => ({ previousCursor: '', ...listed }));
+  const outlook = request.withOutlook ? outlookOf(context) : undefined;
+  return { imports, incarnation: group.incarnation, receiverCount: state.groups.all().length, outlook };
 }
 
 async function append(

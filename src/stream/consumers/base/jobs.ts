@@ -29,11 +29,11 @@ export interface Job {
   /** Absent while the job runs. */
   readonly reason?: JobReason | undefined;
   /** A namespace or a tag. Empty with the orders `all` and `none`. */
-  readonly key?: string;
+  readonly key: string;
   /** The number of unsettled events that wait for this job. */
-  readonly behind?: number;
+  readonly behind: number;
   /** If false, `behind` is a lower bound. */
-  readonly behindComplete?: boolean;
+  readonly behindComplete: boolean;
 }
 
 /** Any job of a consumer group. `attempt` is 0 once it is cancelled or finished. */

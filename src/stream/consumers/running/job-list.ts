@@ -31,7 +31,7 @@ export type Status = Pick<Job, 'state' | 'attempt' | 'lastError' | 'nextTryMs' |
 
 /** A job whose waiting events are being counted. */
 interface Entry {
-  readonly job: Job;
+  readonly job: Omit<Job, 'behind' | 'behindComplete'>;
   readonly key: string;
   behind: number;
   /** The parts of the log that `behind` does not cover yet. */
