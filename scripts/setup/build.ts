@@ -32,8 +32,6 @@ const FOR_NODE: BuildOptions = {
   packages: 'external',
   platform: 'node',
   target: 'node26',
-  // Named explicitly, because esbuild ignores tsconfig.json in a checkout below node_modules.
-  tsconfig: 'tsconfig.build.json',
 };
 
 /**

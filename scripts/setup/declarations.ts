@@ -49,8 +49,7 @@ async function bundleTypes(modules: string, folder: string, clientPath?: string)
     input: join(modules, 'src', folder, 'index.d.ts'),
     plugins: [
       { name: 'shared-client', resolveId: (id) => (isClient(id) ? { id: `${clientPath}`, external: true } : null) },
-      // In a checkout below node_modules, the plugin would otherwise take every module for another package.
-      dts({ respectExternal: true }),
+      dts(),
     ],
     // Packages are reached only through modules whose types are dropped, so their imports are dropped too.
     external: (id) => !id.startsWith('.') && !isAbsolute(id),

@@ -142,6 +142,7 @@ test('the declarations accept events that match their definitions, and reject ot
     types: [],
     skipLibCheck: true,
     noEmit: true,
+    allowImportingTsExtensions: true,
   };
   const project = write('typed/tsconfig.json', JSON.stringify({ compilerOptions, files }));
   await run(TSC, ['-p', project]).catch((error) => assert.fail(`${error.message}${error.stdout}`));
