@@ -20,12 +20,12 @@ try {
   rmSync(scratch, { recursive: true, force: true });
 }
 
-function differences(wanted: string, present: string) {
+function differences(wanted: string, present: string): string[] {
   const paths = new Set([...files(wanted), ...files(present)]);
   return [...paths].sort().filter((path) => read(join(wanted, path)) !== read(join(present, path)));
 }
 
-function read(path: string) {
+function read(path: string): string | undefined {
   return existsSync(path) ? readFileSync(path, 'utf8') : undefined;
 }
 

@@ -19,7 +19,7 @@ function filesIn(directory: string): string[] {
     .flatMap((entry) => (entry.isDirectory() ? filesIn(join(directory, entry.name)) : [join(directory, entry.name)]));
 }
 
-function parsePage(file: string) {
+function parsePage(file: string): { anchors: string[]; links: string[] } {
   const tokens = markdown.parse(readFileSync(file, 'utf8'), {});
   const slugger = new GithubSlugger();
   const anchors = tokens
@@ -36,14 +36,14 @@ function parsePage(file: string) {
 const files = filesIn(ROOT);
 const pages = new Map(files.filter((file) => file.endsWith('.md')).map((file) => [file, parsePage(file)]));
 
-function check(file: string, base: string, link: string) {
+function check(file: string, base: string, link: string): void {
   const [path = '', anchor] = link.split('#').map(decodeURIComponent);
   const target = path === '' ? file : resolve(base, path);
   if (!existsSync(target)) report(file, `${link}: file not found`);
   else if (anchor && pages.get(target)?.anchors.includes(anchor) === false) report(file, `${link}: heading not found`);
 }
 
-function report(file: string, problem: string) {
+function report(file: string, problem: string): void {
   console.error(`${relative(ROOT, file)}: ${problem}`);
   process.exitCode = 1;
 }

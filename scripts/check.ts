@@ -73,7 +73,7 @@ if (failed.length > 0) {
   process.exitCode = 1;
 }
 
-async function passes({ name, command, remedy }: Check) {
+async function passes({ name, command, remedy }: Check): Promise<boolean> {
   const started = Date.now();
   const { code, output } = await run(command);
   const seconds = ((Date.now() - started) / 1000).toFixed(1);

@@ -32,7 +32,7 @@ if (added.length > 0) {
 }
 console.log(added.length === 0 ? 'package-lock.json is complete' : `added to package-lock.json: ${added.join(', ')}`);
 
-function complete(packages: Record<string, Entry>) {
+function complete(packages: Record<string, Entry>): string[] {
   const names = [];
   for (const [parent, entry] of Object.entries(packages)) {
     for (const [name, version] of Object.entries(entry.optionalDependencies ?? {})) {
@@ -45,7 +45,7 @@ function complete(packages: Record<string, Entry>) {
   return names;
 }
 
-function describe(name: string, version: string, parent: Entry) {
+function describe(name: string, version: string, parent: Entry): Entry & Record<string, unknown> {
   const { os, cpu, musl } = PLATFORM.exec(name)?.groups ?? {};
   if (cpu === undefined)
     throw new Error(`cannot infer the platform of ${name}; check registry access and run "npm install"`);

@@ -17,7 +17,7 @@ const read = (path: string) => readFileSync(resolve(ROOT, path), 'utf8');
 const PROTOBUF_SOURCES = ['dist/cjs/wire/binary-encoding.js', 'dist/cjs/wire/varint.js'];
 
 /** Lists the version and the license of each package that has code in the bundle. */
-function notices({ outputs }: Metafile) {
+function notices({ outputs }: Metafile): string {
   const files = Object.values(outputs).flatMap(({ inputs }) => Object.keys(inputs));
   const folders = new Set(files.flatMap((path) => /^.*node_modules\/(?:@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? []));
   const noticeOf = (folder: string) => {
@@ -31,13 +31,13 @@ function notices({ outputs }: Metafile) {
   return [...folders].sort().map(noticeOf).join('\n\n');
 }
 
-function licenseComment(path: string) {
+function licenseComment(path: string): string {
   const comment = /(?:^\/\/.*\n)+/m.exec(read(path));
   if (comment === null) throw new Error(`${path} has no license comment; update PROTOBUF_SOURCES`);
   return comment[0].replace(/^\/\/ ?/gm, '');
 }
 
-function manifest() {
+function manifest(): object {
   const { version, license, engines, peerDependencies, peerDependenciesMeta } = JSON.parse(read('package.json'));
   const entry = { types: './client.d.cts', default: './client.cjs' };
   return {

@@ -6,7 +6,7 @@ const POLL_MS = 500;
  * Calls `callback` once when the parent process exits. npm runs scripts through a shell that does not forward signals
  * and outlives a killed npm, so the grandparent is watched too if /proc is available (Linux).
  */
-export function onParentGone(callback: () => void) {
+export function onParentGone(callback: () => void): void {
   const underNpm = process.env['npm_lifecycle_event'] !== undefined;
   const lineage = () => `${process.ppid} ${underNpm ? parentOf(process.ppid) : ''}`;
   const first = lineage();
@@ -18,7 +18,7 @@ export function onParentGone(callback: () => void) {
   watch.unref();
 }
 
-function parentOf(pid: number) {
+function parentOf(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
     // Read field 4. The command name in field 2 may contain spaces.

@@ -17,7 +17,7 @@ const response = fromBinary(CodeGeneratorResponseSchema, output);
 for (const file of response.file) file.content = adapted(file.content);
 process.stdout.write(toBinary(CodeGeneratorResponseSchema, response));
 
-function adapted(generated: string) {
+function adapted(generated: string): string {
   const code = generated.replace(SHARED_DEFAULTS, '$1: NO_BYTES');
   const imports = [
     'import { BinaryWriter } from "@bufbuild/protobuf/wire";',

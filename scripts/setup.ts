@@ -43,7 +43,7 @@ export async function setup({ packagesOnly = false, declarations = false } = {})
   log('ready');
 }
 
-function log(message: string) {
+function log(message: string): void {
   process.stderr.write(`setup: ${message}\n`);
 }
 

@@ -16,7 +16,7 @@ import { setup } from './setup.ts';
 const COMMAND = fileURLToPath(new URL('../cli/flotilla.cjs', import.meta.url));
 /** The number of seeds per process. After about fifty seeds, the code is optimized and runs twice as fast. */
 const SHARE = 500;
-const TOLD_EVERY_MS = 60_000;
+const PROGRESS_EVERY_MS = 60_000;
 
 const { values } = parseArgs({
   options: {
@@ -41,11 +41,11 @@ process.stdout.write(
   `starting at seed ${next}, ${values.steps} steps each, for ${minutes} minutes on ${availableParallelism()} cores\n`,
 );
 await Promise.all(Array.from({ length: availableParallelism() }, worker));
-process.stdout.write(`${told()}\n`);
+process.stdout.write(`${summary()}\n`);
 for (const [name, count] of total.figures) process.stdout.write(`  ${name.padEnd(20)} ${count}\n`);
 process.exitCode = total.violations > 0 ? 1 : 0;
 
-async function worker() {
+async function worker(): Promise<void> {
   while (performance.now() < endMs) {
     const first = next;
     next += SHARE;
@@ -53,7 +53,7 @@ async function worker() {
   }
 }
 
-async function simulate(first: number, last: number) {
+async function simulate(first: number, last: number): Promise<void> {
   const args = [COMMAND, 'sim', '--seeds', `${first}..${last}`, '--steps', values.steps, '--json'];
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
   const closed = new Promise((resolve) => child.on('close', resolve));
@@ -89,12 +89,12 @@ function count({
     total.violations++;
     process.stdout.write(`${message}\n\n`);
   }
-  if (performance.now() - loggedMs < TOLD_EVERY_MS) return;
+  if (performance.now() - loggedMs < PROGRESS_EVERY_MS) return;
   loggedMs = performance.now();
-  process.stderr.write(`${told()}\n`);
+  process.stderr.write(`${summary()}\n`);
 }
 
-function told() {
+function summary(): string {
   const seconds = (performance.now() - beginMs) / 1000;
   const violations = total.violations === 1 ? '1 violation' : `${total.violations} violations`;
   return `${total.seeds} seeds, ${total.steps} steps, ${Math.round(total.steps / seconds)} steps/s, ${violations}`;

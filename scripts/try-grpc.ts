@@ -41,7 +41,7 @@ run(process.execPath, ['scripts/setup.ts']);
 run('npm', ['ls', PACKAGE]);
 run(process.execPath, ['test/run.ts', ...TESTS]);
 
-function run(program: string, args: string[]) {
+function run(program: string, args: string[]): void {
   const { status, error } = spawnSync(program, args, { cwd: copy, stdio: 'inherit' });
   if (error !== undefined) throw error;
   if (status !== 0) process.exit(status ?? 1);

@@ -38,7 +38,7 @@ const FOR_NODE: BuildOptions = {
  * Returns the reason for a rebuild, or undefined if dist is up to date. Compares contents instead of timestamps,
  * because git changes timestamps freely and a deleted file has none.
  */
-export function buildState(root: string) {
+export function buildState(root: string): string | undefined {
   const stamp = join(root, 'dist', '.built-from');
   if (!existsSync(stamp)) return 'not built yet';
   return readFileSync(stamp, 'utf8') === fingerprint(root) ? undefined : 'the sources changed';
@@ -48,7 +48,7 @@ export function buildState(root: string) {
  * Builds into a temporary directory and then swaps it in, so that dist never mixes two versions or keeps the output of
  * deleted sources.
  */
-export async function build(root: string) {
+export async function build(root: string): Promise<void> {
   const made = join(root, '.setup', 'dist');
   rmSync(made, { recursive: true, force: true });
   mkdirSync(made, { recursive: true });
@@ -69,7 +69,7 @@ export async function build(root: string) {
  * Bundles the command, `flotilla` and `flotilla/offline`, which share their code. Each subcommand loads only its own
  * part. Node.js needs about a millisecond to load a module, which would add 200 ms to the start of an unbundled node.
  */
-async function bundleServer(root: string, made: string) {
+async function bundleServer(root: string, made: string): Promise<void> {
   const bundle = (entryPoints: Record<string, string>) =>
     esbuild(root, {
       ...FOR_NODE,
@@ -112,7 +112,7 @@ const CONSOLE_PACKAGES = [
 ];
 
 /** Bundles the web console. src/http/console serves these files by name, and `npm run check` checks the types. */
-async function bundleConsole(root: string, made: string) {
+async function bundleConsole(root: string, made: string): Promise<void> {
   await esbuild(root, {
     entryPoints: [
       ...['main.tsx', 'main.css', 'index.html', 'logo.svg'].map((name) => join(root, 'web', name)),
@@ -133,7 +133,7 @@ async function bundleConsole(root: string, made: string) {
 /**
  * Copies the one script of RapiDoc that /v1/docs needs, with its licenses, so that users do not install the package.
  */
-function copyApiExplorer(root: string, made: string) {
+function copyApiExplorer(root: string, made: string): void {
   mkdirSync(join(made, 'rapidoc'));
   for (const path of ['dist/rapidoc-min.js', 'dist/rapidoc-min.js.LICENSE.txt', 'LICENSE.txt'])
     copyFileSync(join(root, 'node_modules/rapidoc', path), join(made, 'rapidoc', basename(path)));
@@ -143,7 +143,7 @@ function copyApiExplorer(root: string, made: string) {
  * Bundles the client as one CommonJS module, which works with `import`, `require`, Jest and bundlers. They all load the
  * same module, and so share one FlotillaError class.
  */
-async function bundleClient(root: string, made: string) {
+async function bundleClient(root: string, made: string): Promise<void> {
   await esbuild(root, {
     entryPoints: ['src/client/index.ts'],
     outfile: join(made, 'client.cjs'),
@@ -163,7 +163,7 @@ async function bundleClient(root: string, made: string) {
  * Bundles the node and the test kit as one CommonJS module without `import()`, because Jest loads nothing else by
  * default.
  */
-async function bundleForJest(root: string, made: string) {
+async function bundleForJest(root: string, made: string): Promise<void> {
   writeFileSync(join(made, 'testing.cjs'), "exports.createTestCluster = require('./node.cjs').createTestCluster;\n");
   const lines = ['./src/node/index.ts', './src/testing/index.ts'].map((path) => `export * from '${path}';\n`);
   await esbuild(root, {
@@ -183,7 +183,7 @@ async function bundleForJest(root: string, made: string) {
   });
 }
 
-async function esbuild(root: string, options: BuildOptions) {
+async function esbuild(root: string, options: BuildOptions): Promise<void> {
   // Imported late, because this module loads before the packages are installed.
   const { build: run } = await import('esbuild');
   try {
@@ -200,7 +200,7 @@ async function esbuild(root: string, options: BuildOptions) {
  * to that file and never checks whether it has moved. If it has, the shell falls back to the checkout's
  * node_modules/.bin.
  */
-export function linkCommand(root: string) {
+export function linkCommand(root: string): void {
   const { bin } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));
   const command = join(root, bin.flotilla);
   if (!existsSync(command)) return;
@@ -217,11 +217,11 @@ export function linkCommand(root: string) {
   renameSync(made, link);
 }
 
-function linkTarget(link: string) {
+function linkTarget(link: string): string | undefined {
   return lstatSync(link, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(link) : undefined;
 }
 
-function fingerprint(root: string) {
+function fingerprint(root: string): string {
   const hash = createHash('sha256');
   for (const path of [...SETTINGS, ...SOURCES.flatMap((folder) => filesBelow(root, folder))]) {
     const content = readFileSync(join(root, path));

@@ -16,7 +16,7 @@ interface LockedPackage {
  * Returns the reason for an install, or undefined if node_modules matches the lockfile. npm writes
  * node_modules/.package-lock.json last, so an interrupted install looks like no install at all.
  */
-export function installState(root: string) {
+export function installState(root: string): string | undefined {
   const wanted = readLockfile(join(root, 'package-lock.json'));
   if (wanted === undefined) throw new Error('package-lock.json is missing or invalid; restore it with git');
   const installed = readLockfile(join(root, 'node_modules', '.package-lock.json'));
@@ -43,7 +43,7 @@ export function installState(root: string) {
  * Runs `npm ci`. It passes `--include=dev` because NODE_ENV=production would omit the compiler, and `--ignore-scripts`
  * because no dependency needs its install script.
  */
-export async function install(root: string, children: Children) {
+export async function install(root: string, children: Children): Promise<void> {
   const [command, ...first] = npmCommand();
   const code = await run(
     command,
@@ -58,34 +58,34 @@ export async function install(root: string, children: Children) {
   writeFileSync(stampPath(root), stampFor(root));
 }
 
-function fitsPlatform(entry: LockedPackage) {
+function fitsPlatform(entry: LockedPackage): boolean {
   // Only npm can determine whether the libc matches, so rely on the stamp file in that case.
   if (entry.libc !== undefined) return false;
   return allows(entry.os, process.platform) && allows(entry.cpu, process.arch);
 }
 
-function allows(list: string[] | undefined, value: string) {
+function allows(list: string[] | undefined, value: string): boolean {
   if (list === undefined) return true;
   if (list.includes(`!${value}`)) return false;
   return list.includes(value) || list.every((item) => item.startsWith('!'));
 }
 
-function stampPath(root: string) {
+function stampPath(root: string): string {
   return join(root, '.setup', 'installed');
 }
 
-function stampFor(root: string) {
+function stampFor(root: string): string {
   const lockfile = createHash('sha256')
     .update(readFileSync(join(root, 'package-lock.json')))
     .digest('hex');
   return `${lockfile} ${process.platform} ${process.arch}\n`;
 }
 
-function readStamp(root: string) {
+function readStamp(root: string): string | undefined {
   return existsSync(stampPath(root)) ? readFileSync(stampPath(root), 'utf8') : undefined;
 }
 
-function nameOf(path: string) {
+function nameOf(path: string): string {
   return path.slice(path.lastIndexOf('node_modules/') + 'node_modules/'.length);
 }
 

@@ -54,24 +54,24 @@ class OwnedChildren {
     this.#lock = lock;
   }
 
-  add(child: ChildProcess) {
+  add(child: ChildProcess): void {
     this.#running.add(child);
     this.#note();
     // The signal may have arrived during an earlier step that had no child process.
     if (this.#signal !== undefined) child.kill(this.#signal);
   }
 
-  delete(child: ChildProcess) {
+  delete(child: ChildProcess): void {
     this.#running.delete(child);
     this.#note();
   }
 
-  kill(signal: NodeJS.Signals) {
+  kill(signal: NodeJS.Signals): void {
     this.#signal = signal;
     for (const child of this.#running) child.kill(signal);
   }
 
-  #note() {
+  #note(): void {
     const pids = [...this.#running].map((child) => child.pid).filter((pid) => pid !== undefined);
     const next = `${this.#lock}.${process.pid}`;
     writeFileSync(next, describe([process.pid, ...pids]));
@@ -79,7 +79,7 @@ class OwnedChildren {
   }
 }
 
-async function acquire(lock: string, log: (message: string) => void) {
+async function acquire(lock: string, log: (message: string) => void): Promise<void> {
   // Create the lock with a hard link, so that it never exists without its owner's details.
   const mine = `${lock}.${process.pid}`;
   let told = false;
@@ -112,7 +112,7 @@ async function acquire(lock: string, log: (message: string) => void) {
  * Rechecks and removes a stale lock, one process at a time. Otherwise a second process could remove a freshly acquired
  * lock.
  */
-function removeDead(lock: string) {
+function removeDead(lock: string): boolean {
   const recovery = `${lock}.recovery`;
   try {
     mkdirSync(recovery);
@@ -131,7 +131,7 @@ function removeDead(lock: string) {
   }
 }
 
-function describe(pids: number[]) {
+function describe(pids: number[]): string {
   return JSON.stringify({ host: hostname(), processes: pids.map((pid) => ({ pid, started: startOf(pid) })) });
 }
 
@@ -144,13 +144,13 @@ function read(lock: string): Owner | undefined {
   }
 }
 
-function isGone(owner: Owner) {
+function isGone(owner: Owner): boolean {
   // The directory may be shared over the network, and another machine's processes are not visible here.
   if (owner.host !== hostname()) return false;
   return !owner.processes.some(({ pid, started }) => isRunning(pid) && startOf(pid) === started);
 }
 
-function isRunning(pid: number) {
+function isRunning(pid: number): boolean {
   try {
     process.kill(pid, 0);
     return true;
@@ -160,7 +160,7 @@ function isRunning(pid: number) {
 }
 
 /** Returns a process's start time, which distinguishes it from a later one with the same pid. Empty without /proc. */
-function startOf(pid: number) {
+function startOf(pid: number): string {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
     // Read field 22. The command name in field 2 may contain spaces.
@@ -170,6 +170,6 @@ function startOf(pid: number) {
   }
 }
 
-function codeOf(error: unknown) {
+function codeOf(error: unknown): string | undefined {
   return (error as NodeJS.ErrnoException).code;
 }

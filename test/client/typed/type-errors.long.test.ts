@@ -7,7 +7,14 @@ import ts from 'typescript';
 import { plainProgram, typedProgram } from './definitions-program.ts';
 
 const PATH = resolve('test/client/typed/strict-program.ts');
-const OPTIONS = { strict: true, skipLibCheck: true, module: ts.ModuleKind.NodeNext, types: ['node'], noEmit: true };
+const OPTIONS = {
+  strict: true,
+  skipLibCheck: true,
+  module: ts.ModuleKind.NodeNext,
+  types: ['node'],
+  noEmit: true,
+  allowImportingTsExtensions: true,
+};
 
 /** Checks only this text, as if it were the file at PATH. */
 function check(text: string) {
