@@ -404,12 +404,8 @@ export async function withClient<Result>(
   run: (client: FlotillaClient) => Promise<Result>,
   options?: ClientOptions,
 ): Promise<Result> {
-  const client = await openClient(settings, options);
-  try {
-    return await run(client);
-  } finally {
-    await client.close();
-  }
+  await using client = await openClient(settings, options);
+  return await run(client);
 }
 
 /**

@@ -35,13 +35,9 @@ export async function withLockedNode<Result>(
   if (!(await pathExists(path)))
     throw new FlotillaError('INVALID_ARGUMENT', `${path} does not exist; check --data-dir and --actor-id`);
   return await withScratch(async (scratchPath) => {
-    const release = await hold(path, actor);
-    try {
-      await requireKnownFormats(path);
-      return await action({ path, actor, scratchPath });
-    } finally {
-      await release();
-    }
+    await using _lock = await hold(path, actor);
+    await requireKnownFormats(path);
+    return await action({ path, actor, scratchPath });
   });
 }
 
@@ -56,7 +52,8 @@ export async function withScratch<Result>(action: (scratchPath: string) => Promi
   });
   try {
     return await action(scratchPath);
-  } catch (error) {
+  } catch (thrown) {
+    const error = originalErrorOf(thrown);
     const isExplained = error instanceof FlotillaError && error.code !== 'DATA_LOSS' && error.code !== 'INTERNAL';
     if (isExplained || !isEnvironmentFailure(error)) throw error;
     throw new EnvironmentFailure(`the command could not finish (its temporary directory is ${tmpdir()})`, error);
@@ -65,9 +62,17 @@ export async function withScratch<Result>(action: (scratchPath: string) => Promi
   }
 }
 
-async function hold(path: string, actor: ActorId): Promise<() => Promise<void>> {
+/**
+ * If storage fails to close after another error, `await using` wraps both in a SuppressedError, which has no code.
+ * Returns the earlier error, which is the cause. Each command that closes storage this way must pass its errors here.
+ */
+export function originalErrorOf(error: unknown): unknown {
+  return error instanceof SuppressedError ? originalErrorOf(error.suppressed) : error;
+}
+
+async function hold(path: string, actor: ActorId): Promise<AsyncDisposable> {
   const lock = await lockDirectoryForReading(join(path, 'lock'));
-  if (lock !== undefined) return () => lock.release();
+  if (lock !== undefined) return lock;
   throw new FlotillaError(
     'INVALID_ARGUMENT',
     `actor ${actor} is running on ${path}: stop it first, ` +

@@ -64,36 +64,32 @@ export interface NewCluster {
  */
 export async function beginNewCluster(folder: StoppedFolder, cluster: NewCluster): Promise<void> {
   const { identity } = folder;
-  const storage = await openFolder(folder);
-  try {
-    for (const group of storage.groups()) {
-      const log = storage.group(group);
-      const { hardState, tail, memberships, replica } = log.recovered;
-      const before = group === CLUSTER_GROUP ? await clusterStateIn(log) : undefined;
-      // Group 0 can have only this node while a stream still lists another. It needs the new id all the same.
-      const hasOldId = before !== undefined && before.clusterId !== '' && before.clusterId !== cluster.clusterId;
-      if (!hasOldId && isOnlyMember(latestOf(memberships), replicaInstance(identity, replica))) {
-        log.recordCommitIndex(tail.index);
-        continue;
-      }
-      if (group === CLUSTER_GROUP && identity.migration !== undefined && tail.index === 0) {
-        // The majority was lost before the migration could fill group 0. The node announces its address at startup.
-        const alone = {
-          ...singleMemberConfiguration(identity),
-          members: [{ actor: identity.actor, instance: identity.instance, address: '' }],
-        };
-        const { incarnation } = storage.group(DEFAULT_GROUP).recovered;
-        const snapshot = bootstrapCheckpoint(cluster.clusterId, alone, incarnation);
-        await storage.persist([{ group, records: [], snapshot }]);
-        continue;
-      }
-      const next = { term: term(hardState.term + 1), vote: identity.actor };
-      const records = recordsOf(before, tail, replicaInstance(identity, replica), cluster, next.term);
-      await storage.persist([{ group, hardState: next, records }]);
-      log.recordCommitIndex(tailAfterAll(tail, records).index);
+  await using storage = await openFolder(folder);
+  for (const group of storage.groups()) {
+    const log = storage.group(group);
+    const { hardState, tail, memberships, replica } = log.recovered;
+    const before = group === CLUSTER_GROUP ? await clusterStateIn(log) : undefined;
+    // Group 0 can have only this node while a stream still lists another. It needs the new id all the same.
+    const hasOldId = before !== undefined && before.clusterId !== '' && before.clusterId !== cluster.clusterId;
+    if (!hasOldId && isOnlyMember(latestOf(memberships), replicaInstance(identity, replica))) {
+      log.recordCommitIndex(tail.index);
+      continue;
     }
-  } finally {
-    await storage.close();
+    if (group === CLUSTER_GROUP && identity.migration !== undefined && tail.index === 0) {
+      // The majority was lost before the migration could fill group 0. The node announces its address at startup.
+      const alone = {
+        ...singleMemberConfiguration(identity),
+        members: [{ actor: identity.actor, instance: identity.instance, address: '' }],
+      };
+      const { incarnation } = storage.group(DEFAULT_GROUP).recovered;
+      const snapshot = bootstrapCheckpoint(cluster.clusterId, alone, incarnation);
+      await storage.persist([{ group, records: [], snapshot }]);
+      continue;
+    }
+    const next = { term: term(hardState.term + 1), vote: identity.actor };
+    const records = recordsOf(before, tail, replicaInstance(identity, replica), cluster, next.term);
+    await storage.persist([{ group, hardState: next, records }]);
+    log.recordCommitIndex(tailAfterAll(tail, records).index);
   }
 }
 

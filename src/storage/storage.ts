@@ -391,6 +391,10 @@ export class LevelStorage implements StreamStorage, GroupDirectory, GroupRestori
     if (this.failure !== undefined && this.failure !== failure) throw this.failure;
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   /** Like {@link close}, but also rejects after an earlier failure, which may have lost writes to an unsynced disk. */
   async closeIntact(): Promise<void> {
     await this.close();

@@ -135,10 +135,10 @@ test('locking a backup directory fails if it has unrelated files or is already l
   await writeFile(join(path, 'photo.jpg'), 'x');
   await assert.rejects(lockBackupFolder(path), /is not a backup and contains "photo.jpg"/);
   const inner = join(path, 'a', 'b');
-  const release = await lockBackupFolder(inner);
+  const lock = await lockBackupFolder(inner);
   await assert.rejects(lockBackupFolder(inner), /another backup to .* is in progress/);
-  await release();
-  await (await lockBackupFolder(inner))();
+  await lock[Symbol.asyncDispose]();
+  await using _again = await lockBackupFolder(inner);
 });
 
 test('a URL is not taken for the name of a directory', async (t) => {

@@ -235,7 +235,7 @@ export function tailOf({ begin, files }: Pick<BackupManifest, 'begin' | 'files'>
  * Creates the directory if necessary, and locks it until the returned function is called. Throws INVALID_ARGUMENT if it
  * is in use, or if it is neither empty nor a backup.
  */
-export async function lockBackupFolder(path: string): Promise<() => Promise<void>> {
+export async function lockBackupFolder(path: string): Promise<AsyncDisposable> {
   await makeDirectories(path);
   const names = await nodeDisk.list(path);
   const foreign = names.includes(MANIFEST) ? undefined : names.find((name) => !isBackupFileName(name));
@@ -246,7 +246,7 @@ export async function lockBackupFolder(path: string): Promise<() => Promise<void
     );
   const lock = await lockDirectory(join(path, LOCK));
   if (lock === undefined) throw new FlotillaError('INVALID_ARGUMENT', `another backup to ${path} is in progress`);
-  return () => lock.release();
+  return lock;
 }
 
 /** A URL would otherwise become a local directory, such as `s3:/bucket`, and look like a backup in the bucket. */

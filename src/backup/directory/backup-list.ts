@@ -128,7 +128,7 @@ export async function clustersByFolder(directory: string): Promise<Map<string, s
 }
 
 /** Creates the directory if necessary, and locks it until the returned function is called. */
-export async function lockClusterBackup(path: string): Promise<() => Promise<void>> {
+export async function lockClusterBackup(path: string): Promise<AsyncDisposable> {
   await makeDirectories(path);
   if ((await BackupFolder.open(path)).manifest !== undefined)
     throw invalidArgument(`${path} is a single-stream backup; use another directory to back up all streams`);
@@ -142,5 +142,5 @@ export async function lockClusterBackup(path: string): Promise<() => Promise<voi
     );
   const lock = await lockDirectory(join(path, LOCK));
   if (lock === undefined) throw invalidArgument(`another backup to ${path} is in progress`);
-  return () => lock.release();
+  return lock;
 }

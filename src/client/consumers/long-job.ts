@@ -1,3 +1,4 @@
+import { Wakeup } from '../../async/index.ts';
 import { type FlotillaError, toFlotillaError } from '../../base/index.ts';
 import type { ClientClock } from '../connection/clock.ts';
 import type { ConsumerSession, Failures } from './consumer-session.ts';
@@ -35,7 +36,7 @@ export class LongJob extends Job {
   /** Whether an answer has used {@link send}, which has then repeated it as often as possible. */
   private wasSent = false;
   private readonly owner: LongJobOwner;
-  private onMoved: (() => void)[] | undefined = undefined;
+  private moved: Wakeup | undefined = undefined;
 
   constructor(delivered: Delivered, session: ConsumerSession, owner: LongJobOwner, leaseEndsMs: number) {
     super(delivered, session);
@@ -82,19 +83,19 @@ export class LongJob extends Job {
     this.isRunning = false;
     if (this.isHeld) return;
     this.owner.remove(this);
-    this.notify();
+    this.moved?.wake();
   }
 
   /** Call when a leader has accepted the job's claim. */
   moveTo(session: ConsumerSession, id: number): void {
     this.delivered = { ...this.delivered, id, claim: this.claim ?? '' };
     this.session = session;
-    this.notify();
+    this.moved?.wake();
   }
 
   override lose(reason: FlotillaError): void {
     super.lose(reason);
-    this.notify();
+    this.moved?.wake();
   }
 
   /** Without a claim, the job shares the promise of its batch. */
@@ -143,7 +144,7 @@ export class LongJob extends Job {
       return await this.untilAnswered(attempt);
     } finally {
       this.isAnswering = false;
-      this.notify();
+      this.moved?.wake();
       // A running handler can settle its job again after a rejection.
       if (!this.isRunning) this.owner.answered(this);
     }
@@ -179,17 +180,9 @@ export class LongJob extends Job {
     const failure = toFlotillaError(error);
     if (!this.mayRepeat(failure)) throw error;
     const timer = setTimeout(() => session.restart(), SESSION_END_MS);
-    while (this.session === session && this.isHeld)
-      await new Promise<void>((resolve) => {
-        this.onMoved = [...(this.onMoved ?? []), resolve];
-      });
+    this.moved ??= new Wakeup();
+    while (this.session === session && this.isHeld) await this.moved.wait();
     clearTimeout(timer);
     if (this.lost !== undefined) throw failure.uncertain && this.lost.reason !== 'JOB_CANCELLED' ? error : this.lost;
-  }
-
-  private notify(): void {
-    if (this.onMoved === undefined) return;
-    for (const resolve of this.onMoved) resolve();
-    this.onMoved = undefined;
   }
 }

@@ -91,23 +91,19 @@ async function expiringFirst(client: LogClient, streams: readonly StreamSummary[
 export async function* backUpAll(options: BackupAllOptions): AsyncGenerator<StreamBackup, void, undefined> {
   const { streams, catalogue } = options;
   const directory = backupPathOf(options.directory);
-  const release = await lockClusterBackup(directory);
-  try {
-    // This run replaces a corrupt list. The manifests still identify the cluster.
-    const previous = await unlessDataLoss(readBackupList(directory));
-    const backup = new ClusterBackup({ ...options, directory }, previous, await clustersByFolder(directory));
-    // Without a majority, each stream's backup first waits for a confirmation that never arrives.
-    const atOnce = catalogue?.confirmed === false ? STREAMS_AT_ONCE : 1;
-    for (let at = 0, dueMs = 0; at < streams.length; at += atOnce) {
-      const results = await Promise.all(streams.slice(at, at + atOnce).map((stream) => backup.copy(stream)));
-      if (performance.now() >= dueMs || at + atOnce >= streams.length) {
-        await backup.writeList();
-        dueMs = performance.now() + LIST_INTERVAL_MS;
-      }
-      yield* results;
+  await using _lock = await lockClusterBackup(directory);
+  // This run replaces a corrupt list. The manifests still identify the cluster.
+  const previous = await unlessDataLoss(readBackupList(directory));
+  const backup = new ClusterBackup({ ...options, directory }, previous, await clustersByFolder(directory));
+  // Without a majority, each stream's backup first waits for a confirmation that never arrives.
+  const atOnce = catalogue?.confirmed === false ? STREAMS_AT_ONCE : 1;
+  for (let at = 0, dueMs = 0; at < streams.length; at += atOnce) {
+    const results = await Promise.all(streams.slice(at, at + atOnce).map((stream) => backup.copy(stream)));
+    if (performance.now() >= dueMs || at + atOnce >= streams.length) {
+      await backup.writeList();
+      dueMs = performance.now() + LIST_INTERVAL_MS;
     }
-  } finally {
-    await release();
+    yield* results;
   }
 }
 

@@ -81,8 +81,7 @@ export async function eraseInBucket(
   for (const { id, stream } of named) {
     const removal = await search.through(stream);
     // Even without matches, a purge completes one that was interrupted before it deleted the replaced objects.
-    if (!removal.isEmpty || purges)
-      removals.set(id, (removals.get(id) ?? new Map<string, Removal>()).set(stream.incarnation, removal));
+    if (!removal.isEmpty || purges) removals.getOrInsert(id, new Map()).set(stream.incarnation, removal);
   }
   requireAtMost(options.maxEvents, search.counts.events);
   if (options.dryRun === true) return search.counts;
@@ -97,22 +96,18 @@ async function eraseInDirectory(
   if (options.history !== undefined)
     throw invalidArgument('history: only the URL of a continuous backup has histories');
   const path = await backupOf(resolve(options.directory), options.stream);
-  const release = await lockBackupFolder(path);
-  try {
-    const folder = await BackupFolder.open(path);
-    if (options.dryRun !== true) await purgeBackup(folder);
-    const search = new ErasureSearch(selector);
-    const own = await search.through(await folder.stream());
-    const replaced = new Map<BackupFolder, Removal>();
-    for (const each of await ancestorFolders(folder)) replaced.set(each, await search.through(await each.stream()));
-    requireAtMost(options.maxEvents, search.counts.events);
-    if (options.dryRun === true) return search.counts;
-    await removeEvents(folder, own);
-    for (const [each, removal] of replaced) await removeFromAncestor(each, removal);
-    return search.counts;
-  } finally {
-    await release();
-  }
+  await using _lock = await lockBackupFolder(path);
+  const folder = await BackupFolder.open(path);
+  if (options.dryRun !== true) await purgeBackup(folder);
+  const search = new ErasureSearch(selector);
+  const own = await search.through(await folder.stream());
+  const replaced = new Map<BackupFolder, Removal>();
+  for (const each of await ancestorFolders(folder)) replaced.set(each, await search.through(await each.stream()));
+  requireAtMost(options.maxEvents, search.counts.events);
+  if (options.dryRun === true) return search.counts;
+  await removeEvents(folder, own);
+  for (const [each, removal] of replaced) await removeFromAncestor(each, removal);
+  return search.counts;
 }
 
 async function backupOf(directory: string, stream: string | undefined): Promise<string> {

@@ -74,7 +74,7 @@ export function backUp(options: BackupOptions): Promise<BackupRun> {
 export async function backUpAfter(previous: BackupFolder | undefined, options: BackupOptions): Promise<BackupRun> {
   const { stream, directory } = options;
   const path = backupPathOf(directory);
-  const release = await lockBackupFolder(path);
+  await using _lock = await lockBackupFolder(path);
   let manifest: BackupManifest | undefined;
   try {
     const folder = await BackupFolder.open(path);
@@ -93,8 +93,6 @@ export async function backUpAfter(previous: BackupFolder | undefined, options: B
     return { backup, ...added, ...(purgedEvents > 0 && { purgedEvents }), ...(addedGaps.length > 0 && { addedGaps }) };
   } catch (error) {
     throw error instanceof FlotillaError ? withAdvice(error, path, manifest) : unwritable(error, path);
-  } finally {
-    await release();
   }
 }
 

@@ -64,14 +64,10 @@ async function copiesOf(folder: BackupFolder, counters: CounterSet): Promise<Cou
 }
 
 export async function removeFromAncestor({ path }: BackupFolder, removal: Removal): Promise<void> {
-  const release = await lockBackupFolder(path);
-  try {
-    const folder = await BackupFolder.open(path);
-    await purgeBackup(folder);
-    await removeEvents(folder, removal);
-  } finally {
-    await release();
-  }
+  await using _lock = await lockBackupFolder(path);
+  const folder = await BackupFolder.open(path);
+  await purgeBackup(folder);
+  await removeEvents(folder, removal);
 }
 
 /** Removes events for which a locked backup has no erasure record. */
@@ -83,14 +79,10 @@ export async function removeEvents(folder: BackupFolder, removal: Removal): Prom
 async function rewriteRuns(folder: BackupFolder, erased: Erased): Promise<number> {
   let removed = 0;
   for (const { path } of (await folder.stream()).runs.slice(0, -1)) {
-    const release = await lockBackupFolder(path);
-    try {
-      const run = await BackupFolder.open(path);
-      const own = (await erasedIn(run))?.counters ?? CounterSet.EMPTY;
-      removed += await rewriteFiles(run, { ...erased, counters: CounterSet.union([erased.counters, own]) });
-    } finally {
-      await release();
-    }
+    await using _lock = await lockBackupFolder(path);
+    const run = await BackupFolder.open(path);
+    const own = (await erasedIn(run))?.counters ?? CounterSet.EMPTY;
+    removed += await rewriteFiles(run, { ...erased, counters: CounterSet.union([erased.counters, own]) });
   }
   return removed + (await rewriteFiles(folder, erased));
 }

@@ -133,11 +133,8 @@ async function describe(url: string, history: History): Promise<BackupHistory> {
 
 function erasuresOf({ erasures }: BucketStream): HistoryStream['unpurgedErasures'] {
   const merged = new Map<string, { id: string; uploadedMs: number; parts: CounterSet[] }>();
-  for (const { id, history, counters, uploadedMs } of erasures) {
-    const erasure = merged.get(`${history}:${id}`) ?? { id, uploadedMs, parts: [] };
-    erasure.parts.push(counters);
-    merged.set(`${history}:${id}`, erasure);
-  }
+  for (const { id, history, counters, uploadedMs } of erasures)
+    merged.getOrInsert(`${history}:${id}`, { id, uploadedMs, parts: [] }).parts.push(counters);
   return [...merged.values()].map(({ id, uploadedMs, parts }) => ({
     id,
     events: CounterSet.union(parts).size,

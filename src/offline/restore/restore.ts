@@ -36,6 +36,7 @@ import type { LevelStorage } from '../../storage/index.ts';
 import { nodeDisk, pathExists, unsyncedDisk } from '../../storage/level/index.ts';
 import { IndexWriter } from '../../stream/event-index/index.ts';
 import { DEFAULT_GROUP, incarnationOf, PurgeProof } from '../../stream/index.ts';
+import { originalErrorOf } from '../locked-node.ts';
 import {
   beginNewCluster,
   openFolder,
@@ -142,7 +143,7 @@ export async function restoreFrom(options: RestoreOptions): Promise<Restored> {
   } catch (error) {
     // If the removal fails, the next restore recreates the contents.
     await disk.remove(path).catch(ignoreFailure);
-    throw error;
+    throw originalErrorOf(error);
   }
 }
 

@@ -1,11 +1,14 @@
 import { mkdir, realpath } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import { FlotillaError, messageOf } from '../../base/index.ts';
+import { FlotillaError, ignoreFailure, messageOf } from '../../base/index.ts';
 import { type KernelLocks, kernelLocks, type LockMode, type Unlock } from '../../platform/index.ts';
 import { systemCodeOf } from '../disk/index.ts';
 
-/** A lock that the kernel releases when the process exits or is killed. */
-export interface DirectoryLock {
+/**
+ * A lock that the kernel releases when the process exits or is killed. Disposing of it never fails, so it cannot hide
+ * the error that ends an `await using` block.
+ */
+export interface DirectoryLock extends AsyncDisposable {
   /** Releases the lock. Calling it again has no effect. */
   release(): Promise<void>;
 }
@@ -72,22 +75,21 @@ function withFolderLock(
   mode: LockMode,
   unlockFile: Unlock,
 ): DirectoryLock | undefined {
-  const unlocks = [unlockFile];
+  const unlocks = new DisposableStack();
+  unlocks.defer(unlockFile);
   try {
     const unlockFolder = locks.lockFolder(path, mode);
     if (unlockFolder === undefined) {
       unlockFile();
       return undefined;
     }
-    unlocks.unshift(unlockFolder);
+    unlocks.defer(unlockFolder);
   } catch {
     // Some network file systems cannot lock a directory. The file's lock still holds.
   }
-  return {
-    async release() {
-      for (const unlock of unlocks.splice(0)) unlock();
-    },
-  };
+  const release = async (): Promise<void> => unlocks.dispose();
+  // An unlock that fails still closes its descriptor, which releases the lock too.
+  return { release, [Symbol.asyncDispose]: () => release().catch(ignoreFailure) };
 }
 
 async function withLockErrors(

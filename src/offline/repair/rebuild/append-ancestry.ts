@@ -9,18 +9,14 @@ import { openFolder, recordsBetween, type StoppedFolder, tailAfterAll } from '..
 
 /** Appends the listed erasures and an ancestry record to each stream that gets a new incarnation. Idempotent. */
 export async function appendAncestry(node: StoppedFolder, groups: NewClusterPlan['groups']): Promise<void> {
-  const storage = await openFolder(node);
-  try {
-    for (const { group, parent, erased = [] } of groups) {
-      if (parent === undefined) continue;
-      const log = storage.group(group);
-      const records = await closingRecords(log, parent, CounterSet.decode(erased));
-      const { term } = tailAfterAll(log.recovered.tail, records);
-      const raised = term > log.recovered.hardState.term && { hardState: { term, vote: undefined } };
-      if (records.length > 0) await storage.persist([{ group, records, ...raised }]);
-    }
-  } finally {
-    await storage.close();
+  await using storage = await openFolder(node);
+  for (const { group, parent, erased = [] } of groups) {
+    if (parent === undefined) continue;
+    const log = storage.group(group);
+    const records = await closingRecords(log, parent, CounterSet.decode(erased));
+    const { term } = tailAfterAll(log.recovered.tail, records);
+    const raised = term > log.recovered.hardState.term && { hardState: { term, vote: undefined } };
+    if (records.length > 0) await storage.persist([{ group, records, ...raised }]);
   }
 }
 

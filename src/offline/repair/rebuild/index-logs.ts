@@ -10,23 +10,15 @@ export type OnIndexed = (share: number) => void;
  * checkpoints, so the node's next start has nothing left to derive.
  */
 export async function indexLogs(node: StoppedFolder, onIndexed?: OnIndexed): Promise<void> {
-  const storage = await openFolder(node);
-  try {
-    const logs = storage.groups().flatMap((group) => (group === CLUSTER_GROUP ? [] : storage.group(group)));
-    const total = logs.reduce((sum, { recovered: { begin, tail } }) => sum + tail.index - begin.index, 0);
-    let done = 0;
-    for (const log of logs) {
-      const { begin, tail } = log.recovered;
-      const writer = new IndexWriter(log, begin);
-      try {
-        await writer.addStored(tail.index, (index) => onIndexed?.((done + index - begin.index) / total));
-        await writer.finish();
-      } finally {
-        await writer.close();
-      }
-      done += tail.index - begin.index;
-    }
-  } finally {
-    await storage.close();
+  await using storage = await openFolder(node);
+  const logs = storage.groups().flatMap((group) => (group === CLUSTER_GROUP ? [] : storage.group(group)));
+  const total = logs.reduce((sum, { recovered: { begin, tail } }) => sum + tail.index - begin.index, 0);
+  let done = 0;
+  for (const log of logs) {
+    const { begin, tail } = log.recovered;
+    await using writer = new IndexWriter(log, begin);
+    await writer.addStored(tail.index, (index) => onIndexed?.((done + index - begin.index) / total));
+    await writer.finish();
+    done += tail.index - begin.index;
   }
 }

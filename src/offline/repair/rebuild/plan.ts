@@ -20,6 +20,7 @@ import { type Marker, markerPath, segmentsPath } from '../../../storage/log/inde
 import { readHeader, segmentName, segmentSequenceOf, writeHeader } from '../../../storage/segment/index.ts';
 import { requireKnownFormats } from '../../../upgrade/index.ts';
 import type { StoppedNodeAddress } from '../../locked-node.ts';
+import { originalErrorOf } from '../../locked-node.ts';
 import { beginNewCluster, type NewCluster, type StoppedFolder } from '../../new-cluster-membership.ts';
 import { appendAncestry } from './append-ancestry.ts';
 import { indexLogs, type OnIndexed } from './index-logs.ts';
@@ -140,16 +141,12 @@ export async function withLockedMember<Result>(
   action: (folder: StoppedFolder) => Promise<Result>,
 ): Promise<Result> {
   const { path } = await memberFolder(options);
-  const lock = await lockDirectory(join(path, 'lock'));
+  await using lock = await lockDirectory(join(path, 'lock'));
   if (lock === undefined)
     throw unchangedError(`actor ${options.actor} is running on ${options.dataDir}: stop it before recovery`);
-  try {
-    await requireKnownFormats(path);
-    // The node may have changed its identity before it released the lock.
-    return await action(await memberFolder(options));
-  } finally {
-    await lock.release();
-  }
+  await requireKnownFormats(path);
+  // The node may have changed its identity before it released the lock.
+  return await action(await memberFolder(options)).catch((error: unknown) => Promise.reject(originalErrorOf(error)));
 }
 
 export function unchangedError(why: string): FlotillaError {

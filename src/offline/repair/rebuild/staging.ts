@@ -88,19 +88,15 @@ export async function installStaged({ path, disk }: StoppedFolder): Promise<void
 }
 
 async function buildReplicas(staging: StoppedFolder, inventory: Inventory, cluster: NewCluster): Promise<void> {
-  const storage = await openFolder(staging);
-  try {
-    if (!inventory.isCatalogueInPlace) await buildCatalogue(storage, staging, inventory, cluster);
-    for (const { entry } of inventory.streams.filter(({ isInPlace }) => !isInPlace)) {
-      const { group } = entry;
-      const incarnation = present(cluster.incarnations.get(group), 'the stream has no incarnation');
-      const membership = { voters: [], outgoing: [], learners: [], members: [] };
-      await storage.createGroup({ group, incarnation, machine: STREAM_KIND.name, membership });
-      const log = await logOf(inventory.sources, group, entry.incarnation);
-      if (log !== undefined) await copyLog(storage, group, incarnation, log);
-    }
-  } finally {
-    await storage.close();
+  await using storage = await openFolder(staging);
+  if (!inventory.isCatalogueInPlace) await buildCatalogue(storage, staging, inventory, cluster);
+  for (const { entry } of inventory.streams.filter(({ isInPlace }) => !isInPlace)) {
+    const { group } = entry;
+    const incarnation = present(cluster.incarnations.get(group), 'the stream has no incarnation');
+    const membership = { voters: [], outgoing: [], learners: [], members: [] };
+    await storage.createGroup({ group, incarnation, machine: STREAM_KIND.name, membership });
+    const log = await logOf(inventory.sources, group, entry.incarnation);
+    if (log !== undefined) await copyLog(storage, group, incarnation, log);
   }
 }
 

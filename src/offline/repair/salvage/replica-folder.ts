@@ -75,7 +75,7 @@ export async function withSources<Result>(
   const nodes = new Map([[await realpath(nodePath), nodePath]]);
   const add = async (path: string): Promise<void> => {
     const real = await realpath(path);
-    if (!nodes.has(real)) nodes.set(real, path);
+    nodes.getOrInsert(real, path);
   };
   for (const path of includesSiblings ? await nodePathsIn(dirname(nodePath)) : [])
     if (!(await isForeign(path, clusterId))) await add(path);

@@ -122,26 +122,22 @@ async function writeBackup(
   log: SalvagedLog,
   { stream, clusterId, ancestor }: BackupSubject,
 ): Promise<void> {
-  const release = await lockBackupFolder(path);
-  try {
-    const folder = await BackupFolder.open(path);
-    if (folder.manifest !== undefined)
-      throw invalidArgument(`${path} already holds a backup; specify an empty or new directory`);
-    // Use a random incarnation that no stream has, so that `flotilla backup` refuses to extend a log that may have
-    // gaps.
-    const incarnation = randomBytes(16).toString('hex');
-    const checkpoint = encodeCheckpoint(checkpointOf(log, incarnation));
-    const subject = { stream, clusterId, incarnation };
-    const writer = await BackupWriter.begin({ folder, subject, checkpoint, activeVersion: SUPPORTED_VERSIONS.highest });
-    let tail = log.start.before;
-    for await (const { record } of log.records()) {
-      await writer.add(record);
-      tail = tailAfter(record);
-    }
-    // The restore adds the gap.
-    if (ancestor !== undefined) await writer.add(ancestryRecord(tail, [ancestor], tail.nextCounter));
-    await writer.finish(false);
-  } finally {
-    await release();
+  await using _lock = await lockBackupFolder(path);
+  const folder = await BackupFolder.open(path);
+  if (folder.manifest !== undefined)
+    throw invalidArgument(`${path} already holds a backup; specify an empty or new directory`);
+  // Use a random incarnation that no stream has, so that `flotilla backup` refuses to extend a log that may have
+  // gaps.
+  const incarnation = randomBytes(16).toString('hex');
+  const checkpoint = encodeCheckpoint(checkpointOf(log, incarnation));
+  const subject = { stream, clusterId, incarnation };
+  const writer = await BackupWriter.begin({ folder, subject, checkpoint, activeVersion: SUPPORTED_VERSIONS.highest });
+  let tail = log.start.before;
+  for await (const { record } of log.records()) {
+    await writer.add(record);
+    tail = tailAfter(record);
   }
+  // The restore adds the gap.
+  if (ancestor !== undefined) await writer.add(ancestryRecord(tail, [ancestor], tail.nextCounter));
+  await writer.finish(false);
 }

@@ -94,6 +94,10 @@ export class IndexWriter {
     this.tree?.close();
   }
 
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
   private async attempt(step: (tree: IndexTree) => Promise<void>): Promise<void> {
     try {
       if (this.failure !== undefined) throw this.failure;
