@@ -41,10 +41,8 @@ export async function waitForJob(
   parseEventId(id, 'id');
   const signal = signalOf(options, checkWaitOptions);
   const timeoutMs = options.timeoutMs === undefined ? undefined : durationOf(options.timeoutMs, 'timeoutMs');
-  const byGroup = OPEN_WAITS.get(context) ?? new Map<string, JobWaits>();
-  OPEN_WAITS.set(context, byGroup);
-  const waits = byGroup.get(name) ?? new JobWaits(context, name, () => byGroup.delete(name));
-  byGroup.set(name, waits);
+  const byGroup = OPEN_WAITS.getOrInsertComputed(context, () => new Map());
+  const waits = byGroup.getOrInsertComputed(name, () => new JobWaits(context, name, () => byGroup.delete(name)));
   const { result, abandon } = waits.add(id);
   const timeOut = (): void => {
     const message = `job ${id} of consumer group "${name}" had no outcome within ${timeoutMs} ms; it may still run`;
@@ -84,9 +82,8 @@ class JobWaits {
 
   add(id: string): { readonly result: Promise<Event[]>; abandon(error: FlotillaError): void } {
     const waitId = ++this.lastWaitId;
-    const result = new Promise<Event[]>((resolve, reject) => {
-      this.waits.set(waitId, { id, events: [], resolve, reject });
-    });
+    const { promise: result, resolve, reject } = Promise.withResolvers<Event[]>();
+    this.waits.set(waitId, { id, events: [], resolve, reject });
     this.unsent.added.add(waitId);
     if (waitId === 1) void this.run();
     else this.sendSoon();
@@ -136,10 +133,9 @@ class JobWaits {
   private async attempt(retry: RetryState): Promise<FlotillaError> {
     const { context } = this;
     const { address } = retry;
-    let end: (failure?: FlotillaError) => void = () => undefined;
-    const ended = new Promise<FlotillaError>((resolve) => {
-      end = (failure) => resolve(failure ?? new FlotillaError('UNREACHABLE', `${address} ended the call`));
-    });
+    const { promise: ended, resolve } = Promise.withResolvers<FlotillaError>();
+    const end = (failure?: FlotillaError): void =>
+      resolve(failure ?? new FlotillaError('UNREACHABLE', `${address} ended the call`));
     const onResponse = (response: proto.WaitForJobsResponse): void => {
       if (response.waitId === 0) {
         this.incarnation = response.incarnation;

@@ -17,16 +17,16 @@ function formatterOf(name: string): Intl.DateTimeFormat {
   if (!/^(?:[a-z].{3,}|gmt)$/i.test(name)) throw new Error(problem);
   const timeZone = name.toLowerCase();
   try {
-    const format =
-      FORMATTERS.get(timeZone) ?? new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
-    FORMATTERS.set(timeZone, format);
-    return format;
+    return FORMATTERS.getOrInsertComputed(
+      timeZone,
+      () => new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' }),
+    );
   } catch (cause) {
     throw new Error(problem, { cause });
   }
 }
 
-/** Converts local times of an IANA time zone. */
+/** Converts local times of an IANA time zone. It uses Intl, because conda-forge builds Node.js 26 without Temporal. */
 export class TimeZone {
   readonly name: string;
   /** Undefined for UTC, which does not need the time zone data to be loaded. */

@@ -53,8 +53,7 @@ export class JobChecks {
     stored: StoredFilter,
     { body }: PackedBody,
   ): Work<{ namespace: string; refusal?: FlotillaError }> {
-    const filter = this.compiled.get(stored) ?? compileStoredFilter(stored);
-    this.compiled.set(stored, filter);
+    const filter = this.compiled.getOrInsertComputed(stored, compileStoredFilter);
     const reader = yield* openingBody(body);
     const namespace = reader.namespaceOf(0);
     const nowMs = this.options.clock.utcMs();

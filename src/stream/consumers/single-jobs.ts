@@ -121,7 +121,7 @@ export class SingleJobs {
     const { state } = (await this.lookUp(name, id, isVisible)) ?? {};
     if (state === undefined || state === 'cancelled' || state === 'finished') return state;
     const { ids, results } = this.queued.get(name) ?? this.enqueue(name);
-    if (!ids.has(id.counter)) ids.set(id.counter, { id, metadata, wasScheduled: state === 'scheduled' });
+    ids.getOrInsert(id.counter, { id, metadata, wasScheduled: state === 'scheduled' });
     if (ids.size === CANCELLATIONS_PER_COMMIT) this.queued.delete(name);
     return (await results).get(id.counter);
   }

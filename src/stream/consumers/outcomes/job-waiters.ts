@@ -64,8 +64,8 @@ export class JobWaiters {
     if (state === undefined) throw unknownGroup(job.name);
     this.seen ??= this.now();
     const key = groupKey(job.name);
-    const watched: WatchedGroup = this.groups.get(key) ?? { state, watches: new Map() };
-    const ofJob = watched.watches.get(job.id.counter) ?? new Set();
+    const watched = this.groups.getOrInsertComputed(key, () => ({ state, watches: new Map() }));
+    const ofJob = watched.watches.getOrInsert(job.id.counter, new Set());
     const watch: JobWatch = new JobWatch(job, () => {
       if (ofJob.delete(watch) && ofJob.size === 0) watched.watches.delete(job.id.counter);
       if (watched.watches.size === 0) this.groups.delete(key);
@@ -73,8 +73,7 @@ export class JobWaiters {
       if (this.reading.delete(watch)) this.readEnded.wake();
       onClosed();
     });
-    watched.watches.set(job.id.counter, ofJob.add(watch));
-    this.groups.set(key, watched);
+    ofJob.add(watch);
     watch.checked = this.check(watch);
     return watch;
   }
