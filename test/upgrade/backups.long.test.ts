@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { existsSync, readFileSync, rmSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import type { FlotillaClient } from '../../src/client/index.ts';
 import { backUp, restoreFrom, restoreInto } from '../../src/offline/index.ts';
@@ -68,30 +68,40 @@ test('a backup of a8c31cb restores into a running cluster, whole or up to an eve
   assert.deepEqual(await Promise.all([whole, part].map(contentsOf)), expected);
 });
 
-/** Released nodes, each with a backup that it began, and the warnings of its restore. */
+/** Released nodes, each with a backup that it began, the stream to restore, and the warnings of that restore. */
 const CONTINUED = [
-  ['d3fca2f', 'standalone', 'backup'],
-  ['d3fca2f', 'streams', 'backup-all'],
-  ['d3fca2f', 'tagged', 'backup-tagged'],
-  ['d3fca2f', 'erased', 'backup-erasures'],
-  ['d3fca2f', 'erased', 'backup-purged'],
-  ['d3fca2f', 'imported', 'backup-imported'],
-  ['d3fca2f', 'restored', 'backup-restored'],
-  ['d3fca2f', 'uploading', 'bucket'],
-  ['68dee4a', 'erased', 'backup-purged'],
-  ['68dee4a', 'jobs', 'backup-jobs', 'stream default has a gap: retention deleted events 1 to 203 before their backup'],
-  ['68dee4a', 'uploading', 'bucket'],
+  { name: 'd3fca2f/standalone', backup: 'backup' },
+  { name: 'd3fca2f/streams', backup: 'backup-all' },
+  { name: 'd3fca2f/tagged', backup: 'backup-tagged' },
+  { name: 'd3fca2f/erased', backup: 'backup-erasures' },
+  { name: 'd3fca2f/erased', backup: 'backup-purged' },
+  { name: 'd3fca2f/imported', backup: 'backup-imported' },
+  { name: 'd3fca2f/restored', backup: 'backup-restored' },
+  { name: 'd3fca2f/uploading', backup: 'bucket' },
+  { name: '68dee4a/erased', backup: 'backup-purged' },
+  {
+    name: '68dee4a/jobs',
+    backup: 'backup-jobs',
+    expectedWarnings: ['stream default has a gap: retention deleted events 1 to 203 before their backup'],
+  },
+  { name: '68dee4a/uploading', backup: 'bucket' },
+  { name: '38104ce/queues', backup: 'backup-queues', sourceStream: 'jobs-sealed' },
+  { name: '38104ce/marked', backup: 'bucket' },
 ];
 
-for (const [release, name, backup, ...expectedWarnings] of CONTINUED)
-  test(`the fixture ${release}/${name} continues its ${backup}, which then restores whole`, async (context) => {
-    const fixture = new Unpacked(context, `${release}/${name}`);
+for (const { name, backup, sourceStream = 'default', expectedWarnings = [] } of CONTINUED)
+  test(`the fixture ${name} continues its ${backup}, which then restores whole`, async (context) => {
+    const fixture = new Unpacked(context, name);
+    const { confirms, access } = expectedOf(name);
+    if (confirms !== undefined) rmSync(join(fixture.folder, confirms));
     const url = backup === 'bucket' ? fixture.bucketUrl : undefined;
-    const backupDirectory = url ?? join(new Unpacked(context, `${release}/${backup}`).folder, 'backup');
+    const backupDirectory = url ?? join(new Unpacked(context, `${dirname(name)}/${backup}`).folder, 'backup');
     const uploads = url ? ['--backup-url', url, '--backup-interval', '200ms'] : [];
-    const node = fixture.addNode(await freePort(), ['--no-webhooks', ...uploads], EmbeddedNode);
+    const key = access ? ['--cluster-key', join(fixture.folder, 'cluster.key')] : [];
+    const node = fixture.addNode(await freePort(), ['--no-webhooks', ...uploads, ...key], EmbeddedNode);
     await fixture.start();
-    const client = fixture.client();
+    const connect = (stream: string) => fixture.client({ ...(access && fixture.admin()), stream });
+    const client = connect(sourceStream);
     const { id: endAt } = await client.produce(EVENT);
     const all = existsSync(join(backupDirectory, '@streams')) ? ['--all'] : [];
     if (url) await untilUploaded(client, { url });
@@ -99,14 +109,14 @@ for (const [release, name, backup, ...expectedWarnings] of CONTINUED)
       const { code, stderr } = await callCli(['backup', backupDirectory, ...all, '-H', node.address]);
       assert.deepEqual([code, stderr], [0, '']);
     }
-    const { warnings } = await restoreInto({ client, backupDirectory, sourceStream: 'default', stream: 'copy' });
+    const { warnings } = await restoreInto({ client, backupDirectory, sourceStream, stream: 'copy' });
     const eventsOf = async (stream: string) =>
-      (await Array.fromAsync(fixture.client({ stream }).read({ endAt }))).map((event) => event.toJSON());
-    assert.deepEqual([await eventsOf('copy'), warnings], [await eventsOf('default'), expectedWarnings]);
+      (await Array.fromAsync(connect(stream).read({ endAt }))).map((event) => event.toJSON());
+    assert.deepEqual([await eventsOf('copy'), warnings], [await eventsOf(sourceStream), expectedWarnings]);
     const findings = (await client.diagnose()).filter(({ check, stream }) => check === 'backup' && stream !== 'copy');
     // The backups of the other streams are as old as the fixture, which doctor rightly reports after a day.
     const isLeftOut = ({ stream, evidence }: (typeof findings)[number]): boolean =>
-      !url && all.length === 0 && stream !== 'default' && evidence.startsWith('a total loss would cost');
+      !url && all.length === 0 && stream !== sourceStream && evidence.startsWith('a total loss would cost');
     assert.deepEqual(
       findings.filter((finding) => !isLeftOut(finding)),
       [],

@@ -7,6 +7,7 @@ import { assertContains, assertNoOtherKeys } from './assertions.ts';
 import { FIXTURES } from './fixtures.ts';
 import type { ExpectedLenient } from './lenient.ts';
 import type { ExpectedVersion8 } from './version-8.ts';
+import type { ExpectedVersion9 } from './version-9.ts';
 
 /**
  * The properties of a stream that need special handling. All others are compared directly; see test/fixtures/README.md.
@@ -105,6 +106,12 @@ export interface Expected {
   readonly needsKey?: ExpectedNode;
   /** The port of a node that was killed during its first copy, and must finish it. */
   readonly joins?: number;
+  /** The file to delete before the start, so that the node does not count as a copy. */
+  readonly confirms?: string;
+  /** With that file in place, `node` holds back webhooks and uploads, and `withoutUrl` must not start. */
+  readonly asCopy?: { readonly node: ExpectedNode; readonly withoutUrl: ExpectedNode };
+  /** Whether a run of the index lists only ids under its tags, and has yet to receive copies of the events. */
+  readonly awaitsCopies?: boolean;
   readonly beforeStart?: readonly string[];
   readonly afterStart?: readonly string[];
   readonly webhookPort?: number;
@@ -125,6 +132,7 @@ export interface Expected {
   readonly leases?: { readonly node: ExpectedNode; readonly leaseMs: number };
   /** An embedded store that must not wait for the leases of its own earlier worker. */
   readonly embeddedJob?: { readonly dataDir: string; readonly leaseMs: number };
+  readonly version9?: Readonly<Record<string, ExpectedVersion9>>;
   readonly lenient?: Readonly<Record<string, ExpectedLenient>>;
   readonly permits?: readonly ExpectedPermit[];
   /** A limit of events that the idempotency keys in `tagged` must survive. */
@@ -142,6 +150,7 @@ const CHECKED_KEYS = [
   ...['access', 'worker', 'streams', 'derived', 'tagged', 'version6', 'bucket', 'csv'],
   ...['version7', 'cutTo', 'unprotected', 'incomplete', 'joins'],
   ...['version8', 'leases', 'embeddedJob', 'lenient', 'permits'],
+  ...['version9', 'confirms', 'asCopy', 'awaitsCopies'],
 ];
 
 export function expectedOf(fixture: string): Expected {

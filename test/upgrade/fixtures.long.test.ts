@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { appendFileSync, cpSync, existsSync, readFileSync, rmSync } from 'node:fs';
+import { appendFileSync, cpSync, existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { releases } from '../../scripts/compat/records.ts';
@@ -17,6 +17,7 @@ import { EmbeddedNode } from '../support/processes/embedded-node.ts';
 import { freePort, isReserved } from '../support/processes/free-ports.ts';
 import { TestKey } from '../support/processes/secure-cluster.ts';
 import { until } from '../support/until.ts';
+import { assertHeldAsCopy } from './as-copy.ts';
 import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.ts';
 import { assertHistories, assertIncomplete, assertUploaded } from './bucket.ts';
 import { assertDerived, assertDerivedAgain } from './derived.ts';
@@ -37,21 +38,10 @@ import { assertTagged, assertTaggedAgain } from './tagged.ts';
 import { assertVersion6, assertVersion6Again } from './version-6.ts';
 import { assertQuotaUsed, assertVersion7, assertVersion7Again } from './version-7.ts';
 import { assertFinishes, assertUnfinished, firstLongDelivery } from './version-8.ts';
-
-/** The credentials that were generated for a fixture. */
-interface Secrets {
-  readonly keys: Readonly<Record<'admin' | 'shop' | 'revoked' | 'worker', string> & Record<string, string>>;
-  readonly login: Login;
-  readonly logins?: Readonly<Record<string, Login>>;
-  readonly webhook: string;
-}
-
-interface Login {
-  readonly user: string;
-  readonly password: string;
-}
+import { assertDrains, assertQueued, assertRenewed } from './version-9.ts';
 
 const NEW_EVENT = { namespace: '/after/upgrade', data: 'new' };
+const HOUR_MS = 3_600_000;
 
 type Connect = (stream: string) => FlotillaClient;
 
@@ -65,7 +55,10 @@ test('the last release has fixtures, and every archive has its expected contents
 });
 
 test('no other test can take the port of a fixture', () => {
-  const ports = ARCHIVES.flatMap((name) => expectedOf(name).nodes.map(({ port }) => port));
+  const ports = ARCHIVES.map(expectedOf).flatMap(({ nodes, needsKey, unprotected, leases, asCopy, webhookPort }) => {
+    const all = [...nodes, needsKey, unprotected?.node, leases?.node, asCopy?.node, asCopy?.withoutUrl];
+    return [...all.map((node) => node?.port), webhookPort].filter((port) => port !== undefined);
+  });
   assert.deepEqual(
     ports.filter((port) => !isReserved(port)),
     [],
@@ -119,8 +112,7 @@ for (const name of ARCHIVES) {
   const quota = expected.version7?.default?.quota;
   if (quota !== undefined)
     test(`the fixture ${name} keeps the used slots of its rate limit`, async (context) => {
-      const offsetMs = Date.parse(quota.usedUntil) - 3_600_000 - Date.now();
-      context.mock.method(systemClock, 'utcMs', () => Date.now() + offsetMs);
+      setClock(context, Date.parse(quota.usedUntil) - HOUR_MS);
       const fixture = new Unpacked(context, name);
       await start(fixture, expected);
       await assertQuotaUsed(fixture.client(), quota);
@@ -180,7 +172,7 @@ for (const name of ARCHIVES) {
         const client = fixture.client({ stream });
         await assertUnfinished(client, section);
         assertContains(await client.stream(), { firstId: expected.streams[stream]?.firstId });
-        await assertFinishes(client, section);
+        await assertFinishes(client, section, expected.version9?.[stream]?.moved);
       });
       await Promise.all(finishes);
     });
@@ -229,6 +221,47 @@ for (const name of ARCHIVES) {
         assert.equal(await outcomeOf(fixture, permit), permit.outcome, JSON.stringify(permit));
     });
 
+  const { version9, asCopy, awaitsCopies } = expected;
+  const queues = Object.entries(version9 ?? {});
+  const meteredUntilMs = queues.flatMap(([, { metered }]) => (metered ? Date.parse(metered.usedUntil) : []));
+  if (version9 !== undefined)
+    test(`the fixture ${name} keeps its queues through a restart, and drains them`, async (context) => {
+      if (meteredUntilMs.length > 0) setClock(context, Math.min(...meteredUntilMs) - HOUR_MS);
+      const fixture = new Unpacked(context, name);
+      await start(fixture, expected);
+      for (const [stream, section] of queues) await assertQueued(fixture.client({ stream }), section);
+      await fixture.stop();
+      await fixture.start();
+      for (const [stream, section] of queues) {
+        const client = fixture.client({ stream });
+        await assertQueued(client, section);
+        await assertDrains(client, section);
+      }
+    });
+
+  if (meteredUntilMs.length > 0)
+    test(`the tenants of the fixture ${name} get their rate limits back`, async (context) => {
+      setClock(context, Math.max(...meteredUntilMs) + HOUR_MS);
+      const fixture = new Unpacked(context, name);
+      await start(fixture, expected);
+      for (const [stream, { metered }] of queues) if (metered) await assertRenewed(fixture.client({ stream }), metered);
+    });
+
+  const onLinux = { skip: process.platform !== 'linux' };
+  if (asCopy !== undefined)
+    test(`a copy of the fixture ${name} sends and uploads nothing until it is confirmed`, onLinux, (context) =>
+      assertHeldAsCopy(context, new Unpacked(context, name), expected),
+    );
+
+  if (awaitsCopies)
+    test(`the index of the fixture ${name} adds its postponed copies, and finds the same events`, async (context) => {
+      const fixture = new Unpacked(context, name);
+      assert.ok(hasPostponedCopies(fixture));
+      await start(fixture, expected);
+      await until('the index has its copies', () => !hasPostponedCopies(fixture));
+      await assertAndAppend(fixture, (stream) => fixture.client({ stream }), expected);
+    });
+
   if (embedded === undefined) continue;
   test(`the fixture ${name} opens with all its data as an embedded store, then in a server`, async (context) => {
     const fixture = new Unpacked(context, name);
@@ -247,6 +280,19 @@ test('the fixture 5289e1b/thinned keeps its keys if retention meets a skipped ch
   await assertKeysSurvive(fixture, expected, 200);
 });
 
+/** Moves the wall clock of the nodes in this process. It keeps running from there. */
+function setClock(context: TestContext, utcMs: number): void {
+  const offsetMs = utcMs - Date.now();
+  context.mock.method(systemClock, 'utcMs', () => Date.now() + offsetMs);
+}
+
+/** No API reports this, so it reads the JSON header of each manifest. */
+function hasPostponedCopies({ dataDir }: Unpacked): boolean {
+  const index = join(dataDir, 'node-1/groups/1/index');
+  const manifests = readdirSync(index).filter((file) => file.endsWith('.manifest'));
+  return manifests.some((file) => readFileSync(join(index, file)).includes('"awaitsCopies":true'));
+}
+
 async function assertKeysSurvive(fixture: Unpacked, { tagged }: Expected, maxEvents: number): Promise<void> {
   await fixture.client().setStream({ maxEvents, keepUnfinished: false });
   const first = join(fixture.dataDir, 'node-1/groups/1/segments/0000000001');
@@ -262,8 +308,9 @@ async function assertAndAppend(fixture: Unpacked, connect: Connect, expected: Ex
   const { streams, derived = {}, tagged = {}, version6 = {}, version7 = {}, csv, webhookPort } = expected;
   // A stream whose counters depend on the time of the test is described only in the other sections.
   const names = Object.keys({ ...streams, ...derived, ...tagged, ...version6, ...version7 });
-  const { lenient = {}, permits = [] } = expected;
-  const all = new Set(['default', ...names, ...Object.keys(lenient), ...permits.map(({ stream }) => stream)]);
+  const { lenient, version9, permits = [] } = expected;
+  const others = [...Object.keys({ ...lenient, ...version9 }), ...permits.map(({ stream }) => stream)];
+  const all = new Set(['default', ...names, ...others]);
   assert.deepEqual((await connect('default').streams()).map(({ name }) => name).sort(), [...all].sort());
   const written = new Map<string, unknown>();
   for (const stream of names) {
@@ -322,7 +369,8 @@ async function assertFileImport(fixture: Unpacked, client: FlotillaClient, csv: 
   assert.deepEqual(await notes(), [...before, row.split(',')[1]]);
 }
 
-async function start(fixture: Unpacked, { nodes, beforeStart, afterStart }: Expected): Promise<void> {
+async function start(fixture: Unpacked, { nodes, confirms, beforeStart, afterStart }: Expected): Promise<void> {
+  if (confirms !== undefined) rmSync(join(fixture.folder, confirms));
   if (beforeStart !== undefined) await run(fixture, beforeStart);
   for (const node of nodes) addNode(fixture, node);
   await fixture.start();
@@ -341,7 +389,8 @@ async function crash(context: TestContext, fixture: Unpacked): Promise<void> {
 function addNode(fixture: Unpacked, { port, args }: ExpectedNode): void {
   const isImplied = (arg: string | undefined): boolean => arg === '-d' || arg === '-A';
   const further = args.filter((arg, at) => !isImplied(arg) && !isImplied(args[at - 1]));
-  fixture.addNode(port, withAbsolutePaths(fixture, further), EmbeddedNode);
+  const actor = args.includes('-A') ? Number(args[args.indexOf('-A') + 1]) : undefined;
+  fixture.addNode(port, withAbsolutePaths(fixture, further), EmbeddedNode, actor);
 }
 
 async function run(fixture: Unpacked, args: readonly string[]): Promise<void> {
@@ -364,15 +413,11 @@ async function eventsOf(client: FlotillaClient): Promise<unknown> {
   return (await Array.fromAsync(client.read())).map((event) => event.toJSON());
 }
 
-function secretsOf({ folder }: Unpacked): Secrets {
-  return JSON.parse(readFileSync(join(folder, 'test-secrets.json'), 'utf8')) as Secrets;
-}
-
 /** Checks the fixture's API keys and users, and returns client options for an administrator. */
 async function assertAccess(fixture: Unpacked, { access: expected, worker }: Expected): Promise<ClientOptions> {
-  const { keys, login } = secretsOf(fixture);
-  const ca = readFileSync(join(fixture.folder, 'ca.pem'), 'utf8');
-  const admin = { ca, apiKey: keys.admin };
+  const { keys, login } = fixture.secrets();
+  const admin = fixture.admin();
+  const { ca } = admin;
   const { access } = fixture.client(admin);
   assertContains({ keys: await access.keys(), users: await access.users() }, expected);
   await assert.rejects(fixture.client({ ca, apiKey: keys.revoked }).stream(), { code: 'UNAUTHENTICATED' });
@@ -393,8 +438,8 @@ async function assertAccess(fixture: Unpacked, { access: expected, worker }: Exp
 async function outcomeOf(fixture: Unpacked, permit: ExpectedPermit): Promise<string> {
   const { account, stream, append, group = '', outcome: _, ...others } = permit;
   assertNoOtherKeys(others);
-  const { keys, logins = {} } = secretsOf(fixture);
-  const ca = readFileSync(join(fixture.folder, 'ca.pem'), 'utf8');
+  const { keys, logins = {} } = fixture.secrets();
+  const { ca } = fixture.admin();
   const login = logins[account];
   const token = login && (await fixture.client({ ca }).access.createToken(login)).token;
   const client = fixture.client({ ca, stream, ...(token === undefined ? { apiKey: keys[account] } : { token }) });
@@ -416,7 +461,7 @@ async function assertUndelivered(
     assert.equal((await client.webhook(name).resume()).pausedFor, '');
     await until(`${name} has sent its events`, async () => (await client.webhook(name).info()).lag === 0);
     await receiver.stop();
-    const bodies = receiver.requests.map((request) => verified(request, secretsOf(fixture).webhook));
+    const bodies = receiver.requests.map((request) => verified(request, fixture.secrets().webhook));
     assertContains(
       bodies,
       ids.map((id) => ({ id })),

@@ -29,6 +29,19 @@ export function unpack(name: string, folder: string): void {
   execFileSync('tar', ['-xzf', join(FIXTURES, `${name}.tar.gz`), '--no-same-owner', '-C', folder]);
 }
 
+/** The credentials that were generated for a fixture. */
+interface Secrets {
+  readonly keys: Readonly<Record<'admin' | 'shop' | 'revoked' | 'worker', string> & Record<string, string>>;
+  readonly login: Login;
+  readonly logins?: Readonly<Record<string, Login>>;
+  readonly webhook: string;
+}
+
+interface Login {
+  readonly user: string;
+  readonly password: string;
+}
+
 /** A temporary directory with an unpacked fixture, and the nodes and clients that use it. */
 export class Unpacked {
   readonly folder = mkdtempSync(join(scratchRoot(), 'flotilla-fixture-'));
@@ -45,9 +58,13 @@ export class Unpacked {
     });
   }
 
-  /** Adds the node with the next actor id, without starting it. */
-  addNode(port: number, further: readonly string[] = [], Node = ClusterNode): ClusterNode {
-    const actor = this.nodes.length + 1;
+  /** Adds a node without starting it. */
+  addNode(
+    port: number,
+    further: readonly string[] = [],
+    Node = ClusterNode,
+    actor = this.nodes.length + 1,
+  ): ClusterNode {
     const logPath = join(this.folder, `node-${actor}.log`);
     // The default HTTP ports of the fixtures lie in the range that other tests use.
     const args = ['--http-port', '0', ...further];
@@ -78,6 +95,15 @@ export class Unpacked {
     const client = new FlotillaClient({ hosts: this.nodes.map(({ address }) => address), ...options });
     this.clients.push(client);
     return client;
+  }
+
+  secrets(): Secrets {
+    return JSON.parse(readFileSync(join(this.folder, 'test-secrets.json'), 'utf8')) as Secrets;
+  }
+
+  /** Returns the client options of a secured fixture's administrator. */
+  admin(): { readonly ca: string; readonly apiKey: string } {
+    return { ca: readFileSync(join(this.folder, 'ca.pem'), 'utf8'), apiKey: this.secrets().keys.admin };
   }
 }
 

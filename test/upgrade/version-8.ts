@@ -24,6 +24,9 @@ export interface ExpectedVersion8 {
   readonly long?: { readonly group: string; readonly ids: readonly string[] };
 }
 
+/** For each consumer group, the parked jobs whose copies retention has moved to the end of the log. */
+type Moved = Readonly<Record<string, readonly { readonly id: string }[]>>;
+
 const COPIES = ['/$due/**', '/$parked/**', '/$cancelled/**'];
 
 /** Checks the state without finishing a job. If retention is held, it also appends events. */
@@ -41,7 +44,11 @@ export async function assertUnfinished(client: FlotillaClient, expected: Expecte
 }
 
 /** Runs the consumer groups, so it can be called only once. */
-export async function assertFinishes(client: FlotillaClient, expected: ExpectedVersion8): Promise<void> {
+export async function assertFinishes(
+  client: FlotillaClient,
+  expected: ExpectedVersion8,
+  moved: Moved = {},
+): Promise<void> {
   const { delivers = {}, resets, holders, long } = expected;
   for (const [name, ids] of Object.entries(delivers)) {
     await client.group(name).retryNow();
@@ -51,7 +58,7 @@ export async function assertFinishes(client: FlotillaClient, expected: ExpectedV
     await client.group(resets.group).reset('beginning');
     assert.equal((await client.group(resets.group).job(resets.id)).state, 'waiting');
   }
-  if (holders !== undefined) await assertReleased(client, holders);
+  if (holders !== undefined) await assertReleased(client, holders, moved);
   if (long !== undefined) await assertDelivers(client, long.group, long.ids);
 }
 
@@ -65,16 +72,28 @@ export async function firstLongDelivery(client: FlotillaClient, { long }: Expect
   return assert.fail(`${long.group} has ended`);
 }
 
-async function assertReleased(client: FlotillaClient, holders: readonly Holder[]): Promise<void> {
+async function assertReleased(client: FlotillaClient, holders: readonly Holder[], moved: Moved): Promise<void> {
   for (const { group, state, id } of holders) {
     await holdBecomes(client, { group, state, eventId: id });
     if (state === 'unsettled') await client.group(group).retryNow();
     if (state === 'parked') await client.group(group).replayParked();
     await assertDelivers(client, group, [id]);
   }
+  // Moved copies hold retention again, unless another move would free at least 1 MiB.
+  for (const [group, jobs] of Object.entries(moved)) {
+    await client.group(group).replayParked();
+    await assertDelivers(
+      client,
+      group,
+      jobs.map(({ id }) => id),
+    );
+  }
+  // `events` includes the copies that have moved again meanwhile, which do not count toward the limit.
+  const copies = Object.values(moved).flat().length;
   await until('only maxEvents remain', async () => {
     const { events, settings } = await client.stream();
-    return events === settings.maxEvents;
+    const excess = events - Number(settings.maxEvents);
+    return excess >= 0 && excess <= copies;
   });
   for (const group of await client.groups()) assertContains(group, { name: group.name, skipped: 0, parkedLost: 0 });
 }

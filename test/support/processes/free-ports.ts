@@ -20,6 +20,7 @@ const FIXTURE_PORTS = [
   { first: 22_000, last: 25_999 },
   { first: 27_200, last: 27_299 },
   { first: 29_200, last: 29_299 },
+  { first: 31_200, last: 31_299 },
 ];
 /** This process's current slice. It is replaced when it runs out of ports. */
 let own = takeSlice();
