@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
+import { BASELINE } from '../../src/operations/index.ts';
 import { NO_BOUND, type SettingsChanges } from '../../src/state-machines/stream/index.ts';
 import { trackPromise } from '../support/fakes/group-parts.ts';
 import { batch, TestCluster } from '../support/fakes/test-cluster.ts';
@@ -148,4 +149,18 @@ test('a preview counts old events while a single node does not trust its clock y
   const preview = stream.retention.preview({ maxAgeMs: 30_000 });
   await cluster.settle();
   assert.equal((await preview).deletedEvents, 3);
+});
+
+test('retention deletes nothing before the baseline version is active', async () => {
+  const cluster = await filled({ maxAgeMs: 60_000 });
+  const restartWith = async (highest: number) => {
+    for (const actor of [1, 2, 3]) cluster.crash(actor, 'refused');
+    for (const actor of [1, 2, 3]) cluster.start(actor, { versions: { lowest: 1, highest } });
+    await cluster.elect(1);
+    await cluster.advance(120_000);
+  };
+  await restartWith(BASELINE.version - 1);
+  assert.deepEqual(firsts(cluster), [1, 1, 1]);
+  await restartWith(BASELINE.version);
+  assert.deepEqual(firsts(cluster), [11, 11, 11]);
 });

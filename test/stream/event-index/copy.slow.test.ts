@@ -316,13 +316,15 @@ test('a copy holds few files at once, and none is fetched unless all fit on the 
   await requireComplete(cluster, 3);
 });
 
-test('a replica asks no peer before the cluster version allows it', async () => {
+test('a replica asks no peer before the baseline version, even if a query needs its index', async () => {
   const { cluster } = await indexedCluster();
   cluster.fetchesIndex = () => assert.fail('a peer was asked');
   const { files } = filesOf(cluster, 3);
   cluster.crash(3, 'refused');
   files.clear();
   cluster.start(3, { versions: { ...SUPPORTED_VERSIONS, highest: BASELINE.version - 1 } });
+  await cluster.propagateCommit();
+  await compareWithScan(cluster, 3, new RandomInputs(seededRandom(1)));
   await requireComplete(cluster, 3);
 });
 
