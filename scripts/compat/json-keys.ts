@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { missEvent } from '../../test/cluster/compat/calls/consumers.ts';
+import { answerJob, missEvent } from '../../test/cluster/compat/calls/consumers.ts';
 import { Receiver } from '../../test/support/clients/receiver.ts';
 import type { Cluster } from '../../test/support/processes/cluster.ts';
 import { CommandProcess, commandOf } from '../../test/support/processes/command-process.ts';
@@ -31,10 +31,7 @@ const ONLINE = [
   ],
 ];
 
-/**
- * Commands whose JSON output was added in 0.2.0. They run after `ONLINE`, because they change and delete what it
- * created.
- */
+/** These run after `ONLINE`, because they change and delete what it created. */
 const ONLINE_LATER = [
   [
     'stream create spare',
@@ -59,8 +56,8 @@ const ONLINE_LATER = [
   ),
 ];
 
-/** Commands that were added in 0.3.0. They use a separate stream, so that `default` has no erasure. */
-const ONLINE_0_3 = [
+/** These use a separate stream, so that `default` has no erasure. */
+const SEPARATE = [
   [
     'produce -n /erased -d x --tag customer:7',
     'consume --tag customer:7 --json',
@@ -84,8 +81,8 @@ const ONLINE_0_3 = [
   ],
 ];
 
-/** Commands that were added in 0.4.0. They run after `ONLINE_0_3`, in its stream. */
-const ONLINE_0_4 = [
+/** These run after `SEPARATE`, in its stream. */
+const SEPARATE_LATER = [
   [
     'import exported --name old --json',
     'imports list --json',
@@ -100,6 +97,9 @@ const ONLINE_0_4 = [
   ].map((words) => `recurring ${words} --json`),
   ['replay replayed', 'drop dropped --yes'].flatMap((words) =>
     ['group', 'projection'].map((noun) => `${noun} missed ${words} --json`),
+  ),
+  ['enqueue answered -n /answered/2', 'wait answered ANSWERED_ID'].flatMap((words) =>
+    ['group', 'webhook'].map((noun) => `${noun} jobs ${words} --json`),
   ),
 ];
 
@@ -163,11 +163,8 @@ export class JsonKeys {
     this.commands = commands;
   }
 
-  /**
-   * Requires a new node that allows webhooks to loopback. Leaves a backup in `backup`, next to the data directory.
-   * `backsUpFirst` is for the last release, which cannot back up the failures of jobs that a current node records.
-   */
-  async online(cluster: Cluster, { backsUpFirst = false } = {}): Promise<void> {
+  /** Requires a new node that allows webhooks to loopback. Leaves a backup in `backup`, next to the data directory. */
+  async online(cluster: Cluster): Promise<void> {
     const attributes = { type: 't', contentType: 'text/plain', metadata: { key: 'value' } };
     const { FlotillaClient, defineEvents } = await importFrom<typeof import('../../src/client/index.ts')>(
       this.root,
@@ -177,23 +174,20 @@ export class JsonKeys {
     await client.produce({ namespace: '/a/first', data: Uint8Array.of(0xff) });
     await client.produce({ namespace: '/a/second', data: 'text', parentId: '1.1', ...attributes });
     const receiver = await Receiver.start(() => 500);
-    const withUrl = (rows: string[][]): string[][] =>
-      rows.map((row) => row.map((line) => line.replace('URL', receiver.url)));
     const options = ['-H', cluster.node(1).address];
     try {
-      const steps = [withUrl(ONLINE), [['backup backup --json']]];
-      for (const rows of backsUpFirst ? steps.reverse() : steps) await this.runAll(cluster, rows, options);
-      if (this.commands.includes('scheduled')) await this.runAll(cluster, ONLINE_LATER, options);
-      if (!this.commands.includes('erase')) return;
+      for (const rows of [filledIn(ONLINE, 'URL', receiver.url), [['backup backup --json']], ONLINE_LATER])
+        await this.runAll(cluster, rows, options);
       await client.createStream('jobs');
+      const inJobs = [...options, '--stream', 'jobs'];
       await using jobs = client.forStream('jobs');
       await jobs.append([{ namespace: '/jobs/now' }, { namespace: '/jobs/later', delayMs: 3_600_000 }]);
       await jobs.projection('p', { glob: '/jobs/*' }).seek('1.1');
-      await this.runAll(cluster, withUrl(ONLINE_0_3), [...options, '--stream', 'jobs']);
-      if (!this.commands.includes('recurring')) return;
+      await this.runAll(cluster, filledIn(SEPARATE, 'URL', receiver.url), inJobs);
       await jobs.typed(defineEvents({ '/members/{id}/joined': { tags: () => ({ plan: 'free' }) } })).migrate();
       for (const name of ['replayed', 'dropped']) await missEvent(jobs, name);
-      await this.runAll(cluster, ONLINE_0_4, [...options, '--stream', 'jobs']);
+      const answeredId = await answerJob(jobs, 'answered');
+      await this.runAll(cluster, filledIn(SEPARATE_LATER, 'ANSWERED_ID', answeredId), inJobs);
     } finally {
       await client.close();
       await receiver.stop();
@@ -259,6 +253,10 @@ export class JsonKeys {
     for (const text of output.match(/^[[{](?:.+|[\s\S]*?^[\]}])/gm) ?? [])
       this.found.push(...keysOf(JSON.parse(text), `${label}: `));
   }
+}
+
+function filledIn(rows: readonly string[][], placeholder: string, value: string): string[][] {
+  return rows.map((row) => row.map((line) => line.replace(placeholder, value)));
 }
 
 function keysOf(value: unknown, path: string): string[] {

@@ -8,6 +8,9 @@ export async function useConsumers(client: FlotillaClient, url: string): Promise
   await usePausedGroups(client);
   await useRetries(client);
   await useSingleJobs(client, url);
+  await useJobResults(client, url);
+  await useJobFailures(client);
+  await useQueues(client);
   await useDeliveryLimits(client);
   await useMissedEvents(client);
   await useProjectionRun(client);
@@ -61,6 +64,66 @@ async function useSingleJobs(client: FlotillaClient, url: string): Promise<void>
   });
   assert.equal((await client.get(lastId)).parentId, answered);
   assert.deepEqual([(await group.job(answered)).state, (await group.job(cancelled)).state], ['finished', 'cancelled']);
+  await group.delete();
+}
+
+/** Creates a consumer group with one job that was answered with an event, and returns the job's id. */
+export async function answerJob(client: FlotillaClient, name: string): Promise<string> {
+  const group = client.group(name, { glob: `/${name}/*` });
+  const { id } = await group.enqueue({ namespace: `/${name}/1` });
+  for await (const delivery of group.deliveries()) {
+    await delivery.respond([{ namespace: '/results', type: 'done', data: 'result' }]);
+    break;
+  }
+  return id;
+}
+
+async function useJobResults(client: FlotillaClient, url: string): Promise<void> {
+  const id = await answerJob(client, 'ocr');
+  const group = client.group('ocr');
+  assert.deepEqual(
+    (await group.waitFor(id)).map((event) => [event.parentId, event.text()]),
+    [[id, 'result']],
+  );
+  const { events } = await get<{ events: { data: string }[] }>(`${url}/groups/ocr/jobs/${id}/result`);
+  assert.deepEqual(
+    events.map(({ data }) => data),
+    ['result'],
+  );
+
+  const job = { namespace: '/ocr/2', delayMs: 3_600_000 };
+  const scheduled = await group.enqueue(job, { unique: true });
+  const repeated = await group.enqueue(job, { unique: true });
+  assert.deepEqual([repeated.id, repeated.isDuplicate], [scheduled.id, true]);
+  await assert.rejects(group.enqueue({ namespace: '/unselected' }), { code: 'INVALID_ARGUMENT' });
+  const [state] = await Promise.all([
+    client.withMetadata({ user: 'ann' }).group('ocr').cancel(scheduled.id),
+    assert.rejects(group.waitFor(scheduled.id), { code: 'JOB_CANCELLED' }),
+  ]);
+  assert.equal(state, 'cancelled');
+  await client.cancelScheduled(scheduled.id);
+  await group.delete();
+}
+
+async function useJobFailures(client: FlotillaClient): Promise<void> {
+  const group = client.group('failing', { glob: '/failing', maxDeliveries: 1 });
+  const { id } = await group.enqueue({ namespace: '/failing' });
+  const stop = new AbortController();
+  const fail = () => Promise.reject(new Error('out of paper'));
+  const running = group.run(fail, { signal: stop.signal, onFailure: () => undefined });
+  await Promise.all([running, assert.rejects(group.waitFor(id), { code: 'JOB_PARKED' }).finally(() => stop.abort())]);
+  const failure = await until('the failure is stored', async () => (await group.job(id)).failures[0]);
+  assert.match(failure.error, /out of paper/);
+  await group.delete();
+}
+
+async function useQueues(client: FlotillaClient): Promise<void> {
+  const [, urgent] = (await client.append([{ namespace: '/queued/bulk' }, { namespace: '/queued/urgent' }])).ids();
+  const queues = { priorities: [{ subtree: '/queued/urgent' }], fairness: { by: '/queued/{tenant}' } };
+  const group = client.group('queued', { subtree: '/queued', ...queues });
+  const { priorities, fairness } = await group.create();
+  assert.deepEqual([priorities?.length, fairness?.by], [1, queues.fairness.by]);
+  assert.equal(await nextDelivered(client, 'queued'), urgent);
   await group.delete();
 }
 

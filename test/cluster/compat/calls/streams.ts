@@ -17,13 +17,12 @@ const ATTRIBUTES = { type: 'paid', contentType: 'text/plain', metadata: { key: '
 export async function useStream(client: FlotillaClient, url: string, define: typeof defineEvents): Promise<void> {
   const ids = await useEvents(client, url);
   await useChannels(client, ids);
-  // The last release cannot read a log that has failures of jobs.
-  await useBackups(client);
   await useGroups(client, url, ids);
   await useWebhooks(client, ids);
   await useEventFeatures(client, define);
   await useConsumers(client, url);
   await useSchedules(client);
+  await useBackups(client);
 }
 
 async function useEvents(client: FlotillaClient, url: string): Promise<string[]> {
@@ -45,6 +44,8 @@ async function useEvents(client: FlotillaClient, url: string): Promise<string[]>
   assert.ok(JSON.stringify(await client.trace(first)).includes(second));
   assert.equal(await client.publish([{ namespace: '/unheard' }]), 0);
   assert.equal((await client.setStream({ maxEvents: 500 })).settings.maxEvents, 500);
+  assert.equal((await client.setStream({ history: 'partial' })).settings.history, 'partial');
+  assert.equal((await client.setStream({ history: 'complete' })).settings.history, undefined);
   assert.equal((await client.stream()).events, 3);
   return [first, second];
 }
