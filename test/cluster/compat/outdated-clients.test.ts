@@ -5,16 +5,16 @@ import { test } from 'node:test';
 import type { FlotillaClient } from '../../../src/client/index.ts';
 import { backUp, restoreInto } from '../../../src/offline/index.ts';
 import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
-import { CommandProcess, type CommandResult } from '../../support/processes/command-process.ts';
+import { CommandProcess, type CommandResult, commandOf } from '../../support/processes/command-process.ts';
 import { freePort } from '../../support/processes/free-ports.ts';
 import { Unpacked } from '../../upgrade/fixtures.ts';
 import { releaseBuild, releasedClient } from './release-build.ts';
 
 const EVENT = { namespace: '/a' };
-const ADVICE = /no longer serves clients of Flotilla 0\.[26]\.0; upgrade .* to 0\.7\.0 or later/;
+const ADVICE = /no longer serves clients of Flotilla 0\.[27]\.0; upgrade .* to 0\.8\.0 or later/;
 
 /** The first and the last of the releases that state their version and are refused. */
-const REFUSED = { '0.2.0': '9d5ed7a', '0.6.0': '5289e1b' };
+const REFUSED = { '0.2.0': '9d5ed7a', '0.7.0': 'ef64fd6' };
 /** The releases that do not state their version. */
 const UNRECOGNIZED = { '0.1.0a': 'a8c31cb', '0.1.0b': 'ad8c9e0' };
 
@@ -68,8 +68,25 @@ for (const [release, commit] of Object.entries(REFUSED))
       assert.equal(existsSync(join(directory, 'manifest')), false);
       assert.equal(existsSync(join(`${directory}-all`, '@streams')), false);
       assert.equal((await Array.fromAsync(client.read())).length, 1);
+      assert.deepEqual([(await client.streams()).length, await client.projections()], [1, []]);
+      assert.equal((await client.group('workers').info()).lag, 1);
     }),
   );
+
+test(
+  'the restore command of 0.7.0 refuses a current backup',
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+    const client = cluster.client();
+    await client.append([EVENT]);
+    const directory = join(cluster.dataDir, '..', 'backup');
+    await backUp({ client, stream: 'default', directory });
+    const program = commandOf(await releaseBuild(REFUSED['0.7.0']));
+    const command = new CommandProcess(process.execPath, [program, 'restore', directory, '--verify-only']);
+    const { code, stderr } = await command.result();
+    assert.match(stderr, /has format 7/);
+    assert.notEqual(code, 0);
+  }),
+);
 
 for (const [release, commit] of Object.entries(UNRECOGNIZED))
   test(

@@ -15,7 +15,7 @@ import { withCluster } from '../../support/processes/cluster.ts';
 import { COMMAND, CommandProcess } from '../../support/processes/command-process.ts';
 import { until } from '../../support/until.ts';
 import { start, versionActive } from '../upgrade/releases.ts';
-import { LAST_RELEASE, releaseBuild, releasedClient } from './release-build.ts';
+import { LAST_RELEASE, LAST_RELEASE_VERSION, releaseBuild, releasedClient } from './release-build.ts';
 
 const ARGS = [...LOOPBACK_WEBHOOKS, '--segment-bytes', '1MiB'];
 /** A limit that is never reached. */
@@ -34,7 +34,7 @@ for (const isSecure of [false, true])
       const Client = await releasedClient(LAST_RELEASE);
       await start(cluster, LAST_RELEASE);
       await using admin = new Client({ hosts: node.address, ...asAdmin });
-      await versionActive(node, SUPPORTED_VERSIONS.highest - 1);
+      await versionActive(node, LAST_RELEASE_VERSION);
       await admin.createStream('trimmed', MANY);
       await node.kill('SIGTERM');
       await start(cluster, 'current');
@@ -98,23 +98,22 @@ for (const isSecure of [false, true])
         await replayed(cluster.client({ ...asApp, stream: copy }), 'first');
       }
 
-      // New limits wait for jobs, which a restore by the last release would not do.
-      await admin.forStream('whole').setStream(MANY);
-      const refused = await backUp();
-      assert.notEqual(refused.code, 0);
-      assert.match(refused.stdout + refused.stderr, /whole.*newer version of Flotilla; upgrade/s);
-      const continued = await backUp(COMMAND);
-      assert.equal(continued.code, 0, continued.stdout + continued.stderr);
+      // The jobs of both releases can take turns on one backup.
+      for (const command of [COMMAND, program]) {
+        await admin.forStream('whole').produce({ namespace: '/later' });
+        const { code, stdout, stderr } = await backUp(command);
+        assert.equal(code, 0, stdout + stderr);
+      }
     }),
   );
 
 async function useGroup(client: FlotillaClient, name: string): Promise<void> {
   const namespace = `/app/${name}`;
-  const { lastId } = await client.append([{ namespace }, { namespace }]);
+  const [postponed, acknowledged] = (await client.append([{ namespace }, { namespace }, { namespace }])).ids();
   for await (const delivery of client.group(`${name}-jobs`, { glob: namespace, order: 'none' }).deliveries()) {
-    // Parking would record a failure, which the last release cannot back up.
-    if (delivery.event.id !== lastId) await delivery.postpone({ afterMs: 3_600_000 });
-    else return await delivery.acknowledge();
+    if (delivery.event.id === postponed) await delivery.postpone({ afterMs: 3_600_000 });
+    else if (delivery.event.id === acknowledged) await delivery.acknowledge();
+    else return await delivery.park('not now');
   }
 }
 
@@ -134,7 +133,7 @@ async function useImportAndSchedule(client: FlotillaClient, name: string): Promi
   await client.recurring(name).set({ everyMs: 86_400_000, event: { namespace: '/due' } });
 }
 
-/** Loads the two events of {@link useGroup} as an aggregate, and returns how many were not in a snapshot. */
+/** Loads the three events of {@link useGroup} as an aggregate, and returns how many were not in a snapshot. */
 async function replayed(client: FlotillaClient, name: string): Promise<number> {
   let events = 0;
   const evolve = (count: number): number => {
@@ -142,7 +141,7 @@ async function replayed(client: FlotillaClient, name: string): Promise<number> {
     return count + 1;
   };
   const snapshot = { name: 'count', version: 1, every: 1 };
-  assert.equal(await client.aggregate(`/app/${name}`, 0, evolve, { snapshot, history: 'partial' }).read(), 2);
+  assert.equal(await client.aggregate(`/app/${name}`, 0, evolve, { snapshot, history: 'partial' }).read(), 3);
   return events;
 }
 
@@ -160,7 +159,7 @@ async function trim(client: FlotillaClient): Promise<void> {
 async function contentsOf(client: FlotillaClient): Promise<object> {
   return {
     events: (await Array.fromAsync(client.read())).map((event) => event.toJSON()),
-    groups: (await client.groups()).map(({ name, acknowledged }) => [name, acknowledged]),
+    groups: (await client.groups()).map(({ name, acknowledged, parked }) => [name, acknowledged, parked]),
     webhooks: (await client.webhooks()).map(({ name, createdBy }) => [name, createdBy]),
     imports: await client.imports(),
     schedules: (await client.recurringSchedules()).map(({ name, event }) => [name, event]),

@@ -7,32 +7,16 @@ import { test } from 'node:test';
 import { JsonKeys } from '../../../scripts/compat/json-keys.ts';
 import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.ts';
 import { missingFrom, recordedList } from '../../../scripts/compat/records.ts';
-import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
 import { isCompressed, parseEventId } from '../../../src/event/index.ts';
 import { batchesFrom } from '../../support/clients/stored-batches.ts';
-import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
+import { type Cluster, withReadyCluster } from '../../support/processes/cluster.ts';
 import { CommandProcess, flotilla } from '../../support/processes/command-process.ts';
-import { start, versionActive } from '../upgrade/releases.ts';
 import { useStream } from './calls/streams.ts';
 import { LAST_RELEASE, releaseBuild, releasedClient, releasedClientModule } from './release-build.ts';
 
 const EVENT = { namespace: '/a', data: 'text' };
 
 const counterOf = ({ id }: { id: string }): number => parseEventId(id, 'id').counter;
-
-/** Limits a stream before the upgrade, because the last release cannot back up one that gets its first limits later. */
-async function startWithLimited(cluster: Cluster, stream: string): Promise<void> {
-  const node = cluster.node(1);
-  await start(cluster, LAST_RELEASE);
-  {
-    await using client = new (await releasedClient(LAST_RELEASE))({ hosts: node.address });
-    const limits = { maxEvents: 1_000_000 };
-    await (stream === 'default' ? client.setStream(limits) : client.createStream(stream, limits));
-  }
-  await node.kill('SIGTERM');
-  await start(cluster, 'current');
-  await versionActive(node, SUPPORTED_VERSIONS.highest);
-}
 
 /** Runs the commands of a release that read a stream's events and state. */
 async function assertCommandsWork(cluster: Cluster, stream: string): Promise<void> {
@@ -53,8 +37,7 @@ async function assertCommandsWork(cluster: Cluster, stream: string): Promise<voi
 
 test(
   'the client of the last release works with a current node',
-  withCluster({ nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
-    await startWithLimited(cluster, 'features');
+  withReadyCluster({ nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
     await using client = new (await releasedClient(LAST_RELEASE))({ hosts: cluster.node(1).address });
     const ids = (await client.append([EVENT, EVENT])).ids();
     assert.deepEqual(
@@ -100,6 +83,7 @@ test(
     for await (const { event } of client.group('later', { glob: '/later/7' }).deliveries())
       if (delivered.push(event.text()) === 4) break;
     assert.deepEqual(delivered, ['7', '57', '107', '157']);
+    await client.createStream('features');
     await using features = new (await releasedClient(LAST_RELEASE))({
       hosts: cluster.node(1).address,
       stream: 'features',
@@ -112,11 +96,10 @@ test(
 
 test(
   'the command line of the last release works with a current node, and its backup restores',
-  withCluster({ nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
-    await startWithLimited(cluster, 'default');
+  withReadyCluster({ nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
     const root = await releaseBuild(LAST_RELEASE);
     const keys = new JsonKeys(root, recordedList(LAST_RELEASE, 'cli'));
-    await keys.online(cluster, { backsUpFirst: true });
+    await keys.online(cluster);
     const ran = new Set(keys.found.map((key) => key.split(':')[0]));
     const missing = missingFrom(keys.found, LAST_RELEASE, 'json').filter((key) => ran.has(key.split(':')[0]));
     assert.deepEqual(missing, []);
@@ -129,11 +112,8 @@ test(
       const { code, stderr } = await new CommandProcess(process.execPath, args, { cwd }).result();
       assert.equal(code, 0, `${line}: ${stderr}`);
     };
-    for (const line of ['produce -n /b -d x', 'export -n /b --output events', 'import events']) await run(line);
-    // A job has failed by now, so the current release must continue the backup.
-    await assert.rejects(run('backup backup'), /UPGRADE_NEEDED/);
-    const continued = await flotilla(['backup', 'backup', '-H', node.address], { cwd });
-    assert.equal(continued.code, 0, continued.stderr);
+    for (const line of ['produce -n /b -d x', 'export -n /b --output events', 'import events --accept-receivers']) await run(line);
+    await run('backup backup');
     const events = await node.dump();
     assert.equal(events.filter(({ namespace }) => namespace === '/b').length, 2);
     await node.kill();

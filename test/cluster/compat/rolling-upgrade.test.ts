@@ -14,10 +14,10 @@ import type { ClusterNode } from '../../support/processes/cluster-node.ts';
 import { ROOT } from '../../support/processes/command-process.ts';
 import { until } from '../../support/until.ts';
 import { relayEveryCall } from './calls/cluster.ts';
-import { LAST_RELEASE, releaseBuild, releasedClientModule } from './release-build.ts';
+import { LAST_RELEASE, LAST_RELEASE_VERSION, releaseBuild, releasedClientModule } from './release-build.ts';
 
-/** The highest cluster version of the last release, and the number of relayed calls that it defines. */
-const RELEASED = { version: 8, callCount: 118 };
+/** The number of relayed calls that the last release defines. */
+const RELEASED_CALL_COUNT = 120;
 const ARGS = [...LOOPBACK_WEBHOOKS, '--status-log', 'status'];
 
 /** Selects the build for the node's next start, and clears its trace. */
@@ -48,7 +48,7 @@ function pinnedClient(Client: typeof FlotillaClient, { address }: ClusterNode, s
 test(
   'a cluster of the last release is upgraded node by node under load, and rolled back',
   withCluster({ args: ARGS }, async (cluster, context) => {
-    const { version, callCount } = RELEASED;
+    const version = LAST_RELEASE_VERSION;
     const released = await releaseBuild(LAST_RELEASE);
     const { FlotillaClient: ReleasedClient, defineEvents } = await releasedClientModule(LAST_RELEASE);
     const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
@@ -92,7 +92,7 @@ test(
       await restart(first, ROOT);
       // The list comes from the release's own registry, so no call can be overlooked.
       const calls = traced(second, 'defines');
-      assert.equal(calls.length, callCount);
+      assert.equal(calls.length, RELEASED_CALL_COUNT);
       const [byNewCaller, byOldLeader] = await relay();
 
       await cluster.client().transferLeadership(first.actor);
@@ -104,11 +104,11 @@ test(
         { old: unused(byOldLeader, byOldCaller), new: unused(byNewLeader, byNewCaller) },
         { old: [], new: [] },
       );
-      // A rollback is possible until the last node is upgraded.
+      // Even a release with a new cluster version can be rolled back until the last node is upgraded.
       await restart(third, ROOT);
       for (const node of [second, third]) await restart(node, released);
       for (const node of cluster.nodes) await restart(node, ROOT);
-      await until('the new version is active', () => isActive(SUPPORTED_VERSIONS.highest));
+      await until('the highest version is active', () => isActive(SUPPORTED_VERSIONS.highest));
       await progress();
     } finally {
       await Promise.all(loads.map((load) => load.stop()));

@@ -2,27 +2,64 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { withCluster } from '../../support/processes/cluster.ts';
+import type { ClusterNode } from '../../support/processes/cluster-node.ts';
 import { until } from '../../support/until.ts';
-import { releasedClient } from '../compat/release-build.ts';
-import { assertRefused, killAll, launch, start } from './releases.ts';
+import { LAST_RELEASE, LAST_RELEASE_VERSION, releasedClient } from '../compat/release-build.ts';
+import { assertRefused, killAll, launch, type Release, start, versionActive } from './releases.ts';
 
-/** Release 0.6.0. */
-const OLDER = '5289e1b';
-const WAY_FORWARD = /upgrade every node to 0\.7\.0 first, or stop all nodes and then start each with the new release/;
+/** Release 0.7.0, the newest one that is refused. */
+const OLDER = 'ef64fd6';
+const WAY_FORWARD = /upgrade every node to 0\.8\.0 first, or stop all nodes and then start each with the new release/;
 
-for (const isSecure of [false, true])
+for (const [release, commit, isSecure] of [
+  ['0.7.0', OLDER, false],
+  ['0.7.0', OLDER, true],
+  ['0.6.0', '5289e1b', false],
+] as const)
   test(
-    `beside a running node of 0.6.0, a new node exits and changes nothing${isSecure ? ', with TLS' : ''}`,
+    `beside a running node of ${release}, a new node exits and changes nothing${isSecure ? ', with TLS' : ''}`,
     withCluster({ nodes: 2, isSecure }, async (cluster) => {
-      await start(cluster, OLDER);
+      await start(cluster, commit);
       await cluster.node(1).kill('SIGTERM');
       await assertRefused(cluster, 'current', cluster.node(1), WAY_FORWARD);
-      await start(cluster, OLDER, [cluster.node(1)]);
+      await start(cluster, commit, [cluster.node(1)]);
     }),
   );
 
 test(
-  'a node of 0.6.0 is refused, and the others do no work for streams until it is upgraded',
+  'a cluster of 0.7.0 is upgraded node by node once every node runs the last release',
+  withCluster({}, async (cluster) => {
+    const [one, two, three] = cluster.nodes;
+    const replace = async (node: ClusterNode, release: Release): Promise<void> => {
+      await node.kill('SIGTERM');
+      await start(cluster, release, [node]);
+    };
+    await start(cluster, OLDER);
+    {
+      await using oldClient = new (await releasedClient(OLDER))({ hosts: one.address });
+      await oldClient.produce({ namespace: '/before' });
+    }
+    for (const node of [one, two]) await replace(node, LAST_RELEASE);
+    await one.kill('SIGTERM');
+    await assertRefused(cluster, 'current', one, WAY_FORWARD);
+
+    await start(cluster, LAST_RELEASE, [one]);
+    await replace(three, LAST_RELEASE);
+    for (const node of cluster.nodes) await versionActive(node, LAST_RELEASE_VERSION);
+    const client = cluster.client();
+    for (const node of cluster.nodes) {
+      await replace(node, 'current');
+      await client.produce({ namespace: `/after/${node.actor}` });
+    }
+    assert.deepEqual(
+      (await cluster.equalDumps()).map(({ namespace }) => namespace),
+      ['/before', '/after/1', '/after/2', '/after/3'],
+    );
+  }),
+);
+
+test(
+  'a node of 0.7.0 is refused, and the others do no work for streams until it is upgraded',
   withCluster({}, async (cluster) => {
     const [one, two, old] = cluster.nodes;
     await start(cluster, OLDER);

@@ -71,6 +71,7 @@ for (const [release, version] of [
   ['d3fca2f', 6],
   ['68dee4a', 7],
   ['5289e1b', 7],
+  ['ef64fd6', 8],
 ] as const)
   test(
     `a killed cluster of ${release} keeps its state, and that release refuses the upgraded directory`,

@@ -17,7 +17,7 @@ export function literal(value: unknown): string {
   return inspect(value, { depth: null, breakLength: Number.POSITIVE_INFINITY, compact: true });
 }
 
-export const HISTORY_EVENTS = 8;
+const HISTORY_EVENTS = 8;
 
 /**
  * Source text that connects to a stream with events to select. The data identifies each one. Creating a stream costs

@@ -48,18 +48,11 @@ const OF_HTTP = [
   "post('events', { namespace: '/b' }, { 'append-condition': JSON.stringify(terms) })",
 ];
 
-/** JSON drops an undefined key, so over HTTP such terms may also be accepted as before. */
-function isBlank({ subtree, subtrees, ...terms }: Record<string, unknown>): boolean {
-  const hasSubtree = [subtree ?? subtrees ?? []].flat().length > 0;
-  return !hasSubtree && Object.values(terms).some((value) => [value ?? []].flat().length === 0);
-}
-
 const programs = [
   ...OF_CLIENT.flatMap((call) => termsWith('glob', 'subtree').map((terms) => ({ call, terms }))),
   ...OF_HTTP.flatMap((call) => termsWith('globs', 'subtrees').map((terms) => ({ call, terms }))),
 ].map(({ call, terms }) => ({
   call,
-  isBlank: isBlank(terms),
   label: `${call} with ${literal(terms)}`,
   source: `const client = await sharedStream([{ namespace: '/b' }]);
 const [typed, group] = [client.typed(defineEvents({ '/a': v.any(), '/b': v.any() })), client.group('g')];
@@ -71,13 +64,9 @@ await ${call};`,
 const resultsOf = (outcomes: Outcome[]): string[] =>
   outcomes.map(({ observed }, at) => `${programs[at]?.label}: ${observed['error'] ?? 'accepted'}`);
 
-test('only empty and undefined selections are refused beyond those of the last release', async () => {
+test('the same selections are refused as in the last release', async () => {
   const [before, after] = await Promise.all([outcomesOf(programs, LAST_RELEASE), outcomesOf(programs)]);
-  const expected = new Set(resultsOf(before));
-  const changed = resultsOf(after).filter(
-    (result, at) => !expected.has(result) && !(programs[at]?.isBlank && result.endsWith('INVALID_ARGUMENT')),
-  );
-  assert.deepEqual(changed, []);
+  assert.deepEqual(resultsOf(after), resultsOf(before));
   const working = programs.filter((_, at) => !after[at]?.observed['error']).map(({ call }) => call);
   assert.deepEqual(new Set(working), new Set([...OF_CLIENT, ...OF_HTTP]));
 });
