@@ -64,11 +64,8 @@ export function clusterHandlers(cluster: ClusterUseCases): Handlers<typeof proto
 export function remoteStatusOver(security: ChannelSecurity | undefined, framesFrom: FramesFrom): FetchNodeStatus {
   const ask = fetchStatusOver(security, framesFrom);
   const inFlight = new Map<number, ReturnType<FetchNodeStatus>>();
-  return (member) => {
-    const answer = inFlight.get(member.actor) ?? ask(member).finally(() => inFlight.delete(member.actor));
-    inFlight.set(member.actor, answer);
-    return answer;
-  };
+  return (member) =>
+    inFlight.getOrInsertComputed(member.actor, (actor) => ask(member).finally(() => inFlight.delete(actor)));
 }
 
 const fetchStatusOver =

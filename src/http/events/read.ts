@@ -311,9 +311,7 @@ const HEARTBEAT = ':\n\n';
 const MESSAGES = new WeakMap<readonly Event[], Uint8Array>();
 
 function messagesOf(events: readonly Event[]): Uint8Array {
-  const messages = MESSAGES.get(events) ?? Buffer.from(eventsToText('sse', events));
-  MESSAGES.set(events, messages);
-  return messages;
+  return MESSAGES.getOrInsertComputed(events, () => Buffer.from(eventsToText('sse', events)));
 }
 
 /** Uses named SSE events, which do not trigger `onmessage`. They have no ids, so the resume position is unchanged. */

@@ -27,10 +27,11 @@ const validators = new WeakMap<Schema, Ajv.ValidateFunction>();
  * Validates a value, and converts it in place. Throws INVALID_ARGUMENT with the path of the invalid part under `field`.
  */
 export function checkValue<S extends Schema>(schema: S, value: unknown, field: string): ValueOf<S> {
-  compiler ??= newCompiler();
-  // A hook can replace only a value that has a parent.
-  const validate = validators.get(schema) ?? compiler.compile({ properties: { value: forAjv(schema) } });
-  validators.set(schema, validate);
+  const validate = validators.getOrInsertComputed(schema, () => {
+    compiler ??= newCompiler();
+    // A hook can replace only a value that has a parent.
+    return compiler.compile({ properties: { value: forAjv(schema) } });
+  });
   const parent = { value };
   const [error] = validate.call({ field }, parent) ? [] : (validate.errors ?? []);
   if (error === undefined) return parent.value as ValueOf<S>;

@@ -35,8 +35,7 @@ export class BodyMemory {
 
   /** Opens the share of one body. Aborting `signal` cancels its waits. */
   open(principal: string, signal: AbortSignal): BodyShare {
-    const own = this.principals.get(principal) ?? { ...budgetOf(this.bytes / 2, 1), bodies: 0 };
-    this.principals.set(principal, own);
+    const own = this.principals.getOrInsertComputed(principal, () => ({ ...budgetOf(this.bytes / 2, 1), bodies: 0 }));
     own.bodies++;
     return new BodyShare([own, this.all], signal, () => {
       if (--own.bodies === 0) this.principals.delete(principal);

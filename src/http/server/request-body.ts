@@ -200,10 +200,8 @@ interface BodyTimeout {
 const NO_TIMEOUT: BodyTimeout = { late: undefined, end: () => undefined };
 
 function bodyTimeout(ms: number): BodyTimeout {
-  let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_, reject) => {
-    const message = `${BODY}: not received within ${ms} ms; nothing was done`;
-    timer = setTimeout(() => reject(new FlotillaError('DEADLINE_EXCEEDED', message)), ms);
-  });
+  const { promise: late, reject } = Promise.withResolvers<never>();
+  const message = `${BODY}: not received within ${ms} ms; nothing was done`;
+  const timer = setTimeout(() => reject(new FlotillaError('DEADLINE_EXCEEDED', message)), ms);
   return { late, end: () => clearTimeout(timer) };
 }

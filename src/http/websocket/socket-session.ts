@@ -84,17 +84,14 @@ export class SocketSession {
   private readonly subscriptions = new Map<string, { readonly of: Subscription; readonly ending: AbortController }>();
   private readonly appends: AppendQueue;
   private caller: Caller;
-  private failWith: (defect: unknown) => void = () => undefined;
-  private readonly failed = new Promise<never>((_, reject) => {
-    this.failWith = reject;
-  });
+  private readonly failed = Promise.withResolvers<never>();
 
   constructor(options: SocketSessionOptions) {
     this.options = options;
     this.caller = options.caller;
     this.appends = new AppendQueue(options.service.events);
     // Avoids an unhandled rejection after the connection has ended.
-    this.failed.catch(ignoreFailure);
+    this.failed.promise.catch(ignoreFailure);
   }
 
   /** Resolves when the connection has ended and its messages are handled. Rejects with an internal error. */
@@ -103,7 +100,7 @@ export class SocketSession {
     const late = setTimeout(() => socket.closeForViolation('authentication required'), LIMITS.socketLoginMs);
     if (this.caller !== UNAUTHENTICATED_CALLER) clearTimeout(late);
     try {
-      await Promise.race([this.receive(late), this.failed]);
+      await Promise.race([this.receive(late), this.failed.promise]);
     } finally {
       clearTimeout(late);
       for (const { ending } of this.subscriptions.values()) ending.abort();
@@ -189,7 +186,7 @@ export class SocketSession {
           (receipt) => socket.send({ op: 'published', ref, ...receiptToJson(receipt) }),
           (error: unknown) => this.report(error, about),
         )
-        .then(settle, this.failWith);
+        .then(settle, this.failed.reject);
     await this.appends.add(this.caller, { batch, length, reply });
   }
 
@@ -222,7 +219,7 @@ export class SocketSession {
     this.subscriptions.set(id, { of: subscription, ending });
     const call = group === undefined ? 'EventService/Read' : 'GroupService/Consume';
     this.follow(id, ending.signal, () => this.audited(call, () => subscription.run(ending.signal))).catch(
-      this.failWith,
+      this.failed.reject,
     );
   }
 

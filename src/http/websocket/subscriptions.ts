@@ -41,8 +41,7 @@ export class TailSubscription implements Subscription {
   private readonly options: SubscriptionOptions;
   private readonly request: ReadRequest;
   private credit: number;
-  private renewed: Promise<void> | undefined;
-  private renew: () => void = () => undefined;
+  private renewed: PromiseWithResolvers<void> | undefined;
 
   constructor(options: SubscriptionOptions, request: ReadRequest) {
     this.options = options;
@@ -87,13 +86,13 @@ export class TailSubscription implements Subscription {
 
   private whenRenewed({ aborted }: AbortSignal): Promise<void> | undefined {
     if (this.credit > 0 || aborted) return undefined;
-    this.renewed ??= new Promise((resolve) => {
-      this.renew = () => {
-        this.renewed = undefined;
-        resolve();
-      };
-    });
-    return this.renewed;
+    this.renewed ??= Promise.withResolvers();
+    return this.renewed.promise;
+  }
+
+  private renew(): void {
+    this.renewed?.resolve();
+    this.renewed = undefined;
   }
 
   private send(events: readonly Event[], signal: AbortSignal): Promise<void> | undefined {

@@ -27,14 +27,11 @@ export function refOfKey({ name, createdMs }: ApiKey): AccountRef {
 }
 
 export function refOfUser(user: User): AccountRef {
-  let ref = USER_REFS.get(user);
-  if (ref === undefined) {
+  return USER_REFS.getOrInsertComputed(user, () => {
     // The hash includes a random salt, so the tag cannot be used to guess the password.
     const tag = createHash('sha256').update(user.passwordHash).digest('base64url').slice(0, PASSWORD_TAG_LENGTH);
-    ref = `user:${user.name}:${user.createdMs.toString(36)}:${tag}`;
-    USER_REFS.set(user, ref);
-  }
-  return ref;
+    return `user:${user.name}:${user.createdMs.toString(36)}:${tag}`;
+  });
 }
 
 /** Returns a reference to the caller's account, including for a forwarded call. */

@@ -56,7 +56,7 @@ export function authenticate(
   if (secret === undefined) throw invalidToken('expected "Bearer" followed by an API key or a token');
   if (TOKEN.test(secret)) return holderOf(secret, accounts, tokens);
   const hash = hashOf(secret);
-  const apiKey = indexOf(accounts.apiKeys).get(hash);
+  const apiKey = INDEXES.getOrInsertComputed(accounts.apiKeys, indexOf).get(hash);
   const holder = apiKey && holderOfKey(apiKey, hashOf(hash));
   if (holder === undefined) throw invalidToken('the API key is unknown, revoked or rotated');
   return holder;
@@ -102,11 +102,8 @@ export function subjectOf({ kind, name }: Account): string {
 }
 
 function indexOf(apiKeys: readonly ApiKey[]): ReadonlyMap<string, ApiKey> {
-  const known = INDEXES.get(apiKeys);
-  if (known !== undefined) return known;
   const index = new Map(apiKeys.map((apiKey) => [apiKey.hash, apiKey]));
   for (const apiKey of apiKeys) for (const { hash } of apiKey.previous ?? []) index.set(hash, apiKey);
-  INDEXES.set(apiKeys, index);
   return index;
 }
 

@@ -16,10 +16,9 @@ export class LogInLimit {
    */
   async attempt(address: string, isRight: () => Promise<boolean>): Promise<boolean> {
     const network = networkOf(address);
-    const queue = this.queues.get(network) ?? { turn: new Semaphore(1), length: 0 };
+    const queue = this.queues.getOrInsertComputed(network, () => ({ turn: new Semaphore(1), length: 0 }));
     if (queue.length >= LIMITS.unauthenticatedCalls)
       throw new FlotillaError('TOO_MANY_REQUESTS', 'too many concurrent logins from this address; try again');
-    this.queues.set(network, queue);
     queue.length++;
     try {
       return await queue.turn.run(async () => {

@@ -180,7 +180,7 @@ async function findQuarantined(view: ClusterView, fetchNodeStatus: FetchNodeStat
   const statuses = others.map(async (member) => (await fetchNodeStatus(member)) ?? unreachable(member));
   const found = new Map<number, ActorId[]>();
   for (const { actorId, quarantinedReplicas } of [ownStatus(view), ...(await Promise.all(statuses))])
-    for (const { group } of quarantinedReplicas) found.set(group, [...(found.get(group) ?? []), asActor(actorId)]);
+    for (const { group } of quarantinedReplicas) found.getOrInsert(group, []).push(asActor(actorId));
   return found;
 }
 

@@ -102,23 +102,20 @@ export class MemberSession {
   /** The number of settlements that are awaiting a response. */
   private openSettlements = 0;
   private onAnswered: () => void = () => undefined;
-  private endWith: (reason: unknown) => void = () => undefined;
   /** Rejects when the session is terminated. Never resolves. */
-  private readonly over = new Promise<never>((_, reject) => {
-    this.endWith = reject;
-  });
+  private readonly over = Promise.withResolvers<never>();
   /** Set if the consumer joined while this node did not serve the stream. */
   private missingReplica: NoLocalReplicaError | undefined;
 
   constructor(options: MemberSessionOptions) {
     this.options = options;
     // Avoid an unhandled rejection if the consumer has already left.
-    this.over.catch(ignoreFailure);
+    this.over.promise.catch(ignoreFailure);
   }
 
   async run(): Promise<void> {
     try {
-      await Promise.race([this.receive(), this.over]);
+      await Promise.race([this.receive(), this.over.promise]);
       // Otherwise a node that stops next would wait for this worker after its restart.
       await this.joined?.leave();
     } finally {
@@ -154,8 +151,8 @@ export class MemberSession {
   stop(error: FlotillaError): void {
     if (this.relaysLateWorker) void this.onRequest({ settlement: CLAIMS_REQUEST, credit: 0 });
     this.dismissal = error;
-    if (this.openSettlements === 0 || !(this.defersCommits || this.relaysLateWorker)) this.endWith(error);
-    else setTimeout(this.endWith, this.relaysLateWorker ? LIMITS.closeMs : LIMITS.progressFlushMs, error).unref();
+    if (this.openSettlements === 0 || !(this.defersCommits || this.relaysLateWorker)) this.over.reject(error);
+    else setTimeout(this.over.reject, this.relaysLateWorker ? LIMITS.closeMs : LIMITS.progressFlushMs, error).unref();
   }
 
   private onRequest(request: MemberRequest): Promise<void> | undefined {
@@ -279,12 +276,14 @@ export class MemberSession {
           return this.send({ kind: 'deliveries', deliveries });
         // The events outside the scope are replayed events that were parked while the consumer group had a wider
         // filter.
-        this.endWith(new FlotillaError('PERMISSION_DENIED', `group "${group}" has events that the caller may not see`));
+        this.over.reject(
+          new FlotillaError('PERMISSION_DENIED', `group "${group}" has events that the caller may not see`),
+        );
         return undefined;
       },
       ended: (reason) => {
         const leader = this.options.streams.leaderAddress(stream);
-        this.endWith(errorFromRecord({ ...errorToRecord(reason), leader }));
+        this.over.reject(errorFromRecord({ ...errorToRecord(reason), leader }));
       },
     };
   }
@@ -341,7 +340,7 @@ export class MemberSession {
     } catch (error) {
       reason = asRetryable(error);
     }
-    this.endWith(stream === undefined ? reason : withLeader(reason, this.options.streams, stream));
+    this.over.reject(stream === undefined ? reason : withLeader(reason, this.options.streams, stream));
   }
 
   /**
@@ -352,7 +351,7 @@ export class MemberSession {
     const { group } = stream;
     while (!signal.aborted && !group.members.isOut && (group.leader ?? leader) === leader)
       await group.roleChanged(signal);
-    if (!signal.aborted) this.endWith(withLeader(leaderLost(), this.options.streams, stream));
+    if (!signal.aborted) this.over.reject(withLeader(leaderLost(), this.options.streams, stream));
   }
 
   /** Forwards a request to the leader. Its batch is validated and encoded here, on the receiving node. */
@@ -411,10 +410,10 @@ export class MemberSession {
       await this.options.call.answer(answer);
     } catch (error) {
       if (!(error instanceof FlotillaError)) throw error;
-      this.endWith(error);
+      this.over.reject(error);
     }
     if (answer.kind !== 'settled') return;
-    if (--this.openSettlements === 0 && this.dismissal !== undefined) this.endWith(this.dismissal);
+    if (--this.openSettlements === 0 && this.dismissal !== undefined) this.over.reject(this.dismissal);
     this.onAnswered();
   }
 }

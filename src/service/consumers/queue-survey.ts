@@ -155,9 +155,7 @@ class Survey {
   }
 
   private keyFor(name: string, depth: number): Key {
-    const key = this.keys.get(name) ?? { id: this.keys.size, depth };
-    this.keys.set(name, key);
-    return key;
+    return this.keys.getOrInsertComputed(name, () => ({ id: this.keys.size, depth }));
   }
 
   /** The rules for `order` and `order:` can give events the same key. */

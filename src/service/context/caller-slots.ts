@@ -40,7 +40,7 @@ export class CallerSlots {
   private wait(caller: Caller, signal: AbortSignal): Promise<void> {
     if (signal.aborted) return Promise.reject(callerGone());
     return new Promise((resolve, reject) => {
-      const queue = this.queues.get(caller.principal) ?? new Set();
+      const queue = this.queues.getOrInsertComputed(caller.principal, () => new Set());
       const leave = (): void => {
         signal.removeEventListener('abort', cancel);
         queue.delete(waiter);
@@ -56,7 +56,7 @@ export class CallerSlots {
       };
       const waiter = { caller, admit };
       signal.addEventListener('abort', cancel);
-      this.queues.set(caller.principal, queue.add(waiter));
+      queue.add(waiter);
     });
   }
 

@@ -70,16 +70,13 @@ export class LeaderLocator {
   /** Returns the leader or, if none is known, a responsive replica, which can serve reads and rejects other calls. */
   leaderOf(caller: Caller, stream: NoLocalReplicaError): Promise<ActorId> {
     const { group } = stream;
-    let leader = this.leaders.get(group);
-    if (leader === undefined) {
+    return this.leaders.getOrInsertComputed(group, () => {
+      setTimeout(() => this.leaders.delete(group), LIMITS.leaderKnownMs).unref();
       // DATA_LOSS means that the stream's only replica is quarantined.
-      leader = this.askFor(caller, stream, stream.holders).catch((error: unknown) =>
+      return this.askFor(caller, stream, stream.holders).catch((error: unknown) =>
         hasCode(error, 'DATA_LOSS') ? Promise.reject(error) : this.askFor(caller, stream, stream.others),
       );
-      this.leaders.set(group, leader);
-      setTimeout(() => this.leaders.delete(group), LIMITS.leaderKnownMs).unref();
-    }
-    return leader;
+    });
   }
 
   /**

@@ -11,8 +11,7 @@ interface Replica extends proto.ReplicaReport {
 export function* checkQuorums(survey: Survey): Generator<Finding> {
   const byGroup = new Map<number, Replica[]>();
   for (const node of survey.reports)
-    for (const replica of node.replicas)
-      byGroup.set(replica.group, [...(byGroup.get(replica.group) ?? []), { node, ...replica }]);
+    for (const replica of node.replicas) byGroup.getOrInsert(replica.group, []).push({ node, ...replica });
   const everyone = survey.members.map(({ actor }) => actor);
   const failure = { check: 'quorum', severity: 'failure' } as const;
   const command = 'flotilla cluster status';

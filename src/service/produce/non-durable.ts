@@ -67,16 +67,14 @@ export class NonDurableEvents {
   }
 
   private other(self: ActorId, actor: ActorId): PeerSender {
-    const known = this.others.get(actor);
-    if (known !== undefined) return known;
-    const caller = unrestricted(`actor ${self}`);
-    const other = new PeerSender(async (request) => {
-      const signal = AbortSignal.timeout(LIMITS.nonDurableDeliveryMs);
-      const call = { name: OPERATIONS.deliverToListeners.relayName, request };
-      return (await this.options.dispatcher.relayed.call(actor, caller, call, signal)) as boolean[];
+    return this.others.getOrInsertComputed(actor, () => {
+      const caller = unrestricted(`actor ${self}`);
+      return new PeerSender(async (request) => {
+        const signal = AbortSignal.timeout(LIMITS.nonDurableDeliveryMs);
+        const call = { name: OPERATIONS.deliverToListeners.relayName, request };
+        return (await this.options.dispatcher.relayed.call(actor, caller, call, signal)) as boolean[];
+      });
     });
-    this.others.set(actor, other);
-    return other;
   }
 }
 

@@ -67,11 +67,8 @@ export class ProduceSession {
   /** Aborted when the producer switches to another stream or the session ends. */
   private announcing = new AbortController();
   private readonly ending = new AbortController();
-  private endWith: (error: unknown) => void = () => undefined;
   /** Rejects when the call must end. Never resolves. */
-  private readonly over = new Promise<never>((_, reject) => {
-    this.endWith = reject;
-  });
+  private readonly over = Promise.withResolvers<never>();
 
   constructor(options: ProduceSessionOptions) {
     this.options = options;
@@ -80,7 +77,7 @@ export class ProduceSession {
   /** Runs until the producer has finished sending and every batch has a response, or until {@link stop}. */
   async run(): Promise<void> {
     try {
-      await Promise.race([this.options.call.receive((batch) => this.onBatch(batch)), this.over]);
+      await Promise.race([this.options.call.receive((batch) => this.onBatch(batch)), this.over.promise]);
       await this.allSettled();
     } catch (error) {
       // An error that ends the whole call does not apply to earlier batches, so send their responses first.
@@ -97,7 +94,7 @@ export class ProduceSession {
    */
   stop(error: FlotillaError): void {
     this.refusal ??= error;
-    this.allSettled().then(() => this.endWith(error), this.endWith);
+    this.allSettled().then(() => this.over.reject(error), this.over.reject);
   }
 
   private async allSettled(): Promise<void> {
@@ -178,7 +175,7 @@ export class ProduceSession {
     };
     const producer = await RelayedProducer.begin(dispatcher, { caller, stream, signal }, { admission, onAnswer });
     this.relays.set(stream.group, producer);
-    producer.ended().then(this.endWith, this.endWith);
+    producer.ended().then(this.over.reject, this.over.reject);
     return producer;
   }
 
@@ -226,7 +223,7 @@ export class ProduceSession {
   private endBehindRefusal(): void {
     const { refusal, stream } = this;
     if (refusal === undefined || this.openBatches > 0 || this.endsWithRelay) return;
-    if (stream === undefined || !this.owesLeaderHint(stream)) this.endWith(refusal);
+    if (stream === undefined || !this.owesLeaderHint(stream)) this.over.reject(refusal);
   }
 
   /** Whether the producer still needs a leader hint that this node will be able to send. */
@@ -247,7 +244,7 @@ export class ProduceSession {
     this.announcing.abort();
     this.announcing = new AbortController();
     // Rejects with NOT_READY once this node is removed from the cluster.
-    this.announceLeaders(stream, this.announcing.signal).catch(this.endWith);
+    this.announceLeaders(stream, this.announcing.signal).catch(this.over.reject);
   }
 
   private async announceLeaders(stream: Stream, signal: AbortSignal): Promise<void> {
@@ -267,7 +264,7 @@ export class ProduceSession {
   private async repeatLeader(): Promise<void> {
     const { stream } = this;
     if (stream?.group.role !== 'leader' || this.route !== routeTo(stream)) return;
-    await this.announceLeader(stream, { evenIfSent: true }).catch(this.endWith);
+    await this.announceLeader(stream, { evenIfSent: true }).catch(this.over.reject);
   }
 
   private async announceLeader(stream: Stream, { evenIfSent = false } = {}): Promise<void> {

@@ -238,12 +238,10 @@ function nothing(): {
 }
 
 export async function whileNotStalled(taken: Promise<void>): Promise<void> {
-  let timer: NodeJS.Timeout | undefined;
-  const stalled = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => reject(new ReaderStalled(taken)), LIMITS.readStallMs);
-  });
+  const stalled = Promise.withResolvers<never>();
+  const timer = setTimeout(() => stalled.reject(new ReaderStalled(taken)), LIMITS.readStallMs);
   try {
-    await Promise.race([taken, stalled]);
+    await Promise.race([taken, stalled.promise]);
   } finally {
     clearTimeout(timer);
   }
