@@ -10,9 +10,11 @@
 import { idempotent, read, write } from './entry.ts';
 import type { Operation } from './operation.ts';
 
-// Who may call an operation. With these, the caller's permission must cover every namespace.
+// Who may call an operation.
 const ANY = { permission: 'any' } as const;
 const PEER = { permission: 'peer' } as const;
+
+// The caller's permission must cover every namespace.
 const MONITOR = { permission: 'monitor' } as const;
 const READ = { permission: 'read' } as const;
 const MANAGE = { permission: 'manage' } as const;
