@@ -22,18 +22,11 @@ export class IndexCopies {
   }
 
   begin(): void {
-    this.cluster.onIndexFetch = (fetch) => this.disturb(fetch);
-    this.next();
-    if (this.erasures !== undefined) this.watchPurges();
-  }
-
-  private next(): void {
     const { cluster, random } = this;
-    cluster.after(between(random, 300, 2000), () => {
-      if (cluster.calm) return;
-      this.next();
-      this.loseIndex(random() < 0.3 ? cluster.anyLeader() : cluster.any());
-    });
+    cluster.onIndexFetch = (fetch) => this.disturb(fetch);
+    const gapMs = (): number => between(random, 300, 2000);
+    cluster.repeat(gapMs, () => this.loseIndex(random() < 0.3 ? cluster.anyLeader() : cluster.any()));
+    if (this.erasures !== undefined) this.watchPurges();
   }
 
   /** A node that has purged sooner than a peer must not get the erased events back from it. */

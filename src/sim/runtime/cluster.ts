@@ -133,6 +133,15 @@ export class SimulatedCluster {
     this.queue.after(delayMs, run);
   }
 
+  /** Runs `act` repeatedly until the cluster is calm. `gapMs` draws the delay before each run. */
+  repeat(gapMs: () => number, act: () => void): void {
+    this.after(gapMs(), () => {
+      if (this.calm) return;
+      this.repeat(gapMs, act);
+      act();
+    });
+  }
+
   /** Schedules a check to run after the current event's invariant checks. */
   defer(check: () => void): void {
     this.deferred.push(check);

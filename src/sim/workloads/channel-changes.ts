@@ -19,14 +19,10 @@ export class ChannelChanges {
   }
 
   begin(): void {
-    if (this.random() < SHARE) this.next();
-  }
-
-  private next(): void {
+    if (this.random() >= SHARE) return;
     const { cluster } = this;
-    cluster.after(100 + below(this.random, 1500), () => {
-      if (cluster.calm) return;
-      this.next();
+    const gapMs = (): number => 100 + below(this.random, 1500);
+    cluster.repeat(gapMs, () => {
       cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => this.change(stream?.group));
     });
   }

@@ -26,17 +26,14 @@ export class ConditionalClients {
 
   begin(): void {
     if (this.random() >= SHARE) return;
-    for (let client = 0; client < CLIENTS; client++) this.actSoon();
+    const gapMs = (): number => 5 + below(this.random, 120);
+    for (let client = 0; client < CLIENTS; client++) this.cluster.repeat(gapMs, () => this.act());
   }
 
-  private actSoon(): void {
-    this.cluster.after(5 + below(this.random, 120), () => {
-      if (this.cluster.calm) return;
-      this.actSoon();
-      const host = this.random() < 0.7 ? this.cluster.anyLeader() : this.cluster.any();
-      this.cluster.scheduler.inputAfter(0, host, ({ stream }) => {
-        if (stream !== undefined) void this.append(stream);
-      });
+  private act(): void {
+    const host = this.random() < 0.7 ? this.cluster.anyLeader() : this.cluster.any();
+    this.cluster.scheduler.inputAfter(0, host, ({ stream }) => {
+      if (stream !== undefined) void this.append(stream);
     });
   }
 

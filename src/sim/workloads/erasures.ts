@@ -27,7 +27,8 @@ export class Erasures {
   }
 
   begin(): void {
-    this.next();
+    const gapMs = (): number => 10 + below(this.random, 80);
+    this.cluster.repeat(gapMs, () => this.act());
     this.watch();
   }
 
@@ -56,16 +57,12 @@ export class Erasures {
     this.searched.delete(actor);
   }
 
-  private next(): void {
+  private act(): void {
     const { cluster } = this;
-    cluster.after(10 + below(this.random, 80), () => {
-      if (cluster.calm) return;
-      this.next();
-      const erases = this.random() < 0.08;
-      cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => {
-        if (stream !== undefined && erases) this.erase(stream);
-        else if (stream !== undefined) this.producer.act(stream);
-      });
+    const erases = this.random() < 0.08;
+    cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => {
+      if (stream !== undefined && erases) this.erase(stream);
+      else if (stream !== undefined) this.producer.act(stream);
     });
   }
 

@@ -21,14 +21,10 @@ export class SnapshotSaves {
   }
 
   begin(): void {
-    if (this.random() < SHARE) this.next();
-  }
-
-  private next(): void {
+    if (this.random() >= SHARE) return;
     const { cluster } = this;
-    cluster.after(100 + below(this.random, 1000), () => {
-      if (cluster.calm) return;
-      this.next();
+    const gapMs = (): number => 100 + below(this.random, 1000);
+    cluster.repeat(gapMs, () => {
       cluster.scheduler.inputAfter(0, cluster.anyLeader(), ({ stream }) => stream && this.change(stream));
     });
   }

@@ -37,17 +37,14 @@ export class TaggedCommands {
 
   begin(isRequired: boolean): void {
     if (this.random() >= SHARE && !isRequired) return;
-    for (let client = 0; client < CLIENTS; client++) this.actSoon();
+    const gapMs = (): number => 5 + below(this.random, 150);
+    for (let client = 0; client < CLIENTS; client++) this.cluster.repeat(gapMs, () => this.act());
   }
 
-  private actSoon(): void {
-    this.cluster.after(5 + below(this.random, 150), () => {
-      if (this.cluster.calm) return;
-      this.actSoon();
-      const host = this.random() < 0.6 ? this.cluster.anyLeader() : this.cluster.any();
-      this.cluster.scheduler.inputAfter(0, host, ({ stream }) => {
-        if (stream !== undefined) void this.run(host, stream);
-      });
+  private act(): void {
+    const host = this.random() < 0.6 ? this.cluster.anyLeader() : this.cluster.any();
+    this.cluster.scheduler.inputAfter(0, host, ({ stream }) => {
+      if (stream !== undefined) void this.run(host, stream);
     });
   }
 
