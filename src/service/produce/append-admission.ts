@@ -35,6 +35,7 @@ import { requireIncarnation } from '../context/streams.ts';
 import { AppendWindow } from './append-window.ts';
 import { hashesOfKey } from './hashed-key.ts';
 import { type LabelChecks, versionRefusalIn } from './label-check.ts';
+import { placeWithin } from './receipt-scope.ts';
 
 /** The events of a batch, in the form in which they were received. */
 export type BatchContent =
@@ -229,7 +230,11 @@ export class AppendAdmission {
     const proposal = refusal === undefined ? send() : sendIfRetry(stream, valid, refusal, send);
     // An aggregate command needs the timestamp to apply its own events without reading them back.
     const isCommand = valid.key !== undefined || (valid.conditions?.length ?? 0) > 0;
-    const stored = this.receiptFor(stream, body, proposal, isCommand);
+    const isFirstBatch =
+      valid.key === undefined && valid.job === undefined && isFirstOfUnnamed(batch.stamp ?? NO_PRODUCER);
+    const scope = isFirstBatch ? namespacesFor(caller, 'append', batch.stream) : undefined;
+    const place = scope === undefined ? proposal : placeWithin(stream, proposal, scope);
+    const stored = this.receiptFor(stream, body, place, isCommand);
     const receipt = mayReadAll(caller, batch.stream) ? stored : stored.catch(throwWithoutHold);
     return { body, receipt };
   }
