@@ -195,6 +195,10 @@ export class RpcClient<Service extends RpcService> {
     this.releaseWhenIdle();
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   private counted<Call extends { readonly ended: Promise<unknown> }>(call: Call): Call {
     this.calls++;
     void call.ended.then(() => this.callEnded());

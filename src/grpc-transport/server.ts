@@ -7,17 +7,10 @@ import { Server, ServerCredentials, type UntypedHandleCall } from '@grpc/grpc-js
 import { ReflectionService } from '@grpc/reflection';
 import { HealthImplementation } from 'grpc-health-check';
 import { withTimeout } from '../async/index.ts';
-import {
-  assert,
-  type Caller,
-  type FlotillaError,
-  invalidArgument,
-  isError,
-  messageOf,
-  present,
-} from '../base/index.ts';
+import { assert, type Caller, type FlotillaError, invalidArgument, messageOf, present } from '../base/index.ts';
 import { nameLookups } from '../blocking-io/index.ts';
 import { filesOfDescriptorSet, requestSchemas } from '../codecs/index.ts';
+import { hasSystemCode } from '../platform/index.ts';
 import { SERVER_OPTIONS } from './connections.ts';
 import type { ConnectionBudgetOptions, GrpcConnections } from './grpc-connections.ts';
 import { http2ServersOf, raiseStreamWindows } from './grpc-internals/index.ts';
@@ -272,7 +265,7 @@ class PortListener {
       } catch (error) {
         // A name may resolve to an address family that this host has turned off.
         unavailable = error;
-        if (hasCode(error, 'EADDRNOTAVAIL') || hasCode(error, 'EAFNOSUPPORT')) continue;
+        if (hasSystemCode(error, ['EADDRNOTAVAIL', 'EAFNOSUPPORT'])) continue;
         this.stop();
         throw listenError(host, port, error);
       }
@@ -325,14 +318,10 @@ class PortListener {
 
 function listenError(host: string, port: number, cause: unknown): FlotillaError {
   let why = messageOf(cause);
-  if (hasCode(cause, 'EADDRINUSE')) why = 'another process is using the port; stop it or choose another --port';
-  if (hasCode(cause, 'EACCES')) why = 'not permitted; choose a --port above 1023';
-  if (hasCode(cause, 'EADDRNOTAVAIL')) why = 'this host has no such address; check --host';
+  if (hasSystemCode(cause, ['EADDRINUSE'])) why = 'another process is using the port; stop it or choose another --port';
+  if (hasSystemCode(cause, ['EACCES'])) why = 'not permitted; choose a --port above 1023';
+  if (hasSystemCode(cause, ['EADDRNOTAVAIL'])) why = 'this host has no such address; check --host';
   return invalidArgument(`can't listen on port ${port} of ${host}: ${why}`, { cause });
-}
-
-function hasCode(error: unknown, code: string): boolean {
-  return isError(error) && Reflect.get(error, 'code') === code;
 }
 
 /** Resolves a path relative to the package root, which is a different number of directories up in each bundle. */

@@ -71,7 +71,7 @@ export function remoteStatusOver(security: ChannelSecurity | undefined, framesFr
 const fetchStatusOver =
   (security: ChannelSecurity | undefined, framesFrom: FramesFrom): FetchNodeStatus =>
   async ({ actor, address }) => {
-    const client = new RpcClient(proto.ClusterServiceDefinition, address, { security });
+    using client = new RpcClient(proto.ClusterServiceDefinition, address, { security });
     const { signal, timer } = watchSilence(() => framesFrom(actor) + Number(client.isReady));
     try {
       const options = { timeoutMs: STATUS_TIMEOUT_MS, signal };
@@ -86,7 +86,6 @@ const fetchStatusOver =
       return undefined;
     } finally {
       clearInterval(timer);
-      client.close();
     }
   };
 

@@ -26,14 +26,12 @@ export function diagnosticsHandlers(service: DiagnosticsUseCases): Handlers<type
 /** Uses a new connection instead of the peer link, which also tests the advertised address. */
 export function remoteReportsOver(security: ChannelSecurity | undefined): NodeReports['remote'] {
   return async (address, stalledAfterMs) => {
-    const client = new RpcClient(proto.DiagnosticsServiceDefinition, address, { security });
+    using client = new RpcClient(proto.DiagnosticsServiceDefinition, address, { security });
     try {
       const report = await client.unary('getNodeReport', { stalledAfterMs }, { timeoutMs: REPORT_TIMEOUT_MS });
       return { kind: 'report', report: { ...report, findings: report.findings.map(findingFromProto) } };
     } catch (error) {
       return { kind: 'silent', reason: toFlotillaError(error).message };
-    } finally {
-      client.close();
     }
   };
 }

@@ -268,20 +268,16 @@ export class PeerLinks implements GroupsTransport, RecordSource, IndexTransport 
     const peer = this.peers.get(actor);
     if (peer === undefined) throw new FlotillaError('UNREACHABLE', `actor ${actor} is not a peer of this node`);
     const { security, key, membership } = this.options;
-    const client = new RpcClient(proto.PeerServiceDefinition, this.located(peer.member).address, { security });
+    using client = new RpcClient(proto.PeerServiceDefinition, this.located(peer.member).address, { security });
     const handshake = new CallerHandshake(
       this.helloTo(peer.member, 'bulk'),
       key,
       'FetchRecords',
       membership.migratedKeys,
     );
-    try {
-      const call = client.duplex('fetchRecords', { metadata: handshake.metadata, ...limits });
-      const proved = (): proto.FetchRecordsRequest => ({ ...request, proof: handshake.proof(this.ownVouchers()) });
-      await receiveAfterHandshake(call, handshake, proved, onResponse).finally(() => call.cancel());
-    } finally {
-      client.close();
-    }
+    const call = client.duplex('fetchRecords', { metadata: handshake.metadata, ...limits });
+    const proved = (): proto.FetchRecordsRequest => ({ ...request, proof: handshake.proof(this.ownVouchers()) });
+    await receiveAfterHandshake(call, handshake, proved, onResponse).finally(() => call.cancel());
   }
 
   async fetchIndex(from: ActorId, request: IndexRequest, signal: AbortSignal): Promise<IndexResponse> {

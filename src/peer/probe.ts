@@ -28,7 +28,7 @@ export async function probe(
   { key, migratedKeys, security, signal }: ProbeOptions,
 ): Promise<ProbeAnswer | undefined> {
   requireRunning(signal);
-  const client = new RpcClient(proto.PeerServiceDefinition, address, { security });
+  using client = new RpcClient(proto.PeerServiceDefinition, address, { security });
   const handshake = new CallerHandshake(hello, key, 'Deliver', migratedKeys);
   const call = client.duplex('deliver', handshake);
   let timer: NodeJS.Timeout | undefined;
@@ -61,7 +61,6 @@ export async function probe(
     signal.removeEventListener('abort', cancel);
     clearTimeout(timer);
     call.cancel();
-    client.close();
   }
 }
 

@@ -28,13 +28,11 @@ export async function checkPeers(
 
 /** Empty if the node is down or has no cluster. `Introduce` would make an empty node try to join this one. */
 async function clusterAt(address: string, security: NodeParts['channel']): Promise<string> {
-  const client = new RpcClient(proto.ClusterServiceDefinition, address, { security });
+  using client = new RpcClient(proto.ClusterServiceDefinition, address, { security });
   try {
     return (await client.unary('getStatus', { localOnly: true }, { timeoutMs: STATUS_TIMEOUT_MS })).clusterId;
   } catch (error) {
     ignoreFailure(error);
     return '';
-  } finally {
-    client.close();
   }
 }

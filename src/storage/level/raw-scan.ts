@@ -56,12 +56,8 @@ export async function piecesOfDatabase(path: string): Promise<DatabasePiece[]> {
 }
 
 async function withFile<Result>(path: string, read: (file: TableFile) => Promise<Result>): Promise<Result> {
-  const handle = await open(path, 'r');
-  try {
-    return await read(new TableFile(handle, (await handle.stat()).size));
-  } finally {
-    await handle.close();
-  }
+  await using handle = await open(path, 'r');
+  return await read(new TableFile(handle, (await handle.stat()).size));
 }
 
 /** Pages that the disk cannot read become zeros. */

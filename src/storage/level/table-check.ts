@@ -1,4 +1,4 @@
-import { type FileHandle, open } from 'node:fs/promises';
+import { open } from 'node:fs/promises';
 import { uncompress } from 'snappyjs';
 import { FlotillaError, messageOf, present, viewOf } from '../../base/index.ts';
 import { logSizesIn, rethrowEnvironmentFailure, systemCodeOf } from '../disk/index.ts';
@@ -93,9 +93,8 @@ export function subtractRange(holes: readonly Hole[], from: number, to: number):
  */
 export async function holesIn(table: LiveTable): Promise<Hole[]> {
   const hole = (from: number, to: number, what: string): Hole => ({ from, to, what: `${table.path}: ${what}` });
-  let handle: FileHandle | undefined;
   try {
-    handle = await open(table.path, 'r');
+    await using handle = await open(table.path, 'r');
     const file = new TableFile(handle, table.bytes);
     await file.preloadIfSmall();
     const damaged = await corruptBlocks(file, await dataBlocks(file, table));
@@ -106,8 +105,6 @@ export async function holesIn(table: LiveTable): Promise<Hole[]> {
     if (error instanceof CorruptTableError || systemCodeOf(error) === 'EISDIR')
       return [hole(table.first, table.last, messageOf(error))];
     throw error;
-  } finally {
-    await handle?.close();
   }
 }
 

@@ -322,12 +322,7 @@ export class ConsumerGroups {
   }
 
   private viewOf(group: StoredGroup): ConsumerGroup {
-    let view = this.#views.get(group);
-    if (view === undefined) {
-      view = withLazyLists(group);
-      this.#views.set(group, view);
-    }
-    return view;
+    return this.#views.getOrInsertComputed(group, withLazyLists);
   }
 }
 

@@ -162,11 +162,7 @@ export class Lanes {
     // The cursor of a deferred key needs its events in order, even if the order has been changed to `none`.
     if (this.order === 'none' && open.reloadedFor === undefined && !open.isDetached) return undefined;
     const name = this.keyOf(open);
-    let lane = this.lanes.get(name);
-    if (lane === undefined) {
-      lane = newLane(name);
-      this.lanes.set(name, lane);
-    }
+    const lane = this.lanes.getOrInsertComputed(name, newLane);
     // Sharing the string lets the event's own copy be collected in the young generation.
     if (name === open.namespace) open.namespace = lane.name;
     return lane;
