@@ -43,7 +43,7 @@ interface Metered {
   readonly ids: Ids;
 }
 
-/** A consumer group whose jobs were failed or throttled before it got its present `fairness`. */
+/** The jobs that a consumer group delivers once the limits of its tenants are lifted, each with its attempt. */
 interface Regrouped {
   readonly group: string;
   readonly attempts: readonly (readonly [id: string, attempt: number])[];
