@@ -35,7 +35,8 @@ for (const isSecure of [false, true])
       await start(cluster, LAST_RELEASE);
       await using admin = new Client({ hosts: node.address, ...asAdmin });
       await versionActive(node, LAST_RELEASE_VERSION);
-      await admin.createStream('trimmed', MANY);
+      // By default, the postponed job would hold retention, and a trimmed stream would refuse new projections.
+      await admin.createStream('trimmed', { ...MANY, keepUnfinished: false, history: 'partial' });
       await node.kill('SIGTERM');
       await start(cluster, 'current');
       await versionActive(node, SUPPORTED_VERSIONS.highest);

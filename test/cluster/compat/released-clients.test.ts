@@ -112,7 +112,8 @@ test(
       const { code, stderr } = await new CommandProcess(process.execPath, args, { cwd }).result();
       assert.equal(code, 0, `${line}: ${stderr}`);
     };
-    for (const line of ['produce -n /b -d x', 'export -n /b --output events', 'import events --accept-receivers']) await run(line);
+    for (const line of ['produce -n /b -d x', 'export -n /b --output events', 'import events --accept-receivers'])
+      await run(line);
     await run('backup backup');
     const events = await node.dump();
     assert.equal(events.filter(({ namespace }) => namespace === '/b').length, 2);
