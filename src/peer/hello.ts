@@ -166,8 +166,8 @@ export function requireLaterBoot(hello: Pick<Hello, 'actor' | 'bootCounter' | 'b
 export function unsupportedRelease(nodes: string): string {
   const { release } = OLDEST_SUPPORTED;
   return (
-    `a release before ${release} runs on ${nodes}, and cannot share a cluster with a release after it. Either upgrade ` +
-    `every node to ${release} first, or stop all nodes and then start each with the new release`
+    `a release before ${release} runs on ${nodes}, and cannot share a cluster with a release after it. Either ` +
+    `upgrade every node to ${release} first, or stop all nodes and then start each with the new release`
   );
 }
 

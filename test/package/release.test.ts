@@ -1,4 +1,4 @@
-/** Tests scripts/release.ts, whose packages are installed outside the checkout, and the workflow that publishes them. */
+/** Tests scripts/release.ts by installing its packages outside the checkout, and the workflow that publishes them. */
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import {

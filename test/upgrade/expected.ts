@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
-import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Event, EventInput, FlotillaClient, ReadOptions, StreamInfo } from '../../src/client/index.ts';
-import { assertContains, assertNoOtherKeys } from './assertions.ts';
+import { assertContains, assertNoOtherKeys, digest } from './assertions.ts';
 import { FIXTURES } from './fixtures.ts';
 import type { ExpectedLenient } from './lenient.ts';
 import type { ExpectedVersion8 } from './version-8.ts';
@@ -203,12 +202,6 @@ export async function assertStream(client: FlotillaClient, stream: ExpectedStrea
 export function currentSettings(settings: Partial<StreamInfo['settings']>): object {
   const hasLimits = (settings.maxEvents ?? settings.maxBytes ?? settings.maxAgeMs ?? null) !== null;
   return settings.keepUnfinished === false && !hasLimits ? { ...settings, keepUnfinished: null } : settings;
-}
-
-export function digest(lines: readonly string[]): string {
-  return createHash('sha256')
-    .update(lines.map((line) => `${line}\n`).join(''))
-    .digest('hex');
 }
 
 async function byKey(keys: object, find: (key: string) => Promise<number>): Promise<Record<string, number>> {

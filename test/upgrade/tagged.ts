@@ -9,8 +9,7 @@ import {
   type ReadOptions,
 } from '../../src/client/index.ts';
 import { until } from '../support/until.ts';
-import { asJson, assertContains, assertNoOtherKeys } from './assertions.ts';
-import { digest } from './expected.ts';
+import { asJson, assertContains, assertNoOtherKeys, digest } from './assertions.ts';
 
 /** All other keys are compared with the projection's `info()`. */
 interface ExpectedProjection {

@@ -3,8 +3,7 @@ import assert from 'node:assert/strict';
 import { defineEvents, type EventInput, type FlotillaClient, type ReadOptions } from '../../src/client/index.ts';
 import type { StandardSchema } from '../../src/client/typed/standard-schema.ts';
 import { until } from '../support/until.ts';
-import { asJson, assertContains, assertDelivers, assertNoOtherKeys } from './assertions.ts';
-import { digest } from './expected.ts';
+import { asJson, assertContains, assertDelivers, assertNoOtherKeys, digest } from './assertions.ts';
 
 interface Pending {
   readonly group: string;

@@ -2,8 +2,8 @@
 import assert from 'node:assert/strict';
 import type { FlotillaClient } from '../../src/client/index.ts';
 import { until } from '../support/until.ts';
-import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.ts';
-import { digest, type ExpectedQuota } from './expected.ts';
+import { assertContains, assertDelivers, assertNoOtherKeys, digest } from './assertions.ts';
+import type { ExpectedQuota } from './expected.ts';
 
 interface ExpectedJobs {
   readonly group: string;

@@ -2,8 +2,7 @@
 import assert from 'node:assert/strict';
 import type { ConsumerGroup, Delivery, FlotillaClient } from '../../src/client/index.ts';
 import { until } from '../support/until.ts';
-import { asJson, assertContains, assertDelivers, assertNoOtherKeys } from './assertions.ts';
-import { digest } from './expected.ts';
+import { asJson, assertContains, assertDelivers, assertNoOtherKeys, digest } from './assertions.ts';
 
 type Ids = readonly string[];
 type ByGroup<Value> = Readonly<Record<string, Value>>;

@@ -12,7 +12,7 @@ export type SourcePart =
       readonly start: {
         readonly throughIndex: number;
         readonly confirmed: boolean;
-        /** Marks the backup, whatever it holds, so that the last release can restore it until an upgrade is complete. */
+        /** Marks the backup, whatever it holds, so that the last release can restore it during an upgrade. */
         readonly activeVersion: number;
         readonly checkpoint: Uint8Array | undefined;
       };

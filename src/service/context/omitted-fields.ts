@@ -66,7 +66,7 @@ function completeJoined(message: unknown): unknown {
   return fields['kind'] === 'joined' ? { followsChanges: false, ...fields, group: group(fields['group']) } : message;
 }
 
-/** By relay name. The dispatcher sends a result in the field `answer`, and a consumer's session has its own messages. */
+/** By relay name. The dispatcher sends a result in the field `answer`, but a consumer's session does not. */
 export const COMPLETIONS: ReadonlyMap<string, Completion> = new Map([
   ...RESULTS.map(([{ relayName }, complete]): [string, Completion] => [relayName, inField('answer', complete)]),
   [OPERATIONS.consume.relayName, completeJoined],
