@@ -11,8 +11,12 @@ const NO_DIRECTORY_FSYNC = ['EISDIR', 'EPERM', 'EACCES', 'EINVAL', 'ENOTSUP'];
 export async function syncDirectory(path: string): Promise<void> {
   try {
     // Windows flushes only a handle with write access, which POSIX forbids for a directory.
-    await using directory = await open(path, isWindows() ? 'r+' : 'r');
-    await directory.sync();
+    const directory = await open(path, isWindows() ? 'r+' : 'r');
+    try {
+      await directory.sync();
+    } finally {
+      await directory.close();
+    }
   } catch (error) {
     if (!(isWindows() && hasSystemCode(error, NO_DIRECTORY_FSYNC))) throw error;
   }

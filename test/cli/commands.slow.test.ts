@@ -8,7 +8,8 @@ import { checkPackedBody, packBody } from '../../src/codecs/index.ts';
 import { FakeLog } from '../support/fakes/fake-log.ts';
 import { FakeNode } from '../support/fakes/fake-node.ts';
 import { needsLinux, needsPosix } from '../support/needs.ts';
-import { COMMAND, runCliWith, startCli } from '../support/processes/cli.ts';
+import { runCliWith, startCli } from '../support/processes/cli.ts';
+import { QUICK_COMMAND } from '../support/processes/command-process.ts';
 import { callCli } from '../support/processes/in-process-cli.ts';
 
 const log = new FakeLog();
@@ -404,7 +405,7 @@ test('rejects arguments that are not valid UTF-8, but accepts a literal U+FFFD',
   // Uses a shell because Node.js cannot pass raw bytes as arguments.
   const shell = async (words: string): Promise<[number, string]> => {
     const script = `exec "$0" "$1" produce -H 127.0.0.1 -p ${node.port} ${words}`;
-    const child = spawn('sh', ['-c', script, process.execPath, COMMAND], { stdio: ['ignore', 'ignore', 'pipe'] });
+    const child = spawn('sh', ['-c', script, process.execPath, QUICK_COMMAND], { stdio: ['ignore', 'ignore', 'pipe'] });
     let stderr = '';
     child.stderr.on('data', (chunk: Buffer) => (stderr += chunk.toString()));
     const [code] = await once(child, 'close');

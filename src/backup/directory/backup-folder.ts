@@ -232,8 +232,8 @@ export function tailOf({ begin, files }: Pick<BackupManifest, 'begin' | 'files'>
 }
 
 /**
- * Creates the directory if necessary, and locks it until the returned function is called. Throws INVALID_ARGUMENT if it
- * is in use, or if it is neither empty nor a backup.
+ * Creates the directory if necessary, and locks it until the result is disposed of. Throws INVALID_ARGUMENT if it is
+ * in use, or if it is neither empty nor a backup.
  */
 export async function lockBackupFolder(path: string): Promise<AsyncDisposable> {
   await makeDirectories(path);

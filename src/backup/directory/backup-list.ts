@@ -127,7 +127,7 @@ export async function clustersByFolder(directory: string): Promise<Map<string, s
   return found;
 }
 
-/** Creates the directory if necessary, and locks it until the returned function is called. */
+/** Creates the directory if necessary, and locks it until the result is disposed of. */
 export async function lockClusterBackup(path: string): Promise<AsyncDisposable> {
   await makeDirectories(path);
   if ((await BackupFolder.open(path)).manifest !== undefined)

@@ -6,7 +6,7 @@ import type { FlotillaClient } from '../../../src/client/index.ts';
 import { proto } from '../../../src/codecs/index.ts';
 import { RpcClient } from '../../../src/grpc-transport/index.ts';
 import { withCluster, withReadyCluster } from '../../support/processes/cluster.ts';
-import { COMMAND, CommandProcess, type CommandResult } from '../../support/processes/command-process.ts';
+import { CommandProcess, type CommandResult, QUICK_COMMAND } from '../../support/processes/command-process.ts';
 import { until } from '../../support/until.ts';
 
 async function textsIn(client: FlotillaClient): Promise<string[]> {
@@ -276,7 +276,16 @@ test(
   'on a terminal, stream delete asks for confirmation and accepts only yes',
   withReadyCluster({ nodes: 1 }, async (cluster) => {
     const asTerminal = fileURLToPath(new URL('../../support/processes/as-terminal.cjs', import.meta.url));
-    const args = ['--require', asTerminal, COMMAND, 'stream', 'delete', 'orders', '-p', String(cluster.node(1).port)];
+    const args = [
+      '--require',
+      asTerminal,
+      QUICK_COMMAND,
+      'stream',
+      'delete',
+      'orders',
+      '-p',
+      String(cluster.node(1).port),
+    ];
     const answered = async (keys: string): Promise<CommandResult> => {
       const command = new CommandProcess(process.execPath, args);
       await until('the command asks for confirmation', () =>
