@@ -32,6 +32,8 @@ const FOR_NODE: BuildOptions = {
   packages: 'external',
   platform: 'node',
   target: 'node26',
+  // An old Node.js must be able to parse the libraries, or they could not tell its user which version they need.
+  supported: { using: false },
 };
 
 /**
@@ -173,7 +175,7 @@ async function bundleForJest(root: string, made: string): Promise<void> {
     plugins: [sharedClient('./client.cjs')],
     // This package is only an ES module, so a path makes it part of the bundle.
     alias: { tinyqueue: './node_modules/tinyqueue/index.js' },
-    supported: { 'dynamic-import': false },
+    supported: { ...FOR_NODE.supported, 'dynamic-import': false },
     // Worker threads are found relative to the module, and their files are in bin.
     define: { 'import.meta.url': 'moduleUrl' },
     banner: {

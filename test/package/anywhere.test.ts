@@ -96,11 +96,14 @@ for (const [manager, add] of Object.entries(MANAGERS)) {
 
 for (const version of UNSUPPORTED)
   test(`on Node.js ${version}, every entry point fails and names the supported versions`, async () => {
-    const { engines } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
+    const { engines, scripts } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8'));
     const on = (...args: string[]) => run(join(tools, `node-${version}/bin/node`), args, { cwd: ROOT });
     const requirement = `Flotilla requires Node.js ${engines.node}; found ${version}\n`;
     await assert.rejects(on('cli/flotilla.cjs', 'keygen'), { code: 1, stdout: '', stderr: `error: ${requirement}` });
-    await assert.rejects(on('scripts/setup.ts'), { code: 1, stderr: `setup: ${requirement}` });
+    for (const name of ['start', 'test', 'setup']) {
+      const args = scripts[name].split(' && ')[0].split(' ').slice(1);
+      await assert.rejects(on(...args), { code: 1, stderr: `error: ${requirement}` });
+    }
     for (const program of [
       "new (await import('flotilla/client')).FlotillaClient()",
       `await (await import('flotilla')).open({ directory: ${JSON.stringify(join(work, 'unused'))} })`,
