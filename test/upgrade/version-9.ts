@@ -193,7 +193,10 @@ async function assertMetered(client: FlotillaClient, metered: Metered): Promise<
   const { group: name, usedUntil: _, max: __, starts, ids, ...others } = metered;
   assertNoOtherKeys(others);
   const group = client.group(name);
-  const isThrottled = async (): Promise<boolean> => {
+  const total = Object.values(starts).reduce((sum, count) => sum + count, 0);
+  const isThrottled = async (started: readonly Delivery[]): Promise<boolean> => {
+    // A tenant is reported as limited once its last job is chosen, which is before that job is in flight.
+    if (started.length < total) return false;
     const { tenants = [] } = await group.info();
     const limited = tenants.filter(({ limitedBy, inFlight }) => limitedBy === 'rateLimit' && inFlight === 0);
     return limited.length === Object.keys(starts).length;
@@ -262,13 +265,13 @@ function drain(group: ConsumerGroup, options?: { concurrency: number }): Promise
 async function runUntil(
   group: ConsumerGroup,
   what: string,
-  condition: () => Promise<boolean>,
+  condition: (started: readonly Delivery[]) => Promise<boolean>,
   { concurrency } = { concurrency: 1 },
 ): Promise<Delivery[]> {
   const started: Delivery[] = [];
   const stop = new AbortController();
   const running = group.run((delivery) => void started.push(delivery), { concurrency, signal: stop.signal });
-  await Promise.all([running, until(what, condition).finally(() => stop.abort())]);
+  await Promise.all([running, until(what, () => condition(started)).finally(() => stop.abort())]);
   return started;
 }
 

@@ -50,7 +50,12 @@ test(
       status: 503,
       reasons: ['the disk of the data directory hangs; the other nodes have taken over'],
     });
-    await logged(victim, `the disk hangs: writing ${cluster.dataDir}`);
+    // The report names the oldest operation. That can be a read, which waits for the only thread behind the sync.
+    await until('the node logs the hang', () =>
+      ['writing', 'reading'].some((verb) =>
+        readFileSync(victim.logPath, 'utf8').includes(`the disk hangs: ${verb} ${cluster.dataDir}`),
+      ),
+    );
     assert.match((await victim.http('/metrics')).text, /^flotilla_disk_hang_seconds(\{.*\})? [1-9]/m);
     const listing = await fetch(`http://127.0.0.1:${victim.port + 1000}/v1/streams`);
     assert.match(await listing.text(), /this node's disk hangs/);
