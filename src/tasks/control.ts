@@ -3,7 +3,7 @@ import { FlotillaError, hasCode, invalidArgument } from '../base/index.ts';
 import { type InspectedRun, inspectRun, type RunState, runNotFound } from './describe.ts';
 import { hasRoom, type RunView } from './fold.ts';
 import { queueTags, type RunName, runNamespace, TASK_LIMITS } from './layout.ts';
-import { openChildren, type RunRecord, type Signal, type StepRecord, tooLarge } from './record.ts';
+import { openChildren, type RunRecord, type Signal, type StepRecord, tooLarge, waitOf } from './record.ts';
 import { anyRecord, type NewRunEvent, type RunFilter, type RunStore, runEvent } from './store.ts';
 
 interface Decision<Result> {
@@ -42,8 +42,8 @@ export function checkStepName(name: unknown): void {
 export async function signalRun(store: RunStore, run: RunName, name: string, value: unknown): Promise<boolean> {
   const sent = await change(store, run, ({ view, outcome, basis }) => {
     checkStepName(name);
-    const { signals, steps } = view.record;
-    const wait = steps.find((step) => step.kind === 'waitFor' && step.name === name);
+    const { signals, tags } = view.record;
+    const wait = waitOf(view.record, name);
     const deadlineMs = wait?.wakeMs;
     const isOver = wait?.order !== undefined || (deadlineMs !== undefined && deadlineMs <= view.recordMs);
     if (outcome !== undefined || isOver || signals.some(([known]) => known === name)) return { result: undefined };
@@ -51,7 +51,7 @@ export async function signalRun(store: RunStore, run: RunName, name: string, val
       throw new FlotillaError('LIMIT_REACHED', tooLarge('the signal').message);
     return {
       result: { deadlineMs, startAfter: basis.endId },
-      event: runEvent(run, 'signal', { name, value, deadlineMs } satisfies Signal, view.record.tags),
+      event: runEvent(run, 'signal', { name, value, deadlineMs: deadlineMs ?? null } satisfies Signal, tags),
       conflicts: [deadlineMs === undefined ? anyRecord(run) : anyRecord(run, 'step')],
     };
   });

@@ -23,6 +23,7 @@ import {
   type Signal,
   type StepChanges,
   tooLarge,
+  waitOf,
   withValue,
 } from './record.ts';
 
@@ -97,6 +98,12 @@ function foreignData(event: RunEvent): { readonly value?: unknown } | undefined 
   }
 }
 
+/** Undefined if the `wait` or `end` is not a worker's. It then counts for nothing, and cannot break a listing. */
+export function recordOf(event: RunEvent): RunRecord | undefined {
+  const record = foreignData(event)?.value as RunRecord | undefined;
+  return typeof record?.readThrough === 'string' ? record : undefined;
+}
+
 function viewOf(name: RunName, event: RunEvent, record: RunRecord): RunView {
   const recordId = originalId(event);
   const phase = event.deliverAt !== undefined || isDueCopy(event) ? 'waiting' : 'queued';
@@ -136,15 +143,16 @@ function startView(name: RunName, event: RunEvent, original: RunEvent): RunView 
 }
 
 function storedView(name: RunName, event: RunEvent | undefined): RunView | undefined {
-  if (event?.type === 'wait') return viewOf(name, event, dataOf(event));
   if (event?.type === 'began') {
     const { job, record } = dataOf<Began>(event);
     if (record === undefined) return undefined;
     record.startedMs ??= event.timestamp.getTime();
     return { ...viewOf(name, event, record), phase: 'claimed', ownerId: job };
   }
-  if (event?.type !== 'end') return undefined;
-  const record = dataOf<RunRecord>(event);
+  if (event?.type !== 'wait' && event?.type !== 'end') return undefined;
+  const record = recordOf(event);
+  if (record === undefined) return undefined;
+  if (event.type === 'wait') return viewOf(name, event, record);
   record.endedMs ??= event.timestamp.getTime();
   if (record.outcome?.ranMs !== undefined) record.startedMs ??= record.endedMs - record.outcome.ranMs;
   return { ...viewOf(name, event, record), phase: 'ended' };
@@ -179,8 +187,9 @@ export function applyMessage(view: RunView, event: RunEvent): void {
 }
 
 function applySignal(view: RunView, data: unknown, atMs: number): void {
-  const { name, value, deadlineMs } = (data ?? {}) as Partial<Signal>;
+  const { name, value, deadlineMs: seenMs } = (data ?? {}) as Partial<Signal>;
   if (typeof name !== 'string' || view.record.signals.some(([known]) => known === name)) return;
+  const deadlineMs = seenMs === undefined ? waitOf(view.record, name)?.wakeMs : seenMs;
   if (typeof deadlineMs === 'number' && atMs >= deadlineMs) return;
   const signal = [name, ...withValue(atMs, value)] as const;
   if (hasRoom(view, signal)) view.record.signals.push(signal);

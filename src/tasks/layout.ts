@@ -2,7 +2,7 @@
 import { invalidArgument } from '../base/index.ts';
 
 export const TASKS_ROOT = '/_tasks';
-const TASKS_PATH = `${TASKS_ROOT}/`;
+export const TASKS_PATH = `${TASKS_ROOT}/`;
 const DUE_ROOT = '/$due';
 const GROUP_PREFIX = 'task.';
 
@@ -71,8 +71,12 @@ export function parentOf(metadata: ReadonlyMap<string, string> | undefined): Par
   }
 }
 
+export function isTaskName(name: unknown): name is string {
+  return typeof name === 'string' && name.length <= TASK_LIMITS.nameLength && /^[a-z0-9_-]+$/.test(name);
+}
+
 export function checkTaskName(name: unknown): asserts name is string {
-  if (typeof name === 'string' && name.length <= TASK_LIMITS.nameLength && /^[a-z0-9_-]+$/.test(name)) return;
+  if (isTaskName(name)) return;
   throw invalidArgument(
     `name: ${JSON.stringify(name)} is not a task name; use 1 to ${TASK_LIMITS.nameLength} of a-z, 0-9, "_" and "-"`,
   );

@@ -92,8 +92,11 @@ export interface Outcome {
 export interface Signal {
   readonly name: string;
   readonly value?: unknown;
-  /** The end of the wait that the sender has seen. The signal does not count if it is stored at or after this time. */
-  readonly deadlineMs?: number | undefined;
+  /**
+   * The signal does not count if it is stored at or after this time. `send()` states the timeout that it has seen, or
+   * null, because it reports whether the signal counts. Otherwise, the timeout in the record applies.
+   */
+  readonly deadlineMs?: number | null | undefined;
 }
 
 /** The data of a `child` event. */
@@ -108,6 +111,10 @@ export interface StepChanges {
   readonly steps: readonly StepRecord[];
   readonly progress?: readonly [value?: unknown] | undefined;
   readonly attempt?: number | undefined;
+}
+
+export function waitOf({ steps }: RunRecord, signal: string): StepRecord | undefined {
+  return steps.find(({ kind, name }) => kind === 'waitFor' && name === signal);
 }
 
 export function childId({ key, round, results }: Children, index: number): string {

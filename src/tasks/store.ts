@@ -1,8 +1,7 @@
 /** What the operations on runs need from a stream. The client provides it, and so can a program that uses HTTP. */
 import { hasCode, type JobState } from '../base/index.ts';
-import { type Began, dataOf, foldRun, type RunEvent, type RunView } from './fold.ts';
+import { type Began, dataOf, foldRun, type RunEvent, type RunView, recordOf } from './fold.ts';
 import { originalId, RECORD_TYPES, type RunName, runNamespace, taskNamespace, withDueCopies } from './layout.ts';
-import type { RunRecord } from './record.ts';
 
 export interface RunFilter {
   readonly glob: readonly string[];
@@ -84,8 +83,8 @@ export async function loadRun(store: RunStore, name: RunName): Promise<LoadedRun
   return view && { view, basis };
 }
 
-function oldestNeeded(event: RunEvent): string {
-  if (event.type !== 'began') return dataOf<RunRecord>(event).readThrough;
+function oldestNeeded(event: RunEvent): string | undefined {
+  if (event.type !== 'began') return recordOf(event)?.readThrough;
   const { job, record } = dataOf<Began>(event);
   return record?.readThrough ?? job;
 }

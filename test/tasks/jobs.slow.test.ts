@@ -88,6 +88,34 @@ test('a start from another program is validated by the worker', async () => {
   await assert.rejects(task.get('broken').result(), { code: 'RUN_FAILED', message: /not JSON/ });
 });
 
+test('a start, signal or cancellation that could reach no run is refused with its batch', async () => {
+  await using kit = await taskCluster();
+  const noRun = { code: 'INVALID_ARGUMENT', message: /events\[1\].namespace: .* names no run/ };
+  const send = (event) => kit.client.append([{ namespace: '/orders/1' }, event]);
+  for (const path of ['mail/bob@x.org', 'mail/a/b', 'mail/', 'mail/%zz', 'Mail/a', ''])
+    for (const type of ['start', 'cancel']) await assert.rejects(send({ namespace: `/_tasks/${path}`, type }), noRun);
+  await assert.rejects(send({ namespace: '/_tasks/mail', type: 'cancel' }), noRun);
+  for (const data of [undefined, 'null', '{', { signal: 'ok', value: true }, { name: 1 }]) {
+    const event = { namespace: '/_tasks/mail/a', type: 'signal', data };
+    await assert.rejects(send(event), { code: 'INVALID_ARGUMENT', message: /a signal must be JSON/ });
+    await assert.rejects(kit.client.recurring('r').set({ everyMs: DAY, event }), /a signal must be JSON/);
+  }
+  assert.deepEqual(await Array.fromAsync(kit.client.read()), []);
+});
+
+test('an end or a wait that is not a record changes no run', async () => {
+  await using kit = await taskCluster();
+  const task = kit.serve('ask', (_, step) => step.waitFor('answer'));
+  const run = await task.start(null, { id: 'a' });
+  await untilState(run, 'waiting');
+  for (const type of ['end', 'wait'])
+    for (const data of ['{', { outcome: { state: 'succeeded', output: 'forged' } }])
+      await kit.client.produce({ namespace: '/_tasks/ask/a', type, data, tags: ['task-ended:ask/succeeded'] });
+  assert.deepEqual([(await task.list()).length, await task.list({ state: 'succeeded' })], [1, []]);
+  await run.send('answer', 'real');
+  assert.equal(await run.result(), 'real');
+});
+
 test('a delayed run waits, and a higher priority starts first', async () => {
   await using kit = await taskCluster();
   const definition = defineTask('ordered');

@@ -20,7 +20,7 @@ function scripted(kit) {
 const kill = (attempt) => attempt.pause();
 const eventsOf = (kit) => Array.fromAsync(kit.client.read({ glob: '/_tasks/**/*' }));
 
-test('a signal from another program counts if it is stored before its timeout', async () => {
+test('a signal whose sender saw no timeout counts if it is stored before the worker stores one', async () => {
   await using kit = await taskCluster();
   const { client, script } = scripted(kit);
   kit.work(FLOW, (_, step) => step.waitFor('answer', { timeoutMs: HOUR }), { client });
@@ -30,11 +30,27 @@ test('a signal from another program counts if it is stored before its timeout', 
   ]) {
     const run = await kit.client.task(FLOW).start(null);
     await untilState(run, 'waiting');
-    const signal = { namespace: `/_tasks/flow/${run.id}`, type: 'signal', data: { name: 'answer', value: 'yes' } };
+    const data = { name: 'answer', value: 'yes', deadlineMs: null };
+    const signal = { namespace: `/_tasks/flow/${run.id}`, type: 'signal', data };
     script.push([point, () => kit.client.produce(signal)]);
     await kit.cluster.advanceTime(HOUR);
     assert.deepEqual([await run.result(), script], [expected, []]);
   }
+});
+
+test('a signal from another program counts only before its timeout, even if no worker runs', async () => {
+  await using kit = await taskCluster();
+  const handler = (_, step) => step.waitFor('answer', { timeoutMs: 2 * HOUR });
+  const stop = kit.work(FLOW, handler);
+  const runs = [await kit.client.task(FLOW).start(null), await kit.client.task(FLOW).start(null)];
+  for (const run of runs) await untilState(run, 'waiting');
+  await stop();
+  for (const { id } of runs) {
+    await kit.cluster.advanceTime(1.5 * HOUR);
+    await kit.client.produce({ namespace: `/_tasks/flow/${id}`, type: 'signal', data: { name: 'answer', value: 1 } });
+  }
+  kit.work(FLOW, handler);
+  assert.deepEqual(await Promise.all(runs.map((run) => run.result())), [1, undefined]);
 });
 
 test('a signal counts if it arrives while an unrelated erasure makes the worker repeat a write', async () => {

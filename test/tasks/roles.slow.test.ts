@@ -112,6 +112,31 @@ test("a key for one task reaches neither another task nor the application's even
   await assert.rejects(client.produce({ namespace: '/orders/1' }), DENIED);
 });
 
+test('a key that cannot read a run can start, signal and cancel it, but not write its record', async () => {
+  const { secret } = await admin.access.createKey('neighbor', [
+    { actions: ['append'] },
+    { actions: ['read'], namespaces: ['/_tasks/other/*'] },
+  ]);
+  const starters = [
+    await clientOf('producer --allow append'),
+    await clientOf(`payer --allow append ${only('pay')}`),
+    cluster.client({ ca, apiKey: secret }),
+  ];
+  const namespace = '/_tasks/pay/a';
+  const metadata = { 'task-parent': JSON.stringify({ task: 'other', id: 'a', tags: [] }) };
+  const forgeries = [
+    ...['began', 'step', 'wait', 'end', 'watch', 'admit', 'child'].map((type) => ({ namespace, type })),
+    { namespace, type: 'start', metadata },
+  ];
+  const denied = { ...DENIED, message: /may only start, signal or cancel/ };
+  for (const client of starters) {
+    for (const event of forgeries) await assert.rejects(client.append([{ namespace, type: 'start' }, event]), denied);
+    await assert.rejects(client.recurring('forged').set({ everyMs: DAY, event: forgeries[3] }), denied);
+    await client.append(['start', 'signal', 'cancel'].map((type) => ({ namespace, type, data: { name: 'go' } })));
+  }
+  assert.equal((await Array.fromAsync(admin.read({ glob: namespace }))).length, 3 * starters.length);
+});
+
 test('a worker needs manage only to change the limits of its task', async () => {
   const limited = (maxInFlight) => defineTask('limited', { tenant: () => 'acme', perTenant: { maxInFlight } });
   const worker = await clientOf(`limited --allow append,read,consume ${only('limited')}`);

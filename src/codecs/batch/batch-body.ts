@@ -345,6 +345,14 @@ export function hasDottedNamespace(body: Uint8Array): boolean {
   return false;
 }
 
+/** Whether a namespace of the batch starts with an ASCII path. */
+export function hasNamespaceBelow(body: Uint8Array, path: string): boolean {
+  const cursor = cursorAtNamespaces(body);
+  for (let left = cursor.array('namespaces', LIMITS.eventsPerBatch); left > 0; left--)
+    if (cursor.skipsTextStarting(path, 'namespaces')) return true;
+  return false;
+}
+
 function cursorAtNamespaces(body: Uint8Array): BodyCursor {
   const cursor = new BodyCursor(body);
   cursor.array('it', BODY_COLUMNS_MAX);

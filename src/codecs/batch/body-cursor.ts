@@ -71,6 +71,12 @@ export class BodyCursor {
     return false;
   }
 
+  /** Skips a string, and returns whether it starts with an ASCII text. */
+  skipsTextStarting(prefix: string, what: string): boolean {
+    const length = this.skipText(what);
+    return length >= prefix.length && this.hasAscii(prefix, this.at - length);
+  }
+
   /** Reads a string. If it equals `likely`, that is returned to save an allocation. */
   text(what: string, likely?: string): string {
     const length = this.skipText(what);

@@ -37,6 +37,7 @@ import { AppendWindow } from './append-window.ts';
 import { hashesOfKey } from './hashed-key.ts';
 import { type LabelChecks, versionRefusalIn } from './label-check.ts';
 import { placeWithin } from './receipt-scope.ts';
+import { authorizeTaskEvents, checkTaskEvents } from './task-events.ts';
 import { lacksHistoryUse, type UsageRecorder } from './usage-recorder.ts';
 
 /** The events of a batch, in the form in which they were received. */
@@ -123,11 +124,13 @@ export interface Receipt {
  */
 export function checkBatch(content: BatchContent, limits: EventLimits): PackedBody {
   if (content.kind === 'checked') return content.body;
-  if (content.kind === 'packed') {
-    checkPackedBody(content.packed, limits);
-    return content.packed;
-  }
-  const { events } = content;
+  if (content.kind === 'packed') checkPackedBody(content.packed, limits);
+  const packed = content.kind === 'packed' ? content.packed : packChecked(content.events, limits);
+  checkTaskEvents(packed.body);
+  return packed;
+}
+
+function packChecked(events: readonly NewEvent[], limits: EventLimits): PackedBody {
   if (events.length === 0) throw invalidArgument('events: at least one event is required');
   if (events.length > LIMITS.eventsPerBatch) {
     throw invalidArgument(`events: ${events.length} events exceed the limit of ${LIMITS.eventsPerBatch} per batch`);
@@ -266,6 +269,7 @@ export class AppendAdmission {
     requireIncarnation(stream, incarnation, 'producer.incarnation');
     const body = checkBatch(content, this.limits);
     const conditions = permittedConditions(batch.conditions ?? [], body, scope);
+    authorizeTaskEvents(caller, batch.stream, body.body);
     const key = keyOf(caller, batch, stream);
     const { job } = batch;
     if (job !== undefined) checkJobTerms(job, body);

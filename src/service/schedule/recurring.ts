@@ -5,6 +5,7 @@ import {
   type RateLimit,
   type RecurringPause,
 } from '../../base/index.ts';
+import { packBody } from '../../codecs/index.ts';
 import {
   checkNewEvent,
   checkRecurringName,
@@ -29,6 +30,7 @@ import { requireWithin } from '../context/authorize.ts';
 import type { Call, Dispatcher, StreamContext } from '../context/dispatcher.ts';
 import { type Receipt, receiptOf } from '../produce/append-admission.ts';
 import { versionRefusalOf } from '../produce/label-check.ts';
+import { authorizeTaskEvents, checkTaskEvents } from '../produce/task-events.ts';
 import { ownerName, RecurringAccess } from './recurring-access.ts';
 
 interface Named {
@@ -154,6 +156,9 @@ async function setSchedule(
     throw invalidArgument('event: starts a run with a fixed id, so only the first occurrence would run; omit the id');
   checkNewEvent(event, limits, 'event');
   if (scope !== undefined) requireWithin(scope, [event.namespace]);
+  const { body } = packBody([event]);
+  checkTaskEvents(body);
+  authorizeTaskEvents(context.caller, context.streamName, body);
   const access = new RecurringAccess(context, isDelegated);
   let lockedOutOwner: string | undefined;
   const after = await stream.recurring.set(
