@@ -198,7 +198,7 @@ export class StoreCheckpoints<Transaction> implements Checkpoints<Transaction> {
     if (old !== '')
       throw invalidArgument(
         `checkpoint: the database has the checkpoint of projection "${name}" under the name "${old}"; ` +
-          'use that name, or pass reset and rebuild the projection',
+          'use that name, or rebuild the projection',
       );
   }
 

@@ -59,8 +59,9 @@ export interface ProjectionRunOptions<Transaction = undefined> extends CallOptio
    */
   readonly checkpoint?: CheckpointStore<Transaction> | SqliteCheckpoint<Transaction> | undefined;
   /**
-   * Clears the read model. Called before the projection starts from the beginning of the stream. With a checkpoint
-   * store, a rebuild requires it. Otherwise, a rebuild without it replays the events onto the existing read model.
+   * Clears the read model. Called before the projection starts from the beginning of the stream. SQLite always
+   * requires it, and other checkpoint stores do for a rebuild. Without a store, a rebuild without it replays the events
+   * onto the existing read model.
    */
   readonly reset?: ((context: ProjectionContext<Transaction>) => unknown) | undefined;
   /** The maximum number of events in a batch. Default: 1,000. */
@@ -136,6 +137,8 @@ export function checkRunArguments<Transaction>(handler: unknown, options: Projec
   checkRange(options.batchTimeoutMs, 'batchTimeoutMs', 1, LIMITS.projectionBatchTimeoutMsMax);
   checkRange(options.leaseMs, 'leaseMs', LIMITS.projectionLeaseMsMin, LIMITS.projectionLeaseMsMax);
   if (options.checkpoint instanceof SqliteCheckpoint) {
+    if (options.reset === undefined)
+      throw invalidArgument('reset: is required with SQLite; pass a function that deletes the rows of this projection');
     requireSynchronous(handler, 'handler');
     requireSynchronous(options.reset, 'reset');
     return;

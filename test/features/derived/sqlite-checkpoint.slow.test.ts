@@ -114,13 +114,14 @@ for (const mode of ['delete', 'wal'])
     );
 
 test(
-  'an async handler or reset is refused before the projection is created',
+  'an async handler, and an async or missing reset, are refused before the projection is created',
   withStream(async ({ client, context }) => {
     const model = open(context);
     const projection = client.projection('p');
     const later = async () => undefined;
     await assert.rejects(model.run(projection, {}, later).done, /handler: must not be async/);
     await assert.rejects(model.run(projection, { reset: later }).done, /reset: must not be async/);
+    await assert.rejects(model.run(projection, { reset: undefined }).done, /reset: is required with SQLite/);
     assert.deepEqual(await client.projections(), []);
   }),
 );
@@ -174,7 +175,7 @@ test(
 );
 
 test(
-  'a renamed checkpoint is refused until a rebuild, but a new file or another projection needs no reset',
+  'a renamed checkpoint is refused until a rebuild, but a new file is built from the start',
   withStream(async ({ client, context }) => {
     const model = open(context);
     const projection = client.projection('p');
@@ -189,15 +190,14 @@ test(
     const { checkpoint: before } = await projection.info();
     const checkpoint = sqliteCheckpoint(model.db, { name: 'renamed' });
     const refusal = { code: 'INVALID_ARGUMENT', message: /under the name "p"/ };
-    await assert.rejects(catchUp(model, { checkpoint, reset: undefined }), refusal);
     // After a reset, the row with the old name would still look valid to a release that is rolled back.
     await assert.rejects(catchUp(model, { checkpoint }), refusal);
     assert.deepEqual([model.rows(), (await projection.info()).checkpoint], [range(2), before]);
 
     const fresh = open(context);
-    const other = { checkpoint: sqliteCheckpoint(fresh.db, { name: 'q' }), reset: undefined };
+    const other = { checkpoint: sqliteCheckpoint(fresh.db, { name: 'q' }) };
     assert.deepEqual(await catchUp(fresh, other, client.projection('q')), range(2));
-    assert.deepEqual(await catchUp(fresh, { reset: undefined }), [1, 2, 1, 2]);
+    assert.deepEqual(await catchUp(fresh, {}), range(2));
 
     await projection.rebuild();
     assert.deepEqual(await catchUp(model, { checkpoint }), range(2));
@@ -339,7 +339,7 @@ const KILLED_INSTANCE = `
       if (event.text() === fatal) process.kill(process.pid, 'SIGKILL');
     }
   };
-  const options = { checkpoint: sqliteCheckpoint(db, { name: 'p' }), batchSize: 10, leaseMs: 2000 };
+  const options = { checkpoint: sqliteCheckpoint(db, { name: 'p' }), reset: () => db.exec('DELETE FROM handled'), batchSize: 10, leaseMs: 2000 };
   await new FlotillaClient({ hosts }).projection('p').run(handler, options);`;
 
 test(
