@@ -48,7 +48,7 @@ import { overheadOf } from './running/local-group.ts';
 import { type ConsumersContext, LocalGroups } from './running/local-groups.ts';
 import type { PullConsumer, PullLimits } from './running/pull-consumer.ts';
 import type { Runner } from './running/runner.ts';
-import { type RunnerStats, runnerStatsOf, withTenants } from './running/runner-stats.ts';
+import { type RunnerStats, runnerStatsOf, withRunner } from './running/runner-stats.ts';
 import { SingleJobs } from './single-jobs.ts';
 import { UniqueJobs } from './unique-jobs.ts';
 import { joinWorker } from './worker-join.ts';
@@ -123,7 +123,7 @@ export class Consumers {
   statsOf(state: ConsumerGroup): ConsumerGroupStats {
     const local = this.groups.of(state);
     const running = runnerStatsOf(this.options.log, state, local.runner);
-    return { ...running, ...withTenants(local.backlogOf(state).known(state), local.runner) };
+    return { ...running, ...withRunner(local.backlogOf(state).known(state), local.runner) };
   }
 
   /** Like {@link statsOf}, but waits up to `waitMs` for the backlog to be counted. */
@@ -133,7 +133,7 @@ export class Consumers {
     const counted = {
       ...(blockedReason && { blockedReason }),
       ...runnerStatsOf(this.options.log, state, local.runner),
-      ...withTenants(await local.backlogOf(state).count(state, waitMs), local.runner),
+      ...withRunner(await local.backlogOf(state).count(state, waitMs), local.runner),
     };
     const stats = await this.withUntagged(state, counted, waitMs);
     if (local.runner !== undefined) return stats;

@@ -50,6 +50,14 @@ test('the backlog of a group without consumers counts only matching events, afte
   assert.deepEqual([backlog, lag, skipped], [4, 4, 6]);
 });
 
+test('an unfinished count includes the jobs in flight', async () => {
+  const group = await TestGroup.create(MAILS);
+  await group.append(jobs(10, '/mails'));
+  await group.join();
+  const { backlog, backlogComplete, inFlight } = group.stream.consumers.statsOf(group.state);
+  assert.deepEqual([backlog, backlogComplete, inFlight], [10, false, 10]);
+});
+
 test('parked and replayed events are counted while their copies are retained', async () => {
   const group = await TestGroup.create({ maxDeliveries: 1 });
   await group.append(jobs(6));

@@ -52,8 +52,11 @@ export function runnerStatsOf(log: CountedLog, state: ConsumerGroup, runner: Run
   };
 }
 
-/** Adds the tenants' deliveries and limits, which only a runner knows, to the counted backlog. */
-export function withTenants(stats: CountedStats, runner: Runner | undefined): CountedStats {
+/** Adds the deliveries and the tenants' limits, which only a runner knows, to the counted backlog. */
+export function withRunner(counted: CountedStats, runner: Runner | undefined): CountedStats {
+  // An unfinished count may not have reached the jobs in flight, and must not look like an empty queue.
+  const backlog = counted.backlogComplete ? counted.backlog : Math.max(counted.backlog, runner?.leases.size ?? 0);
+  const stats = { ...counted, backlog };
   if (runner?.dispatcher.turns === undefined) return stats;
   const { turns } = runner.dispatcher;
   const tenants = stats.tenants?.map((each) => withDeliveries(turns, each));
