@@ -32,7 +32,7 @@ export class History {
     } else if (type === 'cancel' && this.state === 'open') this.state = 'cancelled';
     else if (type === 'signal') {
       if (this.state !== 'open' || this.signals.has(data.name)) report('was accepted too late');
-      if (!(event.timestamp.getTime() >= data.deadlineMs)) this.signals.set(data.name, data.value);
+      if (event.timestamp.getTime() < (data.deadlineMs ?? Infinity)) this.signals.set(data.name, data.value);
     } else if (['began', 'step', 'wait', 'end'].includes(type)) this.addWrite(id, type, data, report);
   }
 

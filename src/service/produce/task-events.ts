@@ -27,7 +27,8 @@ export function checkTaskEvents(body: Uint8Array): void {
     const isRun = namespace === taskNamespace(task) ? type === 'start' : runIdOf(task, { id: '', namespace });
     if (!isTaskName(task) || !isRun)
       throw invalidArgument(
-        `events[${at}].namespace: ${excerpt(namespace)} names no run; use ${TASKS_PATH}TASK/ID, and percent-encode the id`,
+        `events[${at}].namespace: ${excerpt(namespace)} names no run; ` +
+          `use ${TASKS_PATH}TASK/ID, and percent-encode the id`,
       );
     if (type === 'signal' && !hasName(events.dataOf(at)))
       throw invalidArgument(`events[${at}].data: a signal must be JSON such as {"name":"approval","value":true}`);
@@ -50,8 +51,8 @@ export function authorizeTaskEvents(caller: Caller, stream: string, body: Uint8A
   if (denied !== undefined)
     throw new FlotillaError(
       'PERMISSION_DENIED',
-      `events[${denied}]: ${caller.principal} may only start, signal or cancel ${excerpt(events.namespaceOf(denied))}; ` +
-        'a worker also needs the read permission',
+      `events[${denied}]: ${caller.principal} may only start, signal or cancel ` +
+        `${excerpt(events.namespaceOf(denied))}; a worker also needs the read permission`,
     );
 }
 

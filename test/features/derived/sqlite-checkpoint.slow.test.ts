@@ -339,7 +339,8 @@ const KILLED_INSTANCE = `
       if (event.text() === fatal) process.kill(process.pid, 'SIGKILL');
     }
   };
-  const options = { checkpoint: sqliteCheckpoint(db, { name: 'p' }), reset: () => db.exec('DELETE FROM handled'), batchSize: 10, leaseMs: 2000 };
+  const reset = () => db.exec('DELETE FROM handled');
+  const options = { checkpoint: sqliteCheckpoint(db, { name: 'p' }), reset, batchSize: 10, leaseMs: 2000 };
   await new FlotillaClient({ hosts }).projection('p').run(handler, options);`;
 
 test(

@@ -145,7 +145,10 @@ export function everyCall(client: FlotillaClient): Calls {
       seek: [ID],
     }),
     ...callsOf('Task', client.task(TASK), without('start list')),
-    ...callsOf('Run', client.task(TASK).get('run'), { ...without('info result cancel retry'), send: ['approval', true] }),
+    ...callsOf('Run', client.task(TASK).get('run'), {
+      ...without('info result cancel retry'),
+      send: ['approval', true],
+    }),
     ...callsOf('TypedClient', typed, { ...eventCallsOf(DRAFT, byTag), migrate: [] }),
   };
 }
