@@ -84,6 +84,7 @@ test('the client bundle includes only the expected source directories', () => {
     'grpc-transport',
     'operations',
     'state-machines',
+    'tasks',
   ]);
   assert.deepEqual(
     paths.filter((path) => /^(grpc-transport\/(server|inbound)|state-machines\/(?!record-kinds))/.test(path)),

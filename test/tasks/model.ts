@@ -237,10 +237,14 @@ class Model {
     await cluster.advanceTime(this.pick([1000, 25_000, 50_000]));
   }
 
+  /** A run moves between timers and jobs by appending, so these reads agree only if nothing is appended meanwhile. */
   private async isIdle(): Promise<boolean> {
+    const { id } = await this.client.produce({ namespace: '/marks' });
     const groups = await Promise.all(['task.flow', 'task.part'].map((name) => this.client.group(name).info()));
     const timers = await Array.fromAsync(this.client.scheduled());
-    return timers.length === 0 && groups.every(({ backlog, parked }) => backlog + parked === 0);
+    const later = await Array.fromAsync(this.client.read({ glob: [ALL, `/$due${ALL}`], startAfter: id, limit: 1 }));
+    const isEmpty = groups.every(({ backlog, backlogComplete, parked }) => backlogComplete && backlog + parked === 0);
+    return isEmpty && timers.length + later.length === 0;
   }
 
   /** Ends the faults, and gives every run the signals and the time that it needs. */
