@@ -73,7 +73,12 @@ export function runEvent(name: RunName, type: string, value: unknown, tags: read
 }
 
 /** Reads a run from its newest record on, because the earlier ones can be a thousand times as much. */
-export async function loadRun(store: RunStore, name: RunName): Promise<LoadedRun | undefined> {
+export function loadRun(store: RunStore, name: RunName): Promise<LoadedRun | undefined> {
+  // Retention can overtake any of the reads.
+  return readRun(store, name).catch(ifRemoved(() => loadRun(store, name)));
+}
+
+async function readRun(store: RunStore, name: RunName): Promise<LoadedRun | undefined> {
   const glob = withDueCopies([runNamespace(name)]);
   const [newest] = (await store.read({ glob, types: RECORD_TYPES, backwards: true, limit: 1 })).events;
   const startAt = newest && oldestNeeded(newest);

@@ -7,6 +7,7 @@ import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type Random, seededRandom } from '../../src/base/index.ts';
 import { defineTask, Permanent, StepFailed } from '../../src/client/index.ts';
+import { ifRemoved } from '../../src/tasks/index.ts';
 import { startTestCluster } from '../support/in-memory.ts';
 import { until } from '../support/until.ts';
 import { type Attempt, currentAttempt, interruptible, withoutTail } from './interruptible.ts';
@@ -187,8 +188,8 @@ class Model {
       isErased = erasure !== undefined;
     }
     this.count('erasures');
-    for await (const { type } of this.client.read({ glob: ALL, tags: [`run:${id}`] }))
-      this.violations.push(`${type} has outlasted the erasure of ${id}`);
+    const left = () => Array.fromAsync(this.client.read({ glob: ALL, tags: [`run:${id}`] })).catch(ifRemoved(left));
+    for (const { type } of await left()) this.violations.push(`${type} has outlasted the erasure of ${id}`);
     this.erased.set(id, (await this.client.produce({ namespace: '/marks' })).id);
   }
 
