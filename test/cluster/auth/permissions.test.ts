@@ -153,6 +153,7 @@ test('every call is allowed only to callers with the required permission', async
 
   await context.test('permissions for some namespaces allow only namespace-aware calls', async () => {
     const denied = deniedWhere((needed, method) => needed !== 'any' && !ANYWHERE.has(method) && !NARROWED.has(method));
-    assert.deepEqual(await refusalsTo(await keyWith('some', { namespaces: ['/a/**'] })), denied);
+    const actions = ACTIONS.filter((action) => !['admin', 'monitor', 'erase'].includes(action));
+    assert.deepEqual(await refusalsTo(await keyWith('some', { actions, namespaces: ['/a/**'] })), denied);
   });
 });
