@@ -167,6 +167,7 @@ export function endlessCalls(client: FlotillaClient, signal: AbortSignal): Calls
   };
 }
 
+const LEASE_MS = 4000;
 const SETTLEMENTS = {
   ...without('acknowledge retry extend'),
   postpone: [{ afterMs: 1 }],
@@ -180,7 +181,9 @@ export async function callsOfResults(client: FlotillaClient, name: string, signa
   const calls: Calls = {};
   await client.produce({ namespace });
   for (const [method, args] of Object.entries(SETTLEMENTS)) {
-    const deliveries = client.group(`${name}-${method}`, { glob: namespace }).deliveries({ signal });
+    // A job that has run for a while repeats its answer until its lease ends, so that it outlasts a failover.
+    const group = client.group(`${name}-${method}`, { glob: namespace, ackTimeoutMs: LEASE_MS });
+    const deliveries = group.deliveries({ signal });
     const delivery: Delivery | undefined = (await deliveries.next()).value ?? undefined;
     assert.ok(delivery);
     Object.assign(calls, callsOf('Delivery', delivery, { [method]: args }));
