@@ -98,10 +98,13 @@ function foreignData(event: RunEvent): { readonly value?: unknown } | undefined 
   }
 }
 
-/** Undefined if the `wait` or `end` is not a worker's. It then counts for nothing, and cannot break a listing. */
-export function recordOf(event: RunEvent): RunRecord | undefined {
-  const record = foreignData(event)?.value as RunRecord | undefined;
-  return typeof record?.readThrough === 'string' ? record : undefined;
+/**
+ * Returns the data of a worker's event, or undefined if it lacks a field that workers always write. An event that
+ * somebody has written by hand then counts for nothing, instead of failing every listing of the task.
+ */
+export function workerData<Data>(event: RunEvent, field: keyof Data): Data | undefined {
+  const data = foreignData(event)?.value as Data | undefined;
+  return data?.[field] === undefined ? undefined : data;
 }
 
 function viewOf(name: RunName, event: RunEvent, record: RunRecord): RunView {
@@ -144,13 +147,13 @@ function startView(name: RunName, event: RunEvent, original: RunEvent): RunView 
 
 function storedView(name: RunName, event: RunEvent | undefined): RunView | undefined {
   if (event?.type === 'began') {
-    const { job, record } = dataOf<Began>(event);
-    if (record === undefined) return undefined;
+    const { job, record } = workerData<Began>(event, 'job') ?? {};
+    if (job === undefined || record === undefined) return undefined;
     record.startedMs ??= event.timestamp.getTime();
     return { ...viewOf(name, event, record), phase: 'claimed', ownerId: job };
   }
   if (event?.type !== 'wait' && event?.type !== 'end') return undefined;
-  const record = recordOf(event);
+  const record = workerData<RunRecord>(event, 'readThrough');
   if (record === undefined) return undefined;
   if (event.type === 'wait') return viewOf(name, event, record);
   record.endedMs ??= event.timestamp.getTime();
@@ -160,13 +163,14 @@ function storedView(name: RunName, event: RunEvent | undefined): RunView | undef
 
 function applyOwnEvent(view: RunView, event: RunEvent): void {
   const { record } = view;
-  if (event.type === 'began') {
+  const began = event.type === 'began' && workerData<Began>(event, 'job');
+  if (began) {
     view.phase = 'claimed';
-    view.ownerId = dataOf<Began>(event).job;
+    view.ownerId = began.job;
     record.startedMs ??= event.timestamp.getTime();
   } else if (event.type === 'admit') record.tags = event.tags;
   else if (event.type === 'step') {
-    const { steps, progress, attempt } = dataOf<StepChanges>(event);
+    const { steps = [], progress, attempt } = workerData<StepChanges>(event, 'steps') ?? {};
     for (const step of steps) {
       const at = record.steps.findLastIndex(({ name }) => name === step.name);
       record.steps[at === -1 ? record.steps.length : at] = step;
@@ -181,7 +185,7 @@ export function applyMessage(view: RunView, event: RunEvent): void {
   const { type } = event;
   if ((type !== 'cancel' && type !== 'signal' && type !== 'child') || event.id <= view.record.readThrough) return;
   view.hasMessages = true;
-  if (type === 'child') applyChild(view, dataOf(event), event.timestamp.getTime());
+  if (type === 'child') applyChild(view, workerData<ChildReport>(event, 'id'), event.timestamp.getTime());
   else if (type === 'signal') applySignal(view, foreignData(event)?.value, event.timestamp.getTime());
   else if (view.phase !== 'ended') view.cancel ??= { id: event.id, atMs: event.timestamp.getTime() };
 }
@@ -196,7 +200,9 @@ function applySignal(view: RunView, data: unknown, atMs: number): void {
   else view.defect ??= tooLarge(`the signal "${name}"`);
 }
 
-function applyChild(view: RunView, { id, output, error }: ChildReport, atMs: number): void {
+function applyChild(view: RunView, report: ChildReport | undefined, atMs: number): void {
+  if (report === undefined) return;
+  const { id, output, error } = report;
   const [key, , position] = id.split('.');
   const index = Number(position);
   const children = view.record.steps.findLast((step) => step.children?.key === key)?.children;

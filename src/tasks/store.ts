@@ -1,7 +1,8 @@
 /** What the operations on runs need from a stream. The client provides it, and so can a program that uses HTTP. */
 import { hasCode, type JobState } from '../base/index.ts';
-import { type Began, dataOf, foldRun, type RunEvent, type RunView, recordOf } from './fold.ts';
+import { type Began, foldRun, type RunEvent, type RunView, workerData } from './fold.ts';
 import { originalId, RECORD_TYPES, type RunName, runNamespace, taskNamespace, withDueCopies } from './layout.ts';
+import type { RunRecord } from './record.ts';
 
 export interface RunFilter {
   readonly glob: readonly string[];
@@ -89,8 +90,8 @@ async function readRun(store: RunStore, name: RunName): Promise<LoadedRun | unde
 }
 
 function oldestNeeded(event: RunEvent): string | undefined {
-  if (event.type !== 'began') return recordOf(event)?.readThrough;
-  const { job, record } = dataOf<Began>(event);
+  if (event.type !== 'began') return workerData<RunRecord>(event, 'readThrough')?.readThrough;
+  const { job, record } = workerData<Began>(event, 'job') ?? {};
   return record?.readThrough ?? job;
 }
 

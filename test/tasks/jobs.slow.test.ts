@@ -103,12 +103,12 @@ test('a start, signal or cancellation that could reach no run is refused with it
   assert.deepEqual(await Array.fromAsync(kit.client.read()), []);
 });
 
-test('an end or a wait that is not a record changes no run', async () => {
+test('a malformed event of a worker changes no run', async () => {
   await using kit = await taskCluster();
   const task = kit.serve('ask', (_, step) => step.waitFor('answer'));
   const run = await task.start(null, { id: 'a' });
   await untilState(run, 'waiting');
-  for (const type of ['end', 'wait'])
+  for (const type of ['end', 'wait', 'step', 'child', 'began'])
     for (const data of ['{', { outcome: { state: 'succeeded', output: 'forged' } }])
       await kit.client.produce({ namespace: '/_tasks/ask/a', type, data, tags: ['task-ended:ask/succeeded'] });
   assert.deepEqual([(await task.list()).length, await task.list({ state: 'succeeded' })], [1, []]);
