@@ -132,6 +132,52 @@ test('a claim does not store the record of a run that has just been erased', asy
   assert.deepEqual([(await eventsOf(kit)).map(({ type }) => type), script], [[], []]);
 });
 
+test('a step is not stored if its run is erased in two parts, and the claim is in the first', async () => {
+  await using kit = await taskCluster();
+  const { client, script } = scripted(kit);
+  await kit.client.task(FLOW).start('ann@example.org', { tags: ['user:ann'] });
+  script.push(
+    ['before step', ({ claimId }) => kit.client.erase({ ids: [claimId] })],
+    ['before step', () => kit.client.erase({ tags: ['user:ann'] })],
+  );
+  kit.work(FLOW, (address, step) => step.run('copy', () => address), { client });
+  await kit.cluster.advanceTime(HOUR);
+  assert.deepEqual([(await eventsOf(kit)).map(({ type }) => type), script], [[], []]);
+});
+
+for (const delayMs of [0, HOUR])
+  for (const point of ['before read', 'before began'])
+    test(`a run without an id and with a delay of ${delayMs} ms stores nothing if it is erased ${point}`, async () => {
+      await using kit = await taskCluster();
+      const { client, script } = scripted(kit);
+      await kit.client.append([kit.client.task(FLOW).draft('ann@example.org', { tags: ['user:ann'], delayMs })]);
+      const erase = (attempt) => {
+        // The worker's own notice of the erasure can come too late.
+        attempt.isZombie = true;
+        return kit.client.erase({ tags: ['user:ann'] });
+      };
+      script.push([point, erase]);
+      kit.work(FLOW, (address, step) => step.run('copy', () => address), { client });
+      await kit.cluster.advanceTime(2 * HOUR);
+      assert.deepEqual([(await eventsOf(kit)).map(({ type }) => type), script], [[], []]);
+    });
+
+test('a delayed run without an id runs its steps after retention has deleted its original start', async () => {
+  await using kit = await taskCluster();
+  await kit.client.setStream({ maxAgeMs: DAY });
+  const task = kit.client.task(FLOW);
+  const stop = kit.work(FLOW, () => null);
+  await (await task.start(null)).result();
+  await stop();
+  await kit.client.append([task.draft('late', { delayMs: DAY / 2 })]);
+  await kit.cluster.advanceTime(3 * DAY);
+  assert.deepEqual(await eventsOf(kit), []);
+  const seen: unknown[] = [];
+  kit.work(FLOW, (input, step) => step.run('note', () => void seen.push(input)));
+  await kit.cluster.advanceTime(HOUR);
+  assert.deepEqual(seen, ['late']);
+});
+
 test('a signal is not stored if its run has just been erased', async () => {
   await using kit = await taskCluster();
   const client = kit.cluster.connect();

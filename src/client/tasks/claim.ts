@@ -9,6 +9,7 @@ import {
   type Basis,
   type Began,
   FENCE_TYPES,
+  ifRemoved,
   type LoadedRun,
   loadRun,
   MESSAGE_TYPES,
@@ -20,6 +21,7 @@ import {
   type RunView,
   runEvent,
   runNamespace,
+  taskGlobs,
 } from '../../tasks/index.ts';
 import type { Delivery } from '../consumers/delivery.ts';
 import type { AppendOptions } from '../produce/append-options.ts';
@@ -87,6 +89,7 @@ export class Claim {
     const { view, delivery } = this;
     const { record } = view;
     const job = delivery.event.id;
+    if (await this.hasErasedStart()) throw this.fenced();
     if (view.phase === 'waiting' && view.ownerId !== job) record.leftovers = { timerId: view.ownerId };
     // Retention keeps this job and what follows it. Anything that the view has from before must be stored again.
     const isInJob = job === view.recordId && !view.hasMessages && delivery.event.namespace === this.namespace;
@@ -124,13 +127,34 @@ export class Claim {
     const messages = events.filter(({ id }) => id !== this.claimId);
     const isLost = messages.some(({ type }) => type !== 'signal' && type !== 'child');
     if (isLost || (basis.erasureGeneration !== this.basis.erasureGeneration && (await this.isErased())))
-      throw new Fenced(`run ${view.id} of task "${view.task}" was cancelled, erased or claimed by another worker`);
+      throw this.fenced();
     for (const message of messages) applyMessage(view, message);
     this.basis = basis;
     return messages.length > 0;
   }
 
+  private fenced(): Fenced {
+    const { id, task } = this.view;
+    return new Fenced(`run ${id} of task "${task}" was cancelled, erased or claimed by another worker`);
+  }
+
+  /** The view has a start without an id from the delivery, so the basis does not show that it still exists. */
+  private async hasErasedStart(): Promise<boolean> {
+    const { task, id, recordId } = this.view;
+    if (recordId !== id) return false;
+    // Retention can leave only the due copy of a delayed start.
+    return await this.store.read({ glob: taskGlobs(task), startAt: id, endAt: id }).then(
+      ({ events }) => events.length === 0,
+      ifRemoved(() => false),
+    );
+  }
+
+  /** A large or busy erasure has several parts. Once one has taken the claim, no condition would notice the others. */
   private async isErased(): Promise<boolean> {
+    if (this.hasBegun) {
+      const { events } = await this.store.read({ ...this.filter(['began']), backwards: true, limit: 1 });
+      if (events[0]?.id !== this.claimId) return true;
+    }
     const stored = await loadRun(this.store, this.view);
     return stored?.view.record.startId !== this.view.record.startId;
   }

@@ -21,6 +21,7 @@ import type { RecurringSchedules } from '../schedule/recurring-schedules.ts';
 import type { Scheduler } from '../schedule/scheduler.ts';
 import { erasureRecords, erasuresThrough, type StoredErasurePart } from './erasure-records.ts';
 import { selectsOccurrences } from './matcher.ts';
+import { runOf } from './run-writes.ts';
 import { ErasureSelection } from './selection.ts';
 
 export interface ErasureRequest {
@@ -251,7 +252,11 @@ class ErasureWriter {
     for (const event of events) {
       const { id, timestampMs, deliverAt = 0 } = event;
       addKeysOf(event, this.keys);
-      this.hasRuns ||= isTaskNamespace(event.namespace);
+      if (isTaskNamespace(event.namespace)) {
+        this.hasRuns = true;
+        // The writes of a run have conditions on its own namespace.
+        addKeysOf({ ...event, namespace: runOf(event) }, this.keys);
+      }
       this.counts[kind]++;
       if (deliverAt > timestampMs) this.scheduled.push([deliverAt, id.counter]);
       if (this.counters.push(id.counter) === LIMITS.erasureRecordEvents) await this.flush();
