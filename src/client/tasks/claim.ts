@@ -138,7 +138,10 @@ export class Claim {
     return new Fenced(`run ${id} of task "${task}" was cancelled, erased or claimed by another worker`);
   }
 
-  /** The view has a start without an id from the delivery, so the basis does not show that it still exists. */
+  /**
+   * A start without an id is outside the run's namespace, so the worker takes it from the delivery instead of reading
+   * it. A condition notices only erasures after the last read, and this check covers the time before.
+   */
   private async hasErasedStart(): Promise<boolean> {
     const { task, id, recordId } = this.view;
     if (recordId !== id) return false;
