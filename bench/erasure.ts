@@ -73,7 +73,8 @@ async function fill({ client, aggregates }: Stream): Promise<void> {
 /** Runs commands on aggregates that are never erased, until `finished` resolves. Returns their rate. */
 async function commandsPerSecond(stream: Stream, finished: Promise<unknown>): Promise<number> {
   const { client, aggregates, inFlight } = stream;
-  let [completed, isFinished] = [0, false];
+  let completed = 0;
+  let isFinished = false;
   const startMs = performance.now();
   const work = async () => {
     for (; !isFinished; completed++, stream.events++) {

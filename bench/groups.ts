@@ -24,7 +24,9 @@ async function run({ events, rounds, warmUpRounds, ...target }: Settings<typeof 
   await using cluster = await startCluster(target);
   const client = cluster.connect();
   const measure = async (label: string, consume: () => Promise<number>): Promise<number> => {
-    const [nodesUs, clientUsage, startMs] = [cluster.cpuTimeUs(), process.cpuUsage(), performance.now()];
+    const nodesUs = cluster.cpuTimeUs();
+    const clientUsage = process.cpuUsage();
+    const startMs = performance.now();
     const seen = await consume();
     const eventsPerSecond = (1000 * seen) / (performance.now() - startMs);
     assert.ok(seen >= events, `${label}: received ${seen} of ${events} events`);

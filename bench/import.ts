@@ -78,7 +78,8 @@ function rowAt(id: number) {
 
 /** Writes a file as PostgreSQL's `\copy ... csv header` does. The side's time includes the start of the command. */
 function importerOf({ directory, hosts }: Cluster, checkout: string, rows: number): { side: Side; memory: object } {
-  const [file, preload] = [join(directory, `${rows}.csv`), join(directory, 'print-status.cjs')];
+  const file = join(directory, `${rows}.csv`);
+  const preload = join(directory, 'print-status.cjs');
   writeFileSync(preload, PRINT_STATUS);
   writeFileSync(file, 'id,stream,type,data,created_at\n');
   const lineAt = (id: number): string => {

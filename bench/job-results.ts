@@ -18,7 +18,8 @@ export const benchmark = defineBenchmark('The time from the end of a job to the 
 
 async function run({ jobs, warmup, ...target }: Settings<typeof OPTIONS>): Promise<void> {
   await using cluster = await startCluster(target);
-  const [caller, worker] = [cluster.connect(), cluster.connect()];
+  const caller = cluster.connect();
+  const worker = cluster.connect();
   for (const ending of ['respond', 'return'] as const) {
     const delaysMs = (await measure(caller, worker, ending, warmup + jobs)).slice(warmup).sort((a, b) => a - b);
     print({ ending, medianMs: median(delaysMs), p99Ms: delaysMs[Math.floor(0.99 * (jobs - 1))] ?? 0 });

@@ -27,7 +27,8 @@ export const benchmark = defineBenchmark('A job queue with and without keepUnfin
 async function run(settings: Settings<typeof OPTIONS>): Promise<void> {
   const ratios: number[] = [];
   for (let pair = 0; pair < settings.pairs; pair++) {
-    const [first, second] = [await measure(settings, pair % 2 === 0), await measure(settings, pair % 2 === 1)];
+    const first = await measure(settings, pair % 2 === 0);
+    const second = await measure(settings, pair % 2 === 1);
     ratios.push(pair % 2 === 0 ? first / second : second / first);
   }
   print({ ratio: 'with / without keepUnfinished', median: median(ratios) });
@@ -52,7 +53,8 @@ async function measure(
   for (let kills = 0; ; await sleep(DELAY_MS)) {
     if (queue.started > (jobs * (kills + 1)) / leaders && ++kills < leaders) await restartLeader(cluster, client);
     await group.replayParked().catch((error) => assert.equal(error.code, 'OUTCOME_UNKNOWN'));
-    const [{ storedBytes }, { backlog, backlogComplete, parked }] = [await client.stream(), await group.info()];
+    const { storedBytes } = await client.stream();
+    const { backlog, backlogComplete, parked } = await group.info();
     const fifth = Math.min(4, Math.floor((5 * queue.started) / jobs));
     storedMiB[fifth] = Math.max(storedMiB[fifth] ?? 0, Math.round(storedBytes / 2 ** 20));
     const isIdle = queue.produced === jobs && backlogComplete && backlog + parked === 0;
@@ -76,7 +78,9 @@ async function restartLeader({ nodes }: Cluster, client: FlotillaClient): Promis
   await leader.restart();
 }
 
-const [NEW, STARTED, FINISHED] = [0, 1, 2];
+const NEW = 0;
+const STARTED = 1;
+const FINISHED = 2;
 
 class Queue {
   produced = 0;

@@ -116,7 +116,8 @@ async function warmUp(sides: Pair<Side>, entries: number): Promise<void> {
 
 async function sample({ side, slice }: { side: Side; slice: Slice }): Promise<Sample> {
   side.runAlone();
-  const [startUs, startMs] = [side.cluster.cpuTimeUs(), performance.now()];
+  const startUs = side.cluster.cpuTimeUs();
+  const startMs = performance.now();
   const operations = await slice();
   return { operations, elapsedMs: performance.now() - startMs, cpuTimeUs: side.cluster.cpuTimeUs() - startUs };
 }

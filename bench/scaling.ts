@@ -136,7 +136,8 @@ async function* atEventSize(client: FlotillaClient, sizes: Sizes, bytes: number)
 async function* byStreams(root: FlotillaClient, sizes: Sizes): AsyncIterable<Row> {
   const clients: FlotillaClient[] = [];
   const nextClient = cycle(clients);
-  const [single, batch] = [batchesOf(128, 1), batchesOf(128)];
+  const single = batchesOf(128, 1);
+  const batch = batchesOf(128);
   const roundRobin = async (events: () => EventInput[], inFlight: number): Promise<number> => {
     const append = () => nextClient().append(events());
     await rateOf(append, inFlight, afterSeconds(sizes.seconds / 2));

@@ -68,7 +68,8 @@ async function run(settings: Settings<typeof OPTIONS>): Promise<void> {
 
 async function create(cluster: Cluster, streams: number): Promise<void> {
   await using client = cluster.connect();
-  const [startMs, startUs] = [performance.now(), cluster.cpuTimeUs()];
+  const startMs = performance.now();
+  const startUs = cluster.cpuTimeUs();
   let left = streams;
   const createOne = () => client.createStream(`stream-${left--}`);
   const { completed } = await repeat(createOne, CREATED_AT_ONCE, () => left === 0);

@@ -178,7 +178,8 @@ async function start({ node, signal }: Trial): Promise<undefined> {
 
 /** Waits for the round that follows a start. */
 async function scrubRound({ node, signal }: Trial): Promise<Figures> {
-  let [before, bytes] = [0, 0];
+  let before = 0;
+  let bytes = 0;
   while (bytes === 0 || bytes > before) {
     await sleep(2000, undefined, { signal });
     before = bytes;

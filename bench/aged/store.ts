@@ -131,7 +131,8 @@ async function createConsumers(client: FlotillaClient): Promise<void> {
 
 /** Runs a projection until it has caught up, and returns the number of events that it handled. */
 export async function buildProjection(client: FlotillaClient, name: string, glob: string): Promise<number> {
-  const [projection, stop] = [client.projection(name, { glob }), new AbortController()];
+  const projection = client.projection(name, { glob });
+  const stop = new AbortController();
   let handled = 0;
   const handle = (batch: readonly unknown[]): void => {
     handled += batch.length;

@@ -85,7 +85,9 @@ export async function runEmptyJobs(
   { slots = SLOTS, seconds, jobs }: { readonly slots?: number; readonly seconds: number; readonly jobs: number },
 ): Promise<{ jobs: number; jobsPerSecond: number }> {
   const stop = new AbortController();
-  let [started, firstMs, lastMs] = [0, 0, 0];
+  let started = 0;
+  let firstMs = 0;
+  let lastMs = 0;
   const handler: Handler = () => {
     if (stop.signal.aborted) return;
     lastMs = performance.now();

@@ -81,7 +81,8 @@ async function fill(store: OrderStore, { orders, batch }: Settings<typeof OPTION
 }
 
 function workOf(store: OrderStore, orders: number, startAfter: string): Work[] {
-  const [all, refunds] = [orders * EVENTS_PER_ORDER, orders / ORDERS_PER_REFUND];
+  const all = orders * EVENTS_PER_ORDER;
+  const refunds = orders / ORDERS_PER_REFUND;
   const page = { startAfter, limit: PAGE_EVENTS };
   return [
     ['read everything', all, () => store.read({})],
@@ -100,7 +101,8 @@ function workOf(store: OrderStore, orders: number, startAfter: string): Work[] {
 /** Returns the median time and the mean CPU times of some tries, each of which must find the expected events. */
 async function measure(store: OrderStore, [name, events, run, tries = TRIES]: Work, limitSeconds: number) {
   const elapsed: number[] = [];
-  const [serverUs, clientUs] = [store.cpuTimeUs(), ownCpuTimeUs()];
+  const serverUs = store.cpuTimeUs();
+  const clientUs = ownCpuTimeUs();
   const endMs = performance.now() + 1000 * limitSeconds;
   do {
     const startMs = performance.now();

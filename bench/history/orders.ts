@@ -48,7 +48,9 @@ export function* orderEvents(orders: number): Generator<OrderEvent, undefined> {
     for (let version = 0; version < EVENTS_PER_ORDER; version++) {
       const at = step - version * ORDERS_BETWEEN;
       if (at < 0 || at >= orders) continue;
-      const [reference, user, note] = [token(), token() + token(), token() + token()];
+      const reference = token();
+      const user = token() + token();
+      const note = token() + token();
       const data = { amount: 1, currency: 'EUR', channel: 'web', reference, user, note };
       const kind = (['placed', 'paid', 'shipped'] as const)[version] ?? outcomeOf(at);
       yield { order: createHash('md5').update(String(at)).digest('hex'), version, kind, data };

@@ -60,7 +60,8 @@ export const aggregateOf = ({ namespace }: Input): string => namespace.slice(0, 
 
 /** `done` resolves when `tick` has been called `count` times. */
 export function countdown(count: number): { readonly done: Promise<void>; readonly tick: () => void } {
-  let [left, finish] = [count, (): void => undefined];
+  let left = count;
+  let finish = (): void => undefined;
   const done = new Promise<void>((resolve) => {
     finish = resolve;
   });

@@ -92,7 +92,8 @@ function jobCallsOf(client: Client.FlotillaClient, { input, glob, parse }: Form)
 
 /** Runs a consumer until it has handled this many events, and has stopped. */
 function until(events: number, run: (tick: () => void, signal: AbortSignal) => Promise<unknown>): Promise<unknown> {
-  const [{ done, tick }, stop] = [countdown(events), new AbortController()];
+  const { done, tick } = countdown(events);
+  const stop = new AbortController();
   void done.then(() => stop.abort());
   return run(tick, stop.signal);
 }

@@ -87,7 +87,8 @@ async function compare(settings: Chosen): Promise<void> {
 /** Fills a new stream, and connects every interface to its leader. */
 async function setUp({ cluster, database, stream }: Place, size: Size, settings: Chosen) {
   const { checkout } = settings;
-  const [count, note] = [SIZES[size][0] * settings.count, randomBytes(SIZES[size][1] / 2).toString('hex')];
+  const count = SIZES[size][0] * settings.count;
+  const note = randomBytes(SIZES[size][1] / 2).toString('hex');
   const client = cluster.connect({ stream });
   await client.createStream(stream);
   const { lastId: root } = await client.append(inputsOf('notes', 1, note));
@@ -138,7 +139,8 @@ async function time(prepare: Try, { seconds, cpuTimeUs }: Timer): Promise<Timing
   const startMs = performance.now();
   do {
     const run = await prepare();
-    const [cpuUs, runMs] = [cpuTimeUs(), performance.now()];
+    const cpuUs = cpuTimeUs();
+    const runMs = performance.now();
     await run();
     tries.push({ ms: performance.now() - runMs, cpuMs: (cpuTimeUs() - cpuUs) / 1000 });
   } while (performance.now() - startMs < (tries.length < 2 ? 5000 : 1000) * seconds);

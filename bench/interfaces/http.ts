@@ -127,7 +127,8 @@ export async function socketApi(base: string): Promise<Api> {
     appendEach: (events) => Promise.all(events.map((event) => publish([event]))),
     follow: (glob, onEvent) => subscribe({ glob, fromNow: true }, onEvent).then((id) => () => end(id)),
     async work(group, jobs) {
-      const [{ done, tick }, id] = [countdown(jobs), uniqueName()];
+      const { done, tick } = countdown(jobs);
+      const id = uniqueName();
       const settle = (acknowledge: number[]) => ask('ref', { op: 'ack', id, acknowledge }, () => acknowledge.map(tick));
       void ask('id', { op: 'subscribe', group }, (reply) => reply.deliveries && settle(idsOf(reply)), id);
       await done;

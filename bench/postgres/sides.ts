@@ -38,7 +38,8 @@ export function namesIn(rounds: readonly Round[]): Set<string> {
 export function printRatios(rounds: readonly Round[]): void {
   console.log('\n| Measurement | Flotilla | PostgreSQL | Ratio |\n|---|---|---|---|');
   for (const name of namesIn(rounds)) {
-    const [ours, theirs] = [figure('flotilla', name), figure('postgres', name)];
+    const ours = figure('flotilla', name);
+    const theirs = figure('postgres', name);
     const values = [median(rounds.map(ours)), median(rounds.map(theirs)), ratio(rounds, ours, theirs)];
     console.log(`| ${name} | ${values.map(cell).join(' | ')} |`);
   }

@@ -175,7 +175,8 @@ async function takeTurn(
 }
 
 async function speedOf(servers: Servers, service: Deployment, work: Parameters<Deployment['drive']>): Promise<Speed> {
-  const [serversUs, serviceUs] = [servers.cpuTimeUs(), service.cpuTimeUs()];
+  const serversUs = servers.cpuTimeUs();
+  const serviceUs = service.cpuTimeUs();
   const { requests, elapsedMs, latenciesMs, delaysMs } = await service.drive(...work);
   // A job's latency ends when its handler starts.
   const handledMs = work[0] === 'job' ? latenciesMs : delaysMs;

@@ -18,7 +18,8 @@ export async function measureListing(stage: Stage): Promise<void> {
   const task = client.task(stage.define('listed'));
   await addOldRuns(stage, task);
   const firstMs = new Map<RunState | undefined, number>();
-  let [started, handled] = [0, 0];
+  let started = 0;
+  let handled = 0;
   for (const finished of settings.finished.toSorted((a, b) => a - b)) {
     {
       await using _worker = startWorker(task, () => void handled++, FILL_CONCURRENCY);

@@ -120,7 +120,9 @@ async function drive(side: Side, seconds: number, { inFlight }: TaskSettings): P
   const { servers, instances, kind, commitDelayUs } = side;
   if (commitDelayUs !== undefined) servers.setCommitDelay?.(commitDelayUs);
   const clientsUs = () => sum(instances.map(({ pid }) => cpuTimeUs(pid)));
-  const [serversBeforeUs, clientsBeforeUs, startMs] = [servers.cpuTimeUs(), clientsUs(), performance.now()];
+  const serversBeforeUs = servers.cpuTimeUs();
+  const clientsBeforeUs = clientsUs();
+  const startMs = performance.now();
   const results = await Promise.all(instances.map((each) => each.ask('send', kind, inFlight / INSTANCES, seconds)));
   const elapsedMs = performance.now() - startMs;
   const latenciesMs = results.flatMap((result) => result.latenciesMs);

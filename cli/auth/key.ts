@@ -59,7 +59,8 @@ function createCommand(): Command {
     const settings = settingsFor(command, name);
     const permission = permissionOf(settings);
     const rateLimits = rateLimitsOf(settings);
-    const [isJson, printsUrl] = [settings.flag('json'), settings.flag('print-url')];
+    const isJson = settings.flag('json');
+    const printsUrl = settings.flag('print-url');
     const connection = await connectionOf(settings);
     const client = await openClient(settings, {}, connection);
     const created = await client.access.createKey(name, [permission], { rateLimits }).finally(() => client.close());

@@ -119,16 +119,15 @@ or finished.`;
     const { namespace, state, attempt, nextTryAt, consumer, lastError } = job;
     const reason = job.reason === undefined ? '' : `${job.reason} (${JOB_REASON_TEXTS[job.reason]})`;
     const rows = Object.entries({
-      ...{
-        event: job.id,
-        namespace,
-        state,
-        reason,
-        ...queueOf(job),
-        attempt: attempt > 0 ? String(attempt) : '',
-        consumer,
-      },
-      ...{ 'next try': nextTryAt?.toISOString() ?? '', 'last error': lastError },
+      event: job.id,
+      namespace,
+      state,
+      reason,
+      ...queueOf(job),
+      attempt: attempt > 0 ? String(attempt) : '',
+      consumer,
+      'next try': nextTryAt?.toISOString() ?? '',
+      'last error': lastError,
     });
     const shown = rows.flatMap(([title, value]) => (value === '' ? [] : [[title, oneLine(value)]]));
     await printResult(settings.flag('json') ? job : tableOf(shown) + job.failures.map(failureText).join(''));

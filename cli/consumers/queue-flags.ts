@@ -46,7 +46,8 @@ function parsePriority(settings: Settings, text: string): FilterOptions {
 }
 
 function readFairness(settings: Settings): GroupChanges['fairness'] {
-  const [namespace, tag] = [settings.text('fairness-by'), settings.text('fairness-by-tag')];
+  const namespace = settings.text('fairness-by');
+  const tag = settings.text('fairness-by-tag');
   const limit = TENANT_LIMIT_FLAGS.find((flag) => settings.isGiven(flag));
   const isRemoved = namespace !== undefined && isNone(namespace);
   if (isRemoved && (limit ?? tag) !== undefined)

@@ -94,7 +94,8 @@ export function accountsText(accounts: ClusterBackupSummary['accounts'] | undefi
 }
 
 function warnOfOmissions({ backup: { confirmed, stream }, addedGaps = [] }: BackupRun): void {
-  const [first, last] = [addedGaps[0], addedGaps.at(-1)];
+  const first = addedGaps[0];
+  const last = addedGaps.at(-1);
   if (first && last)
     warn(
       `the backup of stream ${stream} has a gap from event ${first.firstCounter} to ${last.lastCounter}: they ` +

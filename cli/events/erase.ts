@@ -85,7 +85,8 @@ async function eraseLive(settings: Settings, client: FlotillaClient, selector: S
   if (!(await mayErase(settings, () => client.erase(selector, { dryRun: true, ...options })))) return;
   const reason = settings.text('reason');
   const erasure = await withProgress('erasing', () => client.erase(selector, { reason, ...options }));
-  const [isJson, waits] = [settings.flag('json'), settings.flag('wait')];
+  const isJson = settings.flag('json');
+  const waits = settings.flag('wait');
   const outcome = isEmpty(erasure) ? 'matched no events' : `has hidden ${countText(erasure)}`;
   if (!isJson) await printResult(`Erasure ${erasure.id} ${outcome}\n`);
   if (settings.flag('yes')) warnIfEmpty(erasure);

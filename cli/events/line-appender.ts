@@ -16,7 +16,8 @@ export function isCallFull(count: number, bytes: number, more: number): boolean 
 export function* callsOf<Value>(
   lines: readonly ParsedLine<Value>[],
 ): Generator<readonly ParsedLine<Value>[], void, undefined> {
-  let [from, bytes] = [0, 0];
+  let from = 0;
+  let bytes = 0;
   for (const [position, line] of lines.entries()) {
     if (isCallFull(position - from, bytes, line.bytes)) {
       yield lines.slice(from, position);
@@ -74,7 +75,8 @@ export class LineAppender<Answer> {
     if (this.appended + this.inFlight.length === 0) return 'no events were appended';
     const stored = `${eventsText(this.appended)}, up to line ${this.lastLine}, ${this.appended === 1 ? 'was' : 'were'}`;
     const known = this.appended === 0 ? 'no events were' : stored;
-    const [from, to] = [this.inFlight[0]?.lineNumber, this.inFlight.at(-1)?.lineNumber];
+    const from = this.inFlight[0]?.lineNumber;
+    const to = this.inFlight.at(-1)?.lineNumber;
     const unknown = from === to ? `line ${to}` : `lines ${from} to ${to}`;
     return (
       `${known} appended${to === undefined ? '' : `; ${unknown} may or may not have been appended`}; ` +

@@ -153,7 +153,8 @@ export function findColumn(columns: readonly string[], name: string): ColumnPath
   const [first = '', ...keys] = name.split('.');
   const loose = columns.includes(name) ? undefined : looseName(name);
   const fits = (each: string): boolean => (loose === undefined ? each === name : looseName(each) === loose);
-  const [column, last] = [columns.findIndex(fits), columns.findLastIndex(fits)];
+  const column = columns.findIndex(fits);
+  const last = columns.findLastIndex(fits);
   if (column !== last)
     throw invalidArgument(
       `columns ${column + 1} and ${last + 1} both match {${name}}; write {#${column + 1}} or {#${last + 1}}`,

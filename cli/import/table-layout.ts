@@ -70,8 +70,15 @@ function givenHeader(columns: readonly string[], lines: readonly string[], optio
   const isCertain = from < 0 || width === 1 || storedLine > 0 || (format === 'postgres' && delimiter === '\t');
   const rivals = isCertain || best.length === 1 ? undefined : best;
   return {
-    ...{ columns, width, line: 0, lastLine: 0, missing: missingNames(rules, columns) },
-    ...{ delimiter, rivals, isPadded: false, isSql: format === 'quote' },
+    columns,
+    width,
+    line: 0,
+    lastLine: 0,
+    missing: missingNames(rules, columns),
+    delimiter,
+    rivals,
+    isPadded: false,
+    isSql: format === 'quote',
     isQuoted: lines[0]?.startsWith('"') === true,
     hasReturn: format !== 'ascii' && lines[0]?.endsWith('\r') === true,
     isFinal: from >= 0 && rivals === undefined,
@@ -123,8 +130,16 @@ function candidateAt(lines: readonly string[], at: number, delimiter: string, { 
   }
   const columns = namesOf(cells);
   return {
-    ...{ columns, width: cells.length, line: at + 1, lastLine: last + 1, missing: missingNames(rules, columns) },
-    ...{ delimiter, isPadded, isSql, isQuoted: first.startsWith('"'), isFinal: !rows.isOpen },
+    columns,
+    width: cells.length,
+    line: at + 1,
+    lastLine: last + 1,
+    missing: missingNames(rules, columns),
+    delimiter,
+    isPadded,
+    isSql,
+    isQuoted: first.startsWith('"'),
+    isFinal: !rows.isOpen,
     hasReturn: format !== 'ascii' && lines[last]?.endsWith('\r') === true,
   };
 }

@@ -113,7 +113,8 @@ export function jsonValueGetter({ parts: [part, ...more] }: MapRule, shape: RowS
 /** The JSON text for `data.KEY`. */
 export function memberGetter(rule: MapRule, shape: RowShape, { decimal, isStored }: ReadOptions): Getter {
   const { type } = typeof rule.parts[0] === 'object' ? rule.parts[0] : {};
-  const [getText, getJson] = [textGetter(rule, shape), jsonValueGetter(rule, shape)];
+  const getText = textGetter(rule, shape);
+  const getJson = jsonValueGetter(rule, shape);
   if (type === undefined) return getJson ?? ((cells) => JSON.stringify(getText(cells)));
   const readNumber =
     decimal === undefined ? numberReader(shape.delimiter, isStored) : (text: string) => numberOf(text, decimal);

@@ -34,8 +34,10 @@ export interface FilterFlags extends Pick<FilterOptions, 'types' | 'tags' | 'any
 export async function filterOf(settings: Settings): Promise<FilterFlags> {
   // Imported lazily, like the client, because loading it is slow.
   const { compileFilter, queryItemsFromJson } = await import('../../src/codecs/index.ts');
-  const [globs, exclude] = [settings.list('namespace'), settings.list('exclude')];
-  const [types, where] = [settings.list('type'), settings.list('where')];
+  const globs = settings.list('namespace');
+  const exclude = settings.list('exclude');
+  const types = settings.list('type');
+  const where = settings.list('where');
   const ignoreCase = settings.flag('ignore-case') || undefined;
   settings.checked('namespace', () => compileFilter({ globs }));
   settings.checked('exclude', () => compileFilter({ exclude }));

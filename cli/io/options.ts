@@ -364,7 +364,8 @@ export async function connectionOf(settings: Settings): Promise<Connection> {
 /** Returns the TLS options and credentials for a secured cluster: the cluster key, an API key or a token. */
 async function securityOf(settings: Settings, isPinned: boolean): Promise<Connection['access']> {
   const ca = settings.parsed('ca', (path) => readTextFile(path));
-  const [isKeyFlag, isTokenFlag] = [settings.isFlagGiven('api-key'), settings.isFlagGiven('token')];
+  const isKeyFlag = settings.isFlagGiven('api-key');
+  const isTokenFlag = settings.isFlagGiven('token');
   const token = isKeyFlag && !isTokenFlag ? undefined : settings.text('token');
   const apiKey = token === undefined ? settings.text('api-key') : undefined;
   if (token !== undefined && isKeyFlag === isTokenFlag && settings.isGiven('api-key'))

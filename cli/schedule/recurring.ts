@@ -58,7 +58,8 @@ function setCommand(): Command {
 }
 
 function scheduleOf(settings: Settings): RecurringOptions {
-  const [cron, timeZone] = [settings.text('cron'), settings.text('time-zone')];
+  const cron = settings.text('cron');
+  const timeZone = settings.text('time-zone');
   const everyMs = settings.parsed('every', durationOf);
   if (everyMs === undefined && cron === undefined) settings.fail('specify --cron or --every');
   if (everyMs !== undefined && (cron ?? timeZone) !== undefined)

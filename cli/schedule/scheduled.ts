@@ -34,7 +34,8 @@ function listCommand(): Command {
     const settings = new Settings(command);
     const glob = settings.list('namespace');
     settings.checked('namespace', () => compileNamespaces({ globs: glob }));
-    const [types, tags] = [settings.list('type'), selectedTagsOf(settings, 'tag')];
+    const types = settings.list('type');
+    const tags = selectedTagsOf(settings, 'tag');
     const limit = settings.integer('limit', 0, Number.MAX_SAFE_INTEGER);
     const lineOf = settings.flag('json') ? jsonOf : textOf;
     const output = new Output();

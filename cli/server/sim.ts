@@ -92,7 +92,8 @@ function seedsOf(settings: Settings): SeedRange {
     return settings.reject('seeds', 'specify either one seed or a range of them');
   if (seed !== undefined) return { first: seed, last: seed };
   const found = /^(\d{1,10})\.\.(\d{1,10})$/.exec(text ?? '1..10');
-  const [first, last] = [Number(found?.[1]), Number(found?.[2])];
+  const first = Number(found?.[1]);
+  const last = Number(found?.[2]);
   if (found !== null && first <= last && last < 2 ** 31) return { first, last };
   return settings.reject(
     'seeds',

@@ -325,7 +325,8 @@ function schemasOf(settings: Settings): Record<string, EventSchema | null> {
   const schemas = new Map<string, EventSchema | null>();
   for (const text of settings.list('schema') ?? []) {
     const equals = text.lastIndexOf('=');
-    const [glob, file] = [text.slice(0, equals), text.slice(equals + 1)];
+    const glob = text.slice(0, equals);
+    const file = text.slice(equals + 1);
     if (equals < 1 || file === '') settings.reject('schema', `${JSON.stringify(text)} is not GLOB=FILE`);
     settings.checked('schema', () => compileGlob(glob));
     if (schemas.has(glob)) settings.reject('schema', `${JSON.stringify(glob)} appears twice`);

@@ -138,7 +138,8 @@ Example:
     .option('--wait <duration>', 'wait up to this long for the run to end');
   return addLiteralOption(command).action(async (name: string) => {
     const settings = settingsOf(command, name);
-    const [input, tenant] = [jsonOf(settings), settings.text('tenant')];
+    const input = jsonOf(settings);
+    const tenant = settings.text('tenant');
     const timeoutMs = settings.parsed('wait', durationOf);
     const options = {
       id: settings.checkedText('id', (id) => runNamespace({ task: name, id })),
@@ -209,7 +210,8 @@ function signalCommand(): Command {
   const command = identifiedCommand('signal', "send a value to a run's waitFor() step", help, ' approval -d true');
   addValueOptions(command, 'the value', 'true').argument('<signal>', 'name of the step');
   return runCommand(command, withClient, (settings, signal = '') => {
-    const [value = true] = [jsonOf(settings)];
+    const given = jsonOf(settings);
+    const value = given === undefined ? true : given;
     return async (run) => {
       const why = `run ${run.id} has ended, or its step "${signal}" has a signal or has timed out`;
       if (!(await run.send(signal, value))) throw new FlotillaError('CONDITION_FAILED', `nothing was sent: ${why}`);

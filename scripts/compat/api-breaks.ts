@@ -34,7 +34,8 @@ class Comparison {
   }
 
   shapes(path: string, before: Shape, after: Shape, direction: Direction): string[] {
-    const [olds, news] = [variantsOf(before, this.released), variantsOf(after, this.current)];
+    const olds = variantsOf(before, this.released);
+    const news = variantsOf(after, this.current);
     const expected = direction === 'out' && olds.length > 1 ? olds.filter((old) => !isNullish(old)) : olds;
     const lost = expected.flatMap((old) => {
       const candidates = news.flatMap((each) => {
@@ -53,7 +54,8 @@ class Comparison {
   /** Returns undefined if the two are different kinds of type. */
   private variants(path: string, before: Shape, after: Shape, direction: Direction): string[] | undefined {
     if (before === 'void' || before === INTERNAL || (after === 'unknown' && direction === 'in')) return [];
-    const [old, now] = [resolve(before, this.released), resolve(after, this.current)];
+    const old = resolve(before, this.released);
+    const now = resolve(after, this.current);
     if (!isMembers(old) || !isMembers(now)) return old === now || primitiveOf(old) === now ? [] : undefined;
     // Programs cannot construct these types. They only forward values from Flotilla, which are checked as outputs.
     if (direction === 'in' && (CLASS in old || 'exposition' in old)) return [];

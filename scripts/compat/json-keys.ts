@@ -196,7 +196,9 @@ export class JsonKeys {
 
   /** Starts a secure cluster of three nodes, and removes one of them at the end. */
   async secure(cluster: Cluster): Promise<void> {
-    const [first, second, late] = [cluster.node(1), cluster.node(2), cluster.node(3)];
+    const first = cluster.node(1);
+    const second = cluster.node(2);
+    const late = cluster.node(3);
     const options = ['-H', first.address, '--cluster-key', cluster.key.path];
     for (const node of [first, second]) node.start();
     for (const node of [first, second]) await until('the node listens', () => node.readiness());

@@ -75,7 +75,9 @@ async function placeOrder(client: FlotillaClient, number: number): Promise<void>
 }
 
 export async function runShop(connect: Connect, incident: Incident, signal: AbortSignal): Promise<void> {
-  const [shop, clicks, telemetry] = [connect('shop'), connect('clicks'), connect('telemetry')];
+  const shop = connect('shop');
+  const clicks = connect('clicks');
+  const telemetry = connect('telemetry');
   const errors = [...ERRORS];
   const bill = (): Promise<void> =>
     connect('shop')

@@ -18,7 +18,8 @@ export class CallLimit<Connection extends { destroy(): void }> {
     this.calls.set(connection, own);
     this.sum++;
     if (this.sum <= this.max) return true;
-    let [busiest, max] = [connection, own];
+    let busiest = connection;
+    let max = own;
     for (const [other, calls] of this.calls) if (calls > max) [busiest, max] = [other, calls];
     if (busiest === connection) return false;
     // Release its calls now, because more may arrive before the system reports that the connection has closed.

@@ -30,7 +30,8 @@ export class CounterSet {
 
   /** The inverse of {@link encode}. */
   static decode(deltas: readonly number[]): CounterSet {
-    const [firsts, lasts]: [number[], number[]] = [[], []];
+    const firsts: number[] = [];
+    const lasts: number[] = [];
     for (let at = 0, last = 0; at + 1 < deltas.length; at += 2) {
       const first = last + (deltas[at] ?? 0);
       last = first + (deltas[at + 1] ?? 0) - 1;
@@ -48,7 +49,8 @@ export class CounterSet {
   }
 
   private static ofSorted(ranges: Iterable<Range>): CounterSet {
-    const [firsts, lasts]: [number[], number[]] = [[], []];
+    const firsts: number[] = [];
+    const lasts: number[] = [];
     for (const [first, last] of ranges) {
       const end = lasts.at(-1);
       if (end !== undefined && first <= end + 1) lasts[lasts.length - 1] = Math.max(end, last);

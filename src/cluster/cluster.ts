@@ -164,7 +164,8 @@ export class Cluster {
   /** The end of a stream's continuous backup at `url`. If that is empty, the end of its newest backup. */
   backupPosition(group: GroupId, url: string): BackupPosition | undefined {
     const { backups } = this;
-    const [uploaded, copied] = [backups.uploaded[group], backups.copied[group]];
+    const uploaded = backups.uploaded[group];
+    const copied = backups.copied[group];
     if (url !== '') return url === backups.url ? uploaded : undefined;
     return (uploaded?.index ?? -1) > (copied?.index ?? -1) ? uploaded : copied;
   }

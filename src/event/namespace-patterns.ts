@@ -22,7 +22,8 @@ export function patternsOf(terms: NamespaceTerms): NamespacePatterns {
  * that skips leading dots does not cover one that matches them.
  */
 export function patternsWithout(terms: NamespaceTerms, others: NamespaceTerms): NamespacePatterns | undefined {
-  const [own, other] = [patternsOf(terms), patternsOf(others)];
+  const own = patternsOf(terms);
+  const other = patternsOf(others);
   const isWider = own.matchDotted && !other.matchDotted;
   const known = new Set([...other.globs, ...other.templates].filter((glob) => !(isWider && canSkipDots(glob))));
   const left = {

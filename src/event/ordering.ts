@@ -79,8 +79,10 @@ function longestMatch(branch: Branch, event: OrderedEvent, length: number): Matc
     const slash = namespace.indexOf('/', length + 1);
     const end = slash === -1 ? namespace.length : slash;
     const part = namespace.slice(length + 1, end);
-    const [exact, any] = [branch.children.get(part), part === '' ? undefined : branch.children.get(ANY)];
-    const [one, other] = [exact && longestMatch(exact, event, end), any && longestMatch(any, event, end)];
+    const exact = branch.children.get(part);
+    const any = part === '' ? undefined : branch.children.get(ANY);
+    const one = exact && longestMatch(exact, event, end);
+    const other = any && longestMatch(any, event, end);
     const longer = other !== undefined && other.length > (one?.length ?? -1) ? other : one;
     if (longer !== undefined) return longer;
   }
@@ -214,7 +216,8 @@ export function rulesOrdering(
   stored: readonly OrderRule[],
   wanted: readonly OrderRule[],
 ): readonly OrderRule[] {
-  const [index, defined] = [new RuleIndex(stored), new RuleIndex(wanted)];
+  const index = new RuleIndex(stored);
+  const defined = new RuleIndex(wanted);
   for (const template of templates) {
     const rule = defined.ruleFor(template);
     if (!index.ordersLike(rule, template)) index.enforce(rule ?? { namespace: template }, template);
@@ -233,7 +236,8 @@ export function findRegroupedKey(
 ): string | undefined {
   if (areSameRules(before, after)) return undefined;
   if ([...before, ...after].some(({ tag }) => tag !== undefined)) return keys[0];
-  const [old, now] = [new Set(before.map(shapeOf)), new Set(after.map(shapeOf))];
+  const old = new Set(before.map(shapeOf));
+  const now = new Set(after.map(shapeOf));
   const changed = [...old, ...now]
     .filter((shape) => old.has(shape) !== now.has(shape))
     .map((shape) => shape.split('/'));

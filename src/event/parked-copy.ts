@@ -134,7 +134,8 @@ export function withAddedTags(copy: Event, added: readonly string[], changesKey:
 export function eventBehind(copy: Event): Event | undefined {
   const start = copy.namespace.indexOf('/', PARKED_ROOT.length + 1);
   if (start === -1) return undefined;
-  const [rest, origin] = [copy.namespace.slice(start), copy.metadata?.get(ORIGIN_KEY)];
+  const rest = copy.namespace.slice(start);
+  const origin = copy.metadata?.get(ORIGIN_KEY);
   const namespace = origin === rest.slice(1) ? origin : rest;
   return { ...copy, id: copy.parentId ?? copy.id, parentId: undefined, namespace };
 }

@@ -81,7 +81,8 @@ export function compileQuery(terms: QueryTerms, names = TOP_LEVEL_NAMES): Query 
 
 /** Returns undefined if the item and the query have no type in common. */
 function matcherOf(item: QueryItem, namespaces: NamespaceFilter, query: QueryItem): ItemMatcher | undefined {
-  const [own = [], required = []] = [item.types, query.types];
+  const own = item.types ?? [];
+  const required = query.types ?? [];
   const hasBoth = own.length > 0 && required.length > 0;
   const types = hasBoth ? own.filter((type) => required.includes(type)) : [...own, ...required];
   if (hasBoth && types.length === 0) return undefined;

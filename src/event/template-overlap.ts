@@ -8,7 +8,8 @@ export function globOfTemplate(template: string): string {
  * literal one. The default compiles nothing, so a node can afford it for every recorded template.
  */
 export function mayMatchTemplate(glob: string, template: string, mayMatch = startsAlike): boolean {
-  const [parts, components] = [glob.split('/'), globOfTemplate(template).split('/')];
+  const parts = glob.split('/');
+  const components = globOfTemplate(template).split('/');
   const agree = (some: readonly string[], from: number): boolean =>
     some.every((part, at) => {
       const component = components[from + at];

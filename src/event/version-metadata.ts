@@ -11,7 +11,8 @@ export function isVersionText(text: string): boolean {
 /** Whether the copy of a typed event is still of the kind that its template, such as `/orders/{id}`, names. */
 export function fitsTemplate(namespace: unknown, template: unknown): boolean {
   if (typeof namespace !== 'string' || typeof template !== 'string') return false;
-  const [actual, expected] = [namespace.split('/'), template.split('/')];
+  const actual = namespace.split('/');
+  const expected = template.split('/');
   return actual.length === expected.length && expected.every((part, at) => part === actual[at] || part[0] === '{');
 }
 

@@ -128,7 +128,9 @@ function waitHandler(groups: GroupUseCases): Handlers<typeof proto.GroupServiceD
       whenOpen: () => stream.whenOpen(),
       answer: ({ waitId, incarnation = '', events = [], hasMore = false, failure }) =>
         stream.send({
-          ...{ waitId, incarnation, hasMore },
+          waitId,
+          incarnation,
+          hasMore,
           events: events.map((event) => eventToProto(event)),
           failure: failure && failureToProto(errorFromRecord(failure)),
         }),
@@ -194,8 +196,23 @@ export function groupToProto(group: GroupInfo): proto.Group {
   // These are absent unless they apply, which JSON can express but the protocol cannot.
   const { blockedReason = '', backlogByPriority = [], tenants = [], tenantCount = 0, hasTooManyTenants } = group;
   return {
-    ...{ name, generation, paused, lag, inFlight, acknowledged, parked, skipped, redelivered },
-    ...{ failing, declined, throttled, postponed, heldKeys, missed, parkedLost, releasedKeys },
+    name,
+    generation,
+    paused,
+    lag,
+    inFlight,
+    acknowledged,
+    parked,
+    skipped,
+    redelivered,
+    failing,
+    declined,
+    throttled,
+    postponed,
+    heldKeys,
+    missed,
+    parkedLost,
+    releasedKeys,
     ...backlogOf(group),
     startCounter: group.start,
     positionCounter: group.position,

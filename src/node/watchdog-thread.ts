@@ -127,7 +127,9 @@ function activityOfMainThread(): ThreadActivity | undefined {
   if (stat === undefined) return undefined;
   // Field 2, the command name, can contain spaces and parentheses. The text after it starts with field 3.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  const [state = '', userTicks, systemTicks] = [fields[0], fields[11], fields[12]];
+  const state = fields[0] ?? '';
+  const userTicks = fields[11];
+  const systemTicks = fields[12];
   return { state, cpuMs: (Number(userTicks) + Number(systemTicks)) * CLOCK_TICK_MS };
 }
 

@@ -50,7 +50,8 @@ export class MigratedKeys {
 
   /** Whether a key belongs to a migrated member. Verify the signature first, because this may pin the key. */
   accept(instance: string, publicKey: Uint8Array): boolean {
-    const [pinned, fingerprint] = [this.known.get(instance), instanceOf(publicKey)];
+    const pinned = this.known.get(instance);
+    const fingerprint = instanceOf(publicKey);
     const isNewMember = pinned === undefined && this.bootstrapping && this.known.size < LIMITS.peerAddresses;
     if (pinned !== UNPINNED && !isNewMember) return pinned === fingerprint;
     this.known.set(instance, fingerprint);

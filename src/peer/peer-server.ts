@@ -212,7 +212,8 @@ export class PeerServer {
     const { fromIndex, toIndex, erasureIndex, inBulk, proof, ...request } = await firstRequestOf(stream);
     await this.withRejectionLog(call.peer, () => this.options.streams.authenticate(inbound, proof));
     const { events } = this.options;
-    const [group, through] = [groupId(request.group), logIndex(toIndex)];
+    const group = groupId(request.group);
+    const through = logIndex(toIndex);
     const nothing = { records: [], blocks: undefined, checkpoint: undefined };
     if (!inBulk) {
       const records = await events.onFetch(group, logIndex(fromIndex), through, logIndex(erasureIndex));

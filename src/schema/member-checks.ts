@@ -24,7 +24,8 @@ export function memberChecks(schema: Subschema, evaluator: Evaluator): Check[] {
 }
 
 function contains(wanted: Subschema, { minContains = 1, maxContains }: SchemaObject, evaluator: Evaluator): Check {
-  const [min, max] = [Number(minContains), Number(maxContains ?? Infinity)];
+  const min = Number(minContains);
+  const max = Number(maxContains ?? Infinity);
   const reason = `must contain at least ${min}${max === Infinity ? '' : ` and no more than ${max}`} valid item(s)`;
   return (value) => {
     if (!Array.isArray(value)) return undefined;

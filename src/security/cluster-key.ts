@@ -67,7 +67,8 @@ export class ClusterKey {
     pair.setPrivateKey(scalar);
     const point = pair.getPublicKey();
     const textOf = (part: Buffer): string => part.toString('base64url');
-    const [x, y] = [textOf(point.subarray(1, 33)), textOf(point.subarray(33))];
+    const x = textOf(point.subarray(1, 33));
+    const y = textOf(point.subarray(33));
     const key = { kty: 'EC', crv: 'P-256', d: textOf(scalar), x, y };
     return createPrivateKey({ key, format: 'jwk' });
   }

@@ -5,7 +5,8 @@ import { invalidArgument } from '../base/index.ts';
 
 const PREFIX = 'whsec_';
 const NEW_BYTES = 32;
-const [BYTES_MIN, BYTES_MAX] = [24, 64];
+const BYTES_MIN = 24;
+const BYTES_MAX = 64;
 
 export function newSecret(): string {
   return PREFIX + randomBytes(NEW_BYTES).toString('base64');

@@ -26,7 +26,9 @@ export function LimitFields({ rateLimit, holdOnPark = false }: Limits): VNode {
 }
 
 export function limitsOf(values: Values): { rateLimit: NonNullable<Limits['rateLimit']> | null; holdOnPark: boolean } {
-  const [max, perMs, holdOnPark] = [values.number('rateLimit'), values.number('perMs'), values.checked('holdOnPark')];
+  const max = values.number('rateLimit');
+  const perMs = values.number('perMs');
+  const holdOnPark = values.checked('holdOnPark');
   if (max === undefined) return { rateLimit: null, holdOnPark };
   if (perMs === undefined) throw new Error('A rate limit needs a period.');
   return { rateLimit: { max, perMs }, holdOnPark };

@@ -71,7 +71,8 @@ function EmptyStream({ stream }: { stream: string }): VNode {
 }
 
 function targetsOf({ rows, hasNewer, hasOlder }: EventPage): Record<string, string | false | undefined> {
-  const [newest, oldest] = [rows[0]?.id, rows.at(-1)?.id];
+  const newest = rows[0]?.id;
+  const oldest = rows.at(-1)?.id;
   return {
     Newest: (hasNewer || (hasOlder && !newest)) && withQuery(NEWEST),
     Newer: hasNewer && newest && withQuery({ ...NEWEST, after: shortId(newest) }),

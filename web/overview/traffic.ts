@@ -37,7 +37,8 @@ export function trafficBetween(before: readonly Counters[], after: readonly Coun
 function quantileMs(buckets: ReadonlyMap<number | null, number>, quantile: number): number | null {
   const rank = quantile * (buckets.get(null) ?? 0);
   if (rank <= 0) return null;
-  let [minUs, below] = [0, 0];
+  let minUs = 0;
+  let below = 0;
   for (const [maxUs, count] of buckets) {
     if (maxUs === null) break;
     if (count >= rank) return (minUs + ((maxUs - minUs) * (rank - below)) / (count - below)) / 1000;

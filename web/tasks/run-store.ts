@@ -79,7 +79,11 @@ async function read(stream: string, wanted: RunQuery, signal: AbortSignal | unde
 function runEventOf(event: StoredEvent): RunEvent {
   const { id, namespace, type, parentId, timestamp, deliverAt, tags = [], metadata = {}, data, dataBase64 } = event;
   return {
-    ...{ id, namespace, type, parentId, tags },
+    id,
+    namespace,
+    type,
+    parentId,
+    tags,
     timestamp: new Date(timestamp),
     deliverAt: deliverAt === undefined ? undefined : new Date(deliverAt),
     metadata: new Map(Object.entries(metadata)),

@@ -39,7 +39,8 @@ export function RunsPage({ path }: { path: Named }): VNode {
   const { stream, name: task } = path;
   const route = useRoute().query;
   const state = RUN_STATES.find((each) => each === route.get('state'));
-  const [tenant, after] = [route.get('tenant') ?? undefined, route.get('after') ?? undefined];
+  const tenant = route.get('tenant') ?? undefined;
+  const after = route.get('after') ?? undefined;
   const selection = { state, tenant, after, limit: PAGE_SIZE };
   const query = useQuery(
     [path, selection],

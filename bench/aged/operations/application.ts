@@ -70,7 +70,9 @@ export class Application implements AsyncDisposable {
     const { calls, acknowledged, errors, latenciesMs } = this;
     clearInterval(this.timer);
     await Promise.all(calls);
-    const [p50Ms, p99Ms, worstMs] = [median(latenciesMs), quantile(latenciesMs, 0.99), quantile(latenciesMs, 1)];
+    const p50Ms = median(latenciesMs);
+    const p99Ms = quantile(latenciesMs, 0.99);
+    const worstMs = quantile(latenciesMs, 1);
     return { sent: calls.length, failed: calls.length - acknowledged.length, errors, p50Ms, p99Ms, worstMs };
   }
 
@@ -111,7 +113,9 @@ export class Application implements AsyncDisposable {
   private async command(client = this.client): Promise<void> {
     const shop = new Shop(this.deployment.state.commands);
     const { tags, data } = shop.command(randomInt(shop.commands)).event;
-    const [order, request, sentMs] = [orderNamespace(randomInt(shop.orders)), randomUUID(), performance.now()];
+    const order = orderNamespace(randomInt(shop.orders));
+    const request = randomUUID();
+    const sentMs = performance.now();
     const scope = this.calls.length % 2 === 0 ? order : { tags: tags.slice(0, 1) };
     const metadata = { request };
     const events = KINDS.map((kind) => ({

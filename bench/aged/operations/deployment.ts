@@ -164,7 +164,8 @@ export class Deployment implements AsyncDisposable {
       killSignal: 'SIGKILL',
     });
     this.meter.watch('cli', Number(child.pid));
-    let [output, errors] = ['', ''];
+    let output = '';
+    let errors = '';
     child.stdout.on('data', (text) => (output += text));
     child.stderr.on('data', (text) => (errors += text));
     const ended = once(child, 'close');

@@ -106,7 +106,8 @@ async function measure(task: Task, deployment: Deployment, settings: Settings<ty
   const ended = new AbortController();
   const timer = setTimeout(() => ended.abort(`not finished after ${settings.limit} s`), 1000 * settings.limit);
   deployment.signal = ended.signal;
-  const [marks, problems]: [Record<string, number>, string[]] = [{}, []];
+  const marks: Record<string, number> = {};
+  const problems: string[] = [];
   let application: Application | undefined;
   let begun = new Date();
   const trial: Trial = {
@@ -133,7 +134,8 @@ async function measure(task: Task, deployment: Deployment, settings: Settings<ty
   ended.abort();
   await sleep(1000 * settings.seconds);
   const commands = await application?.finish();
-  const [{ peakMiB }, stallMs] = [deployment.meter.read(), deployment.longestStallMs(begun)];
+  const { peakMiB } = deployment.meter.read();
+  const stallMs = deployment.longestStallMs(begun);
   deployment.signal = AbortSignal.timeout(CHECK_LIMIT_MS);
   problems.push(...((await application?.check().catch((error) => [`the check failed: ${messageOf(error)}`])) ?? []));
   await application?.[Symbol.asyncDispose]();

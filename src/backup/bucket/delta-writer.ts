@@ -101,7 +101,8 @@ export class DeltaWriter {
 
 function endsOf({ streams, listed, lost }: HistoryState, catalogue: DeltaCatalogue | undefined): Pick<Delta, 'ends'> {
   if (catalogue === undefined || lost.length > 0) return {};
-  const [earlier, current] = [new Set(listed), new Set(catalogue.listed)];
+  const earlier = new Set(listed);
+  const current = new Set(catalogue.listed);
   const deleted = streams.filter(({ incarnation }) => earlier.has(incarnation) && !current.has(incarnation));
   return { ends: Object.fromEntries(deleted.map((each) => [each.incarnation, tailOfStream(each).index])) };
 }

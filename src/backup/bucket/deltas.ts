@@ -148,7 +148,8 @@ export function withEnd(stream: StreamState, { lastCounter, erasureIndex }: Dele
 
 function withCatalogue(state: HistoryState, catalogue: DeltaCatalogue, object: string): HistoryState {
   const { content, index, takenMs, digest, listed } = catalogue;
-  const [earlier, current] = [new Set(state.listed), new Set(listed)];
+  const earlier = new Set(state.listed);
+  const current = new Set(listed);
   const created = listed.filter((each) => !earlier.has(each)).map((each) => [each, null] as const);
   return {
     ...state,

@@ -158,7 +158,8 @@ export class History {
     const at = catalogues.findLastIndex(
       ({ takenMs }, position) => position === 0 || correctedMs(this.state, takenMs, Date.now()) <= throughMs,
     );
-    const [stored, next] = [catalogues[at], catalogues[at + 1]];
+    const stored = catalogues[at];
+    const next = catalogues[at + 1];
     if (stored === undefined) {
       const why = this.damages[0] ?? 'nothing was uploaded yet, or it has expired';
       const code = this.damages.length > 0 ? 'DATA_LOSS' : 'INVALID_ARGUMENT';
@@ -210,7 +211,8 @@ export class History {
   /** Derives a lost list from the versions around it, and from the streams that had events by `throughMs`. */
   private async inferStreams(at: number, throughMs: number): Promise<CopiedStream[]> {
     const { catalogues, listed } = this.state;
-    const [earlier = [], later = []] = [await this.listedIn(at - 1), await this.listedIn(at + 1)];
+    const earlier = (await this.listedIn(at - 1)) ?? [];
+    const later = (await this.listedIn(at + 1)) ?? [];
     const known = new Map([...earlier, ...later].map((each) => [each.incarnation, each]));
     const certain = new Set(at === catalogues.length - 1 ? listed : earlier.map(({ incarnation }) => incarnation));
     const found: CopiedStream[] = [];

@@ -86,7 +86,9 @@ export function withHeldErasures(state: HistoryState): HistoryState {
 }
 
 function revised(loss: Loss, state: HistoryState, source: ObjectName, findings: Findings): Loss {
-  const [streams, held, erasures] = [new Set(loss.streams), new Set(loss.held), [...loss.erasures]];
+  const streams = new Set(loss.streams);
+  const held = new Set(loss.held);
+  const erasures = [...loss.erasures];
   const concerns = (incarnation: string): boolean => state.lost.includes(loss.name) || streams.has(incarnation);
   const hold = (incarnation: string): void => {
     streams.add(incarnation);

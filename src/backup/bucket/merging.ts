@@ -82,7 +82,8 @@ async function mergedRun(generation: Generation, run: Run, { mustMove, isEvicted
   const recent = groupChunks(run.chunks.slice(settled), objectBytes, mustMove);
   const chunks: Chunk[] = [];
   for (const group of [...older, ...recent]) {
-    const [first, last] = [group[0], group.at(-1)];
+    const first = group[0];
+    const last = group.at(-1);
     if (first === undefined || last === undefined) continue;
     const extent = first !== last || mustMove(first) ? await copy(group, group === recent.at(-1)) : undefined;
     chunks.push(...(extent === undefined ? group : [{ before: first.before, tail: last.tail, ...extent }]));

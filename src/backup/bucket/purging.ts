@@ -33,7 +33,8 @@ export async function purged(
   }
   const rewritten = { ...stream, runs, version: Math.max(stream.version, BASELINE.version) };
   if (!isComplete) return rewritten;
-  const [done, own] = [new Set(due), new Set(stream.erasures)];
+  const done = new Set(due);
+  const own = new Set(stream.erasures);
   const inherited = due.flatMap((erasure) => (own.has(erasure) ? [] : erasure.ranges));
   const schedules = [...recurringRecordsOf(due.filter((erasure) => !own.has(erasure))).ranges()];
   const shared = without(ranges, [[stream.forks.at(-1)?.gapStart ?? 0, Number.MAX_SAFE_INTEGER]]);

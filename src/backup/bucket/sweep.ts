@@ -94,7 +94,8 @@ async function replacesNone(
 }
 
 function isUnneededBy({ state, absorbed }: Manifest, generation: number): (object: ObjectName) => boolean {
-  const [used, streams] = [objectsOf(state), byIncarnation(state)];
+  const used = objectsOf(state);
+  const streams = byIncarnation(state);
   const deltas = new Set(absorbed);
   const listed = new Set([...state.listed, ...(state.losses ?? []).flatMap((loss) => loss.streams)]);
   return ({ name, kind, number, stamp, incarnation }) => {

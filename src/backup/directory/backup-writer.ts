@@ -141,6 +141,7 @@ export class BackupWriter {
 function continuing(previous: BackupFolder, begin: LogTail, ancestry: Ancestry): Pick<Draft, 'earlier' | 'missed'> {
   const manifest = previous.requireManifest();
   const { earlier = [], missed = [] } = manifest;
-  const [first, last] = [ancestry.firstFrom(tailOf(manifest).nextCounter), ancestry.lastThrough(begin.nextCounter - 1)];
+  const first = ancestry.firstFrom(tailOf(manifest).nextCounter);
+  const last = ancestry.lastThrough(begin.nextCounter - 1);
   return { earlier: [...earlier, basename(previous.path)], missed: first > last ? missed : [...missed, [first, last]] };
 }

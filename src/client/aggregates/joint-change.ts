@@ -83,7 +83,8 @@ function memberOf<In>(value: unknown, name: string, { context }: CommandTarget<I
   const aggregate = value as AnyAggregate<In> | undefined;
   const own = aggregate?.reader?.context;
   if (aggregate === undefined || own === undefined) throw invalidArgument(`aggregates.${name}: must be an aggregate`);
-  const [first, ownFirst] = [context.incarnation.first, own.incarnation.first];
+  const first = context.incarnation.first;
+  const ownFirst = own.incarnation.first;
   if (own.stream !== context.stream || (first !== '' && ownFirst !== '' && first !== ownFirst))
     throw invalidArgument(`aggregates.${name}: must belong to this client's stream "${context.stream}"`);
   return aggregate;

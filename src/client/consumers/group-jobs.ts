@@ -117,7 +117,13 @@ function infoOf(job: proto.Job): Omit<JobInfo, 'failures'> {
   const { id, namespace, type, state, attempt, lastError, nextTryMs, consumer, prioritized, fair } = job;
   const reason = JOB_REASONS[job.reason - 1];
   return {
-    ...{ id, namespace, type, state: stateOf(state), attempt, lastError, consumer },
+    id,
+    namespace,
+    type,
+    state: stateOf(state),
+    attempt,
+    lastError,
+    consumer,
     ...(nextTryMs > 0 && { nextTryAt: new Date(nextTryMs) }),
     ...(reason && { reason }),
     ...(prioritized && { priority: prioritized.value }),

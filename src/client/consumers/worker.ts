@@ -281,7 +281,8 @@ export class Worker<Out, In> {
     if (this.acknowledging === together) this.acknowledging = undefined;
     if (failures.size === 0) return;
     for (const [at, job] of together.jobs.entries()) {
-      const [failure, delivery] = [failures.get(job.delivered.id), together.deliveries[at]];
+      const failure = failures.get(job.delivered.id);
+      const delivery = together.deliveries[at];
       if (failure === undefined || delivery === undefined) continue;
       const again = job.acknowledgeAgain(failure);
       if (again !== undefined) {

@@ -23,7 +23,8 @@ export async function appendResponse(
   const passed = toNewEvents(inputs);
   const children = passed.map((event) => ({ ...event, parentId: event.parentId ?? parentId }));
   const events = withDefaults(children, defaults);
-  const [withoutParent, withParent] = [comparedWith(terms, passed), comparedWith(terms, children)];
+  const withoutParent = comparedWith(terms, passed);
+  const withParent = comparedWith(terms, children);
   try {
     return await send(events, withoutParent);
   } catch (error) {

@@ -211,7 +211,8 @@ export class Instance<Out, Transaction> {
 
   private async lead(lease: Lease): Promise<void> {
     const { definition, handler, options, retries } = this;
-    const [stop, abandon] = [this.stop.signal, this.abandon.signal];
+    const stop = this.stop.signal;
+    const abandon = this.abandon.signal;
     const unlink = onAbort([abandon], () => lease.close());
     const epoch = new Epoch({ definition, handler, options, retries, stop, abandon }, lease);
     this.epoch = epoch;

@@ -390,7 +390,8 @@ export class EventKind {
     const asGiven = (): VersionedData =>
       this.storedAsGiven(input, withDataVersion(mapOf(metadata), version, field) ?? new Map(), field);
     if (declared !== undefined) return asGiven();
-    const [current, other] = [unlessInvalid(() => this.stored(input, field)), unlessInvalid(asGiven)];
+    const current = unlessInvalid(() => this.stored(input, field));
+    const other = unlessInvalid(asGiven);
     if (current === undefined) return (VERSION_KEY in metadata ? other : undefined) ?? this.stored(input, field);
     const isNewer = Number(version) > this.versions.current;
     if (isNewer ? input.data !== undefined : other && !isDeepStrictEqual(other.output, current.output))

@@ -94,11 +94,13 @@ export class FollowedKinds implements FollowedDefinitions {
 
   checkOrder(group: string, stored: readonly OrderRule[], filter: proto.Filter | undefined): void {
     const kinds = selectedBy(this.kinds, filter);
-    const [actual, defined] = [new RuleIndex(stored), indexOf(this.ordering)];
+    const actual = new RuleIndex(stored);
+    const defined = indexOf(this.ordering);
     const ambiguous: EventKind[] = [];
     for (const kind of kinds) {
       const { text, parameters } = kind.template;
-      const [own, effective] = [ruleOf(kind), defined.ruleFor(text)];
+      const own = ruleOf(kind);
+      const effective = defined.ruleFor(text);
       const isOverridden = !defined.ordersLike(own, text);
       if (own?.tag !== undefined) this.byOrderTag.set(own.tag, kind);
       if (!kind.hasOrderBy && !isOverridden && parameters.length > 1) ambiguous.push(kind);

@@ -10,10 +10,12 @@ export function compareDecimals(left: string, right: string): number {
   // Rounding is monotonic, so only a tie needs the digits.
   const difference = Number(left) - Number(right);
   if (difference < 0 || difference > 0) return difference;
-  const [a, b] = [partsOf(left), partsOf(right)];
+  const a = partsOf(left);
+  const b = partsOf(right);
   if (a.sign !== b.sign || a.sign === 0) return a.sign - b.sign;
   if (a.exponent !== b.exponent) return a.sign * (a.exponent - b.exponent);
-  const [x, y] = [a.digits.padEnd(b.digits.length, '0'), b.digits.padEnd(a.digits.length, '0')];
+  const x = a.digits.padEnd(b.digits.length, '0');
+  const y = b.digits.padEnd(a.digits.length, '0');
   return x === y ? 0 : x < y ? -a.sign : a.sign;
 }
 

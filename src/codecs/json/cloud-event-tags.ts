@@ -30,7 +30,8 @@ export function hasAmbiguousComma(header: string): boolean {
 
 /** `trim` would also remove other white space, which is written unescaped. */
 function withoutBlanks(text: string): string {
-  let [start, end] = [0, text.length];
+  let start = 0;
+  let end = text.length;
   while (start < end && ' \t'.includes(text.charAt(start))) start++;
   while (start < end && ' \t'.includes(text.charAt(end - 1))) end--;
   return text.slice(start, end);

@@ -213,7 +213,8 @@ function headerSafeJson(value: object): string {
 
 /** These extensions also stay in the metadata, so that readers get them back as they were written. */
 function scheduleOf(attributes: ReadonlyMap<string, string>, place: (attribute: string) => string): Schedule {
-  const [time, delay] = [attributes.get('flotilladeliverat'), attributes.get('flotilladelayms')];
+  const time = attributes.get('flotilladeliverat');
+  const delay = attributes.get('flotilladelayms');
   if (time === undefined && delay === undefined) return {};
   return scheduleFrom(
     time,

@@ -20,8 +20,10 @@ const QUOTE = 0x22;
 const BACKSLASH = 0x5c;
 const COMMA = 0x2c;
 const LINE_FEED = 0x0a;
-const [OPENING_BRACKET, CLOSING_BRACKET] = [0x5b, 0x5d];
-const [OPENING_BRACE, CLOSING_BRACE] = [0x7b, 0x7d];
+const OPENING_BRACKET = 0x5b;
+const CLOSING_BRACKET = 0x5d;
+const OPENING_BRACE = 0x7b;
+const CLOSING_BRACE = 0x7d;
 const SPACE = 0x20;
 const isSpace = (byte: number): boolean => byte === SPACE || byte === LINE_FEED || byte === 0x0d || byte === 0x09;
 

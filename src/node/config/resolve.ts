@@ -238,7 +238,8 @@ function explicitSettings({ flags, env }: ConfigInput): Settings {
   const settings = new Map<OptionName, RawSetting>();
   for (const name of OPTION_NAMES) {
     const variable = environmentName(name);
-    const [value, words = ''] = [flags[name], env[variable]];
+    const value = flags[name];
+    const words = env[variable] ?? '';
     if (value !== undefined) settings.set(name, { source: `--${name}`, value });
     else if (words !== '')
       settings.set(name, {

@@ -225,7 +225,8 @@ class ClusterBackup {
 
 /** The run that meets a gap fails although it continues, so that its scheduler reports the loss. */
 async function gapError(previous: BackupFolder, { backup, addedGaps = [] }: BackupRun): Promise<FlotillaError> {
-  const [first, last] = [addedGaps[0], addedGaps.at(-1)];
+  const first = addedGaps[0];
+  const last = addedGaps.at(-1);
   const lost = first && last ? `events ${first.firstCounter} to ${last.lastCounter}` : 'records';
   const { erasureIndex } = checkpointNotesOf(await (await BackupFolder.open(backup.directory)).checkpoint());
   const erasures =

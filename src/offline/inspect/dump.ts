@@ -105,7 +105,8 @@ export async function withStoppedGroup<Result>(
   // The log may be intact even if the identity is corrupt.
   const found = await readCurrentIdentity(path).catch(rethrowEnvironmentFailure);
   const identity = { ...(found ?? newIdentity(actor)), clusterId: '' };
-  const [groupsPath, mirrorPath] = [groupsPathOf(path), groupsPathOf(scratchPath)];
+  const groupsPath = groupsPathOf(path);
+  const mirrorPath = groupsPathOf(scratchPath);
   if (await pathExists(quarantineNotePath(groupsPath, group)))
     throw new FlotillaError(
       'DATA_LOSS',

@@ -86,7 +86,8 @@ export class StreamRestore {
     const uncut = { begin, takenMs: Date.parse(backup.takenAt), records: () => reader.read() };
     const cut = new LogCut(uncut, selection.point);
     const kept = selection.retention === false ? withoutRetention(cut.records(), begin) : cut.records();
-    const [copy, census] = [inheritance.begin(), new RestoreCensus(checkpoint)];
+    const copy = inheritance.begin();
+    const census = new RestoreCensus(checkpoint);
     const { machine } = census;
     this.state = machine;
     progress.bytes = this.earlierBytes;

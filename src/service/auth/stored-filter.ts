@@ -130,7 +130,8 @@ export function grownFilter(stored: StoredFilter, wanted: StoredFilter): StoredF
   if (!isSameFilter({ ...stored, ...NO_NAMESPACES }, { ...wanted, ...NO_NAMESPACES })) return undefined;
   const added = addedNamespaces(stored, wanted);
   if (added === undefined) return stored;
-  const [old, more] = [patternsOf(stored), patternsOf(added)];
+  const old = patternsOf(stored);
+  const more = patternsOf(added);
   // If there would be too many globs, store the new ones as templates, which have a higher limit and match the same
   // names.
   const isFull = old.globs.length + more.globs.length > LIMITS.filterTerms;

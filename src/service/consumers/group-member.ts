@@ -91,8 +91,13 @@ type RelayedResponse =
 
 /** Sent on behalf of a worker, which ignores the response because it has no request with this id. */
 const CLAIMS_REQUEST: NumberedSettlement = {
-  ...{ requestId: '0', acknowledged: [], refused: [], extended: [], batch: undefined },
-  ...{ cancelsCredit: true, wantsClaims: true },
+  requestId: '0',
+  acknowledged: [],
+  refused: [],
+  extended: [],
+  batch: undefined,
+  cancelsCredit: true,
+  wantsClaims: true,
 };
 
 /** One consumer's session, on the node that it is connected to. */

@@ -65,7 +65,8 @@ export class JobUseCases {
       return (await detailsOf(context, name, parseEventId(id, 'id'), visibleTo(context, name))) ?? unknownJob(request);
     });
     this.cancel = dispatcher.register(OPERATIONS.cancelJob, async (context, request: CancelRequest) => {
-      const [{ name, id, metadata }, { single }] = [request, context.stream.consumers];
+      const { name, id, metadata } = request;
+      const { single } = context.stream.consumers;
       return (
         (await single.cancel(name, parseEventId(id, 'id'), visibleTo(context, name), metadata)) ?? unknownJob(request)
       );

@@ -47,7 +47,8 @@ export function versionRefusalIn(
   if (versionExemptions === undefined) return undefined;
   const { definitions, writtenVersions } = stream.state;
   if (writtenVersions.length === 0 && !definitions.some(({ version }) => version > 1)) return undefined;
-  const [events, exempt] = [openBody(body), new Set(versionExemptions)];
+  const events = openBody(body);
+  const exempt = new Set(versionExemptions);
   for (let at = 0; at < events.count; at++) {
     const event = { namespace: events.namespaceOf(at), metadata: events.metadataOf(at) };
     const refusal = exempt.has(at) ? undefined : versionRefusalOf(event, stream, `events[${at}]`);

@@ -270,7 +270,8 @@ export class ProduceSession {
   private async announceLeader(stream: Stream, { evenIfSent = false } = {}): Promise<void> {
     const { streams, caller } = this.options;
     const { leader, self } = stream.group;
-    const [address, members] = [streams.leaderAddress(stream), streams.memberAddresses()];
+    const address = streams.leaderAddress(stream);
+    const members = streams.memberAddresses();
     const key = [leader, address, ...members].join(' ');
     if (leader === undefined || address === undefined || (key === this.lastHint?.key && !evenIfSent)) return;
     this.lastHint = { leader, key };

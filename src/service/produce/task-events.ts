@@ -21,7 +21,8 @@ export function checkTaskEvents(body: Uint8Array): void {
   if (!hasNamespaceBelow(body, TASKS_PATH)) return;
   const events = openBody(body);
   for (const at of positionsOfTasks(events)) {
-    const [namespace, type] = [events.namespaceOf(at), events.typeOf(at)];
+    const namespace = events.namespaceOf(at);
+    const type = events.typeOf(at);
     if (!PUBLIC_TYPES.includes(type)) continue;
     const [task = ''] = namespace.slice(TASKS_PATH.length).split('/', 1);
     const isRun = namespace === taskNamespace(task) ? type === 'start' : runIdOf(task, { id: '', namespace });

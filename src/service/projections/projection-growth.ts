@@ -53,7 +53,8 @@ export function coverageAt(
 ): Coverage {
   const { growth, filter, coverage } = projection;
   const previous = patternsOf(growth?.previous ?? filter);
-  const [removed, added] = [patternsWithout(previous, filter), patternsWithout(filter, previous)];
+  const removed = patternsWithout(previous, filter);
+  const added = patternsWithout(filter, previous);
   const spans: LedgerSpan[] = [];
   if (removed) spans.push({ outcome: 'settled', patterns: removed, ranges: [[0, checkpointCounter(reached)]] });
   if (added && hasMissed)

@@ -121,13 +121,18 @@ async function startReplay(
   const replay = { through, isAutomatic: coverage.wanted !== 'requested' };
   await stream.projections.change({
     action: 'begin',
-    ...{ name, epoch, filter, incarnation: stream.group.incarnation },
+    name,
+    epoch,
+    filter,
+    incarnation: stream.group.incarnation,
     pending: 'seek',
     checkpoint: await checkpointThrough(stream, position),
     // Invalidate earlier backups of the application's database, because they lack the replayed events.
     base: stream.state.appliedIndex + 1,
     coverage: { ...coverage, wanted: undefined, replay, ledger: withEntries(coverage.ledger, [handled, 'reopen']) },
-    ...{ ...(limitedTo && { limitedTo }), ...(skipped && { skipped }), ...(build && { build }) },
+    ...(limitedTo && { limitedTo }),
+    ...(skipped && { skipped }),
+    ...(build && { build }),
   });
   return true;
 }
@@ -145,7 +150,8 @@ async function firstToReplay(
     return undefined;
   const first = checkpointCounter(missed);
   if (wanted === 'requested') return first;
-  const [outcomeOf, ordering] = [outcomesIn(ledger), new Ordering(wanted.orderBy)];
+  const outcomeOf = outcomesIn(ledger);
+  const ordering = new Ordering(wanted.orderBy);
   const newKinds = compileNamespaces({ templates: wanted.templates, matchDotted: true });
   const keys = new Set<string>();
   const isUnsafe = (event: Event): boolean => {

@@ -57,7 +57,15 @@ function storedStatus(context: LeaseContext, projection: Projection, recipient?:
     details: detailsOf(context, projection, instance === recipient),
     defersCommits: true,
     endCounter: stream.state.lastCounter,
-    ...{ name, filter, incarnation, generation, pending, checkpoint, epoch, instance, leaseMs },
+    name,
+    filter,
+    incarnation,
+    generation,
+    pending,
+    checkpoint,
+    epoch,
+    instance,
+    leaseMs,
     erasureGeneration: stream.state.erasureIndex > 0 ? stream.state.erasureRevision : 0,
   };
   if (instance === recipient) {

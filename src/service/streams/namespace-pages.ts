@@ -28,7 +28,8 @@ export async function sendNamespaces(
   reader: Reader,
 ): Promise<void> {
   const began = { commitIndex: stream.group.commitIndex, firstCounter: stream.first.firstCounter };
-  let [last, sent] = [after, 0];
+  let last = after;
+  let sent = 0;
   const sendRest = async (): Promise<void> => {
     const expected = limit && limit - sent;
     const rows = stream.namespaces({ namespaces, after: last, expected, began }, reader);
@@ -53,7 +54,8 @@ async function* pagesOf(
   rows: AsyncIterable<NamespaceCount>,
   limit: number,
 ): AsyncGenerator<NamespaceSummary[], void, undefined> {
-  let [remaining, bytes] = [limit, 0];
+  let remaining = limit;
+  let bytes = 0;
   let page: NamespaceSummary[] = [];
   for await (const { name, count, first, last } of rows) {
     page.push({ namespace: Buffer.from(name).toString(), count, firstId: first, lastId: last });

@@ -235,7 +235,8 @@ async function previewOf(
       if (found !== undefined) return formatEventId(found.id);
       throw new FlotillaError('POSITION_REMOVED', 'retention removed events during the dry run; try again');
     };
-    const [firstDeletedId, lastDeletedId] = [await idOf(firstCounter), await idOf(lastCounter)];
+    const firstDeletedId = await idOf(firstCounter);
+    const lastDeletedId = await idOf(lastCounter);
     return { ...counts, firstDeletedId, lastDeletedId };
   });
 }

@@ -81,7 +81,8 @@ export class ErasureHistory {
 
   /** Checks a purged record against the committed one: only erased events may have become blanks. */
   requireNeighbours(actor: number, purged: LogRecord, committed: LogRecord): void {
-    const [events, originals] = [eventsIn(purged), eventsIn(committed)];
+    const events = eventsIn(purged);
+    const originals = eventsIn(committed);
     const lost = originals.find((original, at) => {
       const event = events[at];
       const isBlank = event?.namespace === ERASED_NAMESPACE && event.data.byteLength === 0;

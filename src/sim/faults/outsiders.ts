@@ -36,10 +36,8 @@ export class Outsiders {
 
   private async strike(): Promise<void> {
     const { cluster } = this;
-    const [target, victim] = [
-      pick(this.random, this.cluster.hosts.values()),
-      pick(this.random, this.cluster.hosts.values()),
-    ];
+    const target = pick(this.random, this.cluster.hosts.values());
+    const victim = pick(this.random, this.cluster.hosts.values());
     const message = this.forged(target);
     if (target === victim || message === undefined) return;
     const isAccepted = this.bug?.acceptsOutsiders === true || (await this.isAuthenticated(target, victim));

@@ -96,7 +96,8 @@ export class StaleFiles {
     if (path === undefined) return;
     writeBackMarkers(host.disk);
     for (const each of random() < 0.5 ? [path] : [path, markerOf(path)]) {
-      const [inode, parent] = [inodes.get(each), host.disk.find(posix.dirname(each))];
+      const inode = inodes.get(each);
+      const parent = host.disk.find(posix.dirname(each));
       if (inode === undefined || parent?.kind !== 'directory') continue;
       parent.make(posix.basename(each), inode.copy());
       parent.sync();

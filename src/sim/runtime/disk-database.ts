@@ -53,7 +53,8 @@ export class SimulatedDatabase {
   /** Whether both databases would return the same records. */
   equals(other: unknown): boolean {
     if (!(other instanceof SimulatedDatabase) || other.hasCurrent !== this.hasCurrent) return false;
-    const [mine, theirs] = [this.copy().open(), other.copy().open()];
+    const mine = this.copy().open();
+    const theirs = other.copy().open();
     return mine.size === theirs.size && [...mine].every(([index, bytes]) => theirs.get(index) === bytes);
   }
 

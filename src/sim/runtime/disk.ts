@@ -111,7 +111,8 @@ export class SimulatedDisk implements Disk {
     return this.write(() => {
       const inode = this.find(from);
       if (inode === undefined) throw systemError('ENOENT', from);
-      const [source, target] = [this.parentOf(from), this.parentOf(to)];
+      const source = this.parentOf(from);
+      const target = this.parentOf(to);
       if (source === target) return source.rename(basename(from), basename(to));
       source.move(basename(from), target, basename(to));
     });

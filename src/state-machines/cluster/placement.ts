@@ -34,7 +34,8 @@ export function balanced(state: ClusterState, unreachable: readonly ActorId[] = 
 }
 
 function balancedWithout(state: ClusterState, unreachable: readonly ActorId[]): ClusterState {
-  const [availability, reachable] = [availabilityOf(state.members), availabilityOf(state.members, unreachable)];
+  const availability = availabilityOf(state.members);
+  const reachable = availabilityOf(state.members, unreachable);
   const { replicas: load } = loadsIn(state);
   const complete = replaced(state, load, (placement) => completed(placement, availability, reachable, load));
   // The removal of a member does not move replicas off unreachable members either, because they may have the only copy.
@@ -60,7 +61,8 @@ export function withLeaders(state: ClusterState): ClusterState {
   const { leaders } = loadsIn(state);
   const next = mapPlacements(state, (placement) => {
     const candidates = candidatesIn(placement.replicas, availability);
-    const [leader, least] = [placement.leader, leaders.leastOf(candidates)];
+    const leader = placement.leader;
+    const least = leaders.leastOf(candidates);
     if (candidates.includes(leader) && leaders.of(leader) - leaders.of(least) <= 1) return placement;
     leaders.change([leader], [least]);
     return { ...placement, leader: least };
@@ -98,8 +100,10 @@ export function movesBetween(before: ClusterState, after: ClusterState): StreamM
   return after.streams.flatMap(({ name: stream, group, placement }) => {
     const was = streamOf(before, group)?.placement;
     if (placement === undefined || was === undefined) return [];
-    const [from, to] = [without(was.replicas, placement.replicas), without(placement.replicas, was.replicas)];
-    const [formerLeader, leader] = [was.leader, placement.leader];
+    const from = without(was.replicas, placement.replicas);
+    const to = without(placement.replicas, was.replicas);
+    const formerLeader = was.leader;
+    const leader = placement.leader;
     return from.length + to.length > 0 || leader !== formerLeader ? [{ stream, from, to, formerLeader, leader }] : [];
   });
 }
@@ -159,7 +163,8 @@ function lacksMajority(
   reachable: Availability,
 ): boolean {
   const held = replicas.filter((actor) => staying.includes(actor));
-  const [away, down] = [without(held, available), without(held, reachable.available)];
+  const away = without(held, available);
+  const down = without(held, reachable.available);
   // If a move has not started yet, its source members are still the voters, instead of the members that are down.
   const standIns = former.filter((actor) => reachable.available.includes(actor));
   return 2 * Math.max(away.length, down.length - standIns.length) >= replicas.length;
@@ -209,7 +214,8 @@ function replaced(
 ): ClusterState {
   return mapPlacements(state, (placement) => {
     const replicas = inOrder(choose(placement));
-    const [added, removed] = [without(replicas, placement.replicas), without(placement.replicas, replicas)];
+    const added = without(replicas, placement.replicas);
+    const removed = without(placement.replicas, replicas);
     if (added.length + removed.length === 0) return placement;
     load.change(removed, added);
     const later = inOrder([...without(placement.later, removed), ...added]);
@@ -232,7 +238,8 @@ function loadsIn(
   { streams }: Placed,
   stored?: StoredMebibytes,
 ): { readonly replicas: MemberLoad; readonly leaders: MemberLoad } {
-  const [replicas, leaders] = [new MemberLoad(stored), new MemberLoad()];
+  const replicas = new MemberLoad(stored);
+  const leaders = new MemberLoad();
   for (const { placement } of streams) {
     if (placement === undefined) continue;
     replicas.change([], placement.replicas);

@@ -102,7 +102,8 @@ export class ProducerRows {
     this.ids = new Float64Array(2 * ids.length);
     this.rows = new Int32Array(2 * rows.length).fill(NO_ROW);
     for (let place = 0; place < rows.length; place++) {
-      const [id = 0, row = NO_ROW] = [ids[place], rows[place]];
+      const id = ids[place] ?? 0;
+      const row = rows[place] ?? NO_ROW;
       if (row !== NO_ROW) this.put(this.slotOf(id), id, row);
     }
   }

@@ -221,7 +221,8 @@ export class ProducerTable implements KnownProducers {
     const source = new ByteSource(bytes);
     table.lastForgotten = logIndex(source.varint());
     for (let left = source.varint(); left > 0; left--) {
-      const [name, openedAs] = [asciiText(source.prefixed()), source.varint()];
+      const name = asciiText(source.prefixed());
+      const openedAs = source.varint();
       table.setName(table.decodeRow(source, source.varint(), 0), name, openedAs);
     }
     for (let beforeMs = 0; !source.atEnd;) {

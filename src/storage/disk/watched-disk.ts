@@ -82,7 +82,8 @@ function watchedDatabase(database: DiskDatabase, path: string, watch: Watch): Di
 }
 
 function watchedReader(reader: DatabaseReader, path: string, watch: Watch): DatabaseReader {
-  const [read, readStored] = [reader.read?.bind(reader), reader.readStored?.bind(reader)];
+  const read = reader.read?.bind(reader);
+  const readStored = reader.readStored?.bind(reader);
   return {
     get: (index) => watch(short('reading', path), reader.get(index)),
     ...(read && { read: (from, to, maxBytes) => watch(short('reading', path), read(from, to, maxBytes)) }),

@@ -88,7 +88,8 @@ export class OpenFiles {
   }
 
   private closeOldest(): void {
-    let [oldest, oldestUse] = ['', Number.POSITIVE_INFINITY];
+    let oldest = '';
+    let oldestUse = Number.POSITIVE_INFINITY;
     this.files.forEach(({ lastUse }, path) => {
       if (lastUse >= oldestUse) return;
       oldest = path;

@@ -19,7 +19,9 @@ export async function openBlocks(stored: Buffer, sizes: readonly number[], maxBy
   /** The content of an uncompressed block, or the decompressed length of a compressed one. */
   const blocks: (Buffer | number)[] = [];
   const elements: Uint8Array[] = [];
-  let [offset, totalBytes, joinedBytes] = [0, 0, 0];
+  let offset = 0;
+  let totalBytes = 0;
+  let joinedBytes = 0;
   for (const size of sizes) {
     const bytes = size - TRAILER_BYTES;
     if (totalBytes >= maxBytes || !hasValidChecksum(stored, offset, bytes)) break;

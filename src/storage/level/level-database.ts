@@ -82,7 +82,8 @@ class LevelDatabase implements DiskDatabase {
     if (this.holes.length === 0) return;
     // Newly written keys shadow those in corrupt table blocks.
     if (deleteFrom <= deleteTo) this.holes = subtractRange(this.holes, deleteFrom, deleteTo);
-    const [first, last] = [entries.at(0), entries.at(-1)];
+    const first = entries.at(0);
+    const last = entries.at(-1);
     if (first !== undefined && last !== undefined) this.holes = subtractRange(this.holes, first.index, last.index);
   }
 

@@ -90,8 +90,11 @@ function applyEdit(directory: string, manifest: Manifest, edit: FormatReader): v
 }
 
 function addTable(directory: string, tables: Map<number, LiveTable>, edit: FormatReader): void {
-  const [level, number, bytes] = [edit.varint(), edit.varint(), edit.varint()];
-  const [first, last] = [lastIndexUpTo(edit.prefixed()), lastIndexUpTo(edit.prefixed())];
+  const level = edit.varint();
+  const number = edit.varint();
+  const bytes = edit.varint();
+  const first = lastIndexUpTo(edit.prefixed());
+  const last = lastIndexUpTo(edit.prefixed());
   const path = join(directory, `${String(number).padStart(6, '0')}.ldb`);
   // A table that moves to another level is deleted and then added again in the same edit.
   tables.set(number, { path, level, bytes, first, last });

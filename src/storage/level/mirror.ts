@@ -72,7 +72,8 @@ async function mirror(path: string, view: string): Promise<void> {
   // link, LevelDB would overwrite the original file.
   const tables = entries.some(({ name }) => name === 'CURRENT') ? await unlessDataLoss(liveTables(resolve(path))) : [];
   for (const entry of entries) {
-    const [from, to] = [resolve(path, entry.name), join(view, entry.name)];
+    const from = resolve(path, entry.name);
+    const to = join(view, entry.name);
     // LevelDB silently skips a write-ahead log that it cannot open, and its records would seem to be lost.
     if (entry.isFile() && entry.name.endsWith('.log')) await (await open(from, 'r')).close();
     if (entry.isDirectory()) await mirror(from, to);

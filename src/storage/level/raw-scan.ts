@@ -93,7 +93,9 @@ async function blocksOf(file: TableFile): Promise<Buffer[]> {
 /** Without the table's index, a block ends at the first position that holds the checksum of the bytes before it. */
 function blocksByChecksum(content: Buffer): Buffer[] {
   const blocks: Buffer[] = [];
-  let [start, summed, crc] = [0, 0, 0];
+  let start = 0;
+  let summed = 0;
+  let crc = 0;
   for (let at = 0; at + TRAILER_BYTES <= content.byteLength; at++) {
     if (at < start || content.readUInt8(at) > 1) continue;
     crc = crc32c(content.subarray(summed, at + 1), crc);

@@ -55,7 +55,8 @@ export function indexesPutBy(batch: Uint8Array): number[] {
   const reader = new FormatReader(batch.subarray(BATCH_HEADER_BYTES));
   const indexes: number[] = [];
   while (!reader.isAtEnd) {
-    const [operation, key] = [reader.varint(), reader.prefixed()];
+    const operation = reader.varint();
+    const key = reader.prefixed();
     if (operation !== PUT) continue;
     reader.prefixed();
     indexes.push(Number(viewOf(key).getBigUint64(0)));

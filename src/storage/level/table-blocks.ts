@@ -119,7 +119,9 @@ export async function* openReceivedBlocks(
   { data, sizes }: StoredBlocks,
   first: number,
 ): AsyncGenerator<ReceivedBlock[]> {
-  let [at, offset, next] = [0, 0, first];
+  let at = 0;
+  let offset = 0;
+  let next = first;
   do {
     const some = sizes.slice(at, at + BLOCKS_AT_ONCE);
     const end = some.reduce((sum, size) => sum + size, offset);
@@ -133,7 +135,8 @@ async function openSome({ data, sizes }: StoredBlocks, first: number): Promise<R
   try {
     const opened = await openBlocks(Buffer.from(data), sizes, Number.POSITIVE_INFINITY);
     if (sizes.length === 0 || opened.length < sizes.length) throw new RangeError('checksum mismatch');
-    let [offset, next] = [0, first];
+    let offset = 0;
+    let next = first;
     return opened.map((block, at) => {
       const stored = data.subarray(offset, offset + (sizes[at] ?? 0));
       const { values, highestSequence } = valuesOf(block, next);

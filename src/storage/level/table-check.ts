@@ -185,7 +185,8 @@ export async function dataBlocks(file: TableFile, table: LiveTable): Promise<Dat
     throw new CorruptTableError('invalid table footer');
   try {
     const reader = new FormatReader(footer);
-    const [meta, index] = [blockOf(reader), blockOf(reader)];
+    const meta = blockOf(reader);
+    const index = blockOf(reader);
     for (const filter of parseIndexBlock(await readVerifiedBlock(file, meta))) await readVerifiedBlock(file, filter);
     let from = table.first;
     return parseIndexBlock(await readVerifiedBlock(file, index)).map(({ offset, bytes, lastIndex }) => {

@@ -62,7 +62,8 @@ class TableReader implements DatabaseReader {
     const layout = this.layouts.find(({ table }) => from <= table.last);
     if (layout === undefined) return [];
     const blockOf = (index: number): number => firstWhere(layout.lasts, (last) => layout.table.first + last >= index);
-    const [first, last] = [blockOf(from), blockOf(Math.min(to, layout.table.last))];
+    const first = blockOf(from);
+    const last = blockOf(Math.min(to, layout.table.last));
     const { latest } = this;
     const isKept = latest?.layout === layout && latest.at === first && first === last;
     const blocks = isKept ? latest.blocks : await this.readBlocks(layout, first, last, READ_MARGIN * maxBytes);
@@ -122,7 +123,8 @@ function areIntact(data: Buffer, sizes: readonly number[]): boolean {
   });
 }
 
-const [openDescriptor, readDescriptor] = [promisify(open), promisify(read)];
+const openDescriptor = promisify(open);
+const readDescriptor = promisify(read);
 
 /** A FileHandle would cost more than a small read. Closing a file that was only read does not wait for the device. */
 async function withTable<Result>(table: LiveTable, use: (file: TableFile) => Promise<Result>): Promise<Result> {

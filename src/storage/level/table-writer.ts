@@ -33,7 +33,9 @@ export function databaseWriterFor(disk: Disk): DatabaseWriter {
   };
 }
 
-const [MANIFEST, TABLE, TABLE_NUMBER] = ['MANIFEST-000001', '000002.ldb', 2];
+const MANIFEST = 'MANIFEST-000001';
+const TABLE = '000002.ldb';
+const TABLE_NUMBER = 2;
 /** The level at which LevelDB puts a flushed table that overlaps no other. */
 const TABLE_LEVEL = 2;
 

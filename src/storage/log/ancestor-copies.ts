@@ -51,7 +51,8 @@ export async function deleteAncestorCopies(
   // Raft group ids are never reused, so one copy identifies the others.
   const groupsOf = (wanted: Origin): Set<GroupId> =>
     new Set(copies.filter(({ origin }) => origin === wanted).map(({ group }) => group));
-  const [related, unrelated] = [groupsOf('ancestor'), groupsOf('unrelated')];
+  const related = groupsOf('ancestor');
+  const unrelated = groupsOf('unrelated');
   const suspects = copies.filter(({ group }) => related.has(group) || !unrelated.has(group));
   if (!mayDelete) {
     const kept: string[] = [];
@@ -68,7 +69,8 @@ async function originOf(disk: Disk, replica: string, group: GroupId, ancestors: 
   const parts = (await disk.list(replica)).filter((name) => /segments|index/.test(name));
   if (parts.length === 0) return 'empty';
   for (const name of parts.includes('segments') ? await disk.list(join(replica, 'segments')) : []) {
-    const [segment, sequence] = [join(replica, 'segments', name), segmentSequenceOf(name)];
+    const segment = join(replica, 'segments', name);
+    const sequence = segmentSequenceOf(name);
     if (sequence === undefined) continue;
     // An incarnation has 128 bits, so finding it is proof even if the header fails its checksum.
     const bytes = Buffer.from((await disk.readFile(headerPath(segment))) ?? []);

@@ -143,7 +143,8 @@ export class CheckpointFiles {
     const { directory, before } = segment;
     const look = async (): Promise<void> => {
       if (this.sizes.has(before.index) || segment.isRetired) return;
-      const [name, names] = [basename(checkpointPath(directory)), await settings.disk.list(directory)];
+      const name = basename(checkpointPath(directory));
+      const names = await settings.disk.list(directory);
       const bytes = names.includes(name) ? await readCheckpointBytes(settings.disk, segment) : 0;
       if (bytes === 0 && names.includes(`${name}.tmp`)) await this.removeFiles(segment);
       if (bytes !== undefined) this.sizes.set(before.index, bytes);

@@ -176,7 +176,8 @@ export async function writeJournal(disk: Disk, folder: string, journaled: Journa
  * if the marker predates the last boot in `boots`.
  */
 export async function readJournal(disk: Disk, groupsPath: string, boots?: Boots): Promise<JournaledRecords> {
-  const [path, markerPath] = [journalPath(groupsPath), journalMarkerPath(groupsPath)];
+  const path = journalPath(groupsPath);
+  const markerPath = journalMarkerPath(groupsPath);
   const stored = await disk.readFile(path);
   const content = stored ?? new Uint8Array(0);
   const marker = (await readSlots<JournalMarker>(disk, markerPath))?.newest;

@@ -311,7 +311,8 @@ export class LogCheckpoints {
         lacking.unshift(segment);
         continue;
       }
-      let [gapBytes, stateBytes] = [segment.bytes, files.bytesOf(segment)];
+      let gapBytes = segment.bytes;
+      let stateBytes = files.bytesOf(segment);
       for (const next of lacking) {
         await this.replay(state, next.before.index);
         gapBytes += next.bytes;

@@ -137,7 +137,8 @@ async function findSegments(
   const headers = await readAhead(sequences, (sequence) => readHeader(disk, directoryOf(sequence), group, sequence));
   const found: FoundSegment[] = [];
   for (const [position, sequence] of sequences.entries()) {
-    const [directory, header] = [directoryOf(sequence), headers[position]];
+    const directory = directoryOf(sequence);
+    const header = headers[position];
     if (header !== undefined) found.push({ directory, header });
     // A segment that is opened in advance has no header until just before its first record.
     else if (position === sequences.length - 1 && (await disk.databaseIsEmpty(databasePath(directory))))

@@ -46,7 +46,8 @@ export class SegmentList {
   startOfLast(maxBytes: number): { readonly segment: Segment; readonly excessBytes: number } | undefined {
     const excessBytes = this.sizes.eventBytes - maxBytes;
     const position = firstWhere(this.offsets, ({ eventBytes }) => eventBytes >= excessBytes) - 1;
-    const [segment, offset] = [this.segments[position], this.offsets[position]];
+    const segment = this.segments[position];
+    const offset = this.offsets[position];
     return segment && offset && { segment, excessBytes: excessBytes - offset.eventBytes };
   }
 
@@ -128,7 +129,8 @@ export class SegmentList {
   }
 
   private get sizes(): Sizes {
-    const [earlier, newest] = [this.offsets.at(-1) ?? NO_SIZES, this.segments.at(-1) ?? NO_SIZES];
+    const earlier = this.offsets.at(-1) ?? NO_SIZES;
+    const newest = this.segments.at(-1) ?? NO_SIZES;
     return { bytes: earlier.bytes + newest.bytes, eventBytes: earlier.eventBytes + newest.eventBytes };
   }
 

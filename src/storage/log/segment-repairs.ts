@@ -354,7 +354,8 @@ export async function recoverRebuild(segmentsPath: string, group: GroupId, disk:
 async function removeMerged(segmentsPath: string, group: GroupId, whole: string, disk: Disk): Promise<void> {
   const footer = await unlessDataLoss(readFooter(disk, join(rebuiltPath(segmentsPath), whole)));
   for (const name of await disk.list(segmentsPath)) {
-    const [sequence, directory] = [segmentSequenceOf(name), join(segmentsPath, name)];
+    const sequence = segmentSequenceOf(name);
+    const directory = join(segmentsPath, name);
     if (sequence === undefined || name < whole) continue;
     const header = await readHeader(disk, directory, group, sequence);
     if (header && footer && header.before.index < footer.tail.index) await removeDirectories(disk, directory);

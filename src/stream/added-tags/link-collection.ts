@@ -14,7 +14,8 @@ export class LinkCollection {
 
   /** Gives newly decoded, ascending events their added tags. */
   applyTo(events: readonly Event[]): void {
-    const [first = 0, last = 0] = [events[0]?.id.counter, events.at(-1)?.id.counter];
+    const first = events[0]?.id.counter ?? 0;
+    const last = events.at(-1)?.id.counter ?? 0;
     for (const record of this.records) {
       const overlaps = record.header.firstCounter <= last && record.header.lastCounter >= first;
       record.links = overlaps ? (record.links ?? decodeLinks(record.payload)) : undefined;

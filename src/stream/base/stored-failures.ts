@@ -1,6 +1,7 @@
 import type { StoredFailure } from '../../state-machines/stream/index.ts';
 
-const [ENCODER, DECODER] = [new TextEncoder(), new TextDecoder()];
+const ENCODER = new TextEncoder();
+const DECODER = new TextDecoder();
 
 export function encodeFailures(failures: readonly StoredFailure[]): Uint8Array {
   return ENCODER.encode(JSON.stringify(failures));

@@ -103,8 +103,10 @@ function drainMsOf({ backlog, inFlight }: Record<'backlog' | 'inFlight', number>
 
 /** `ownMs` counts a postponed job from when it was due. `behindMs` is for the later events of its key. */
 function longestWaits(heads: OpenEvent[], workingSet: WorkingSet, clock: Clock): Record<'ownMs' | 'behindMs', number> {
-  const [nowMs, utcMs] = [clock.nowMs(), clock.utcMs()];
-  let [ownMs, behindMs] = [0, 0];
+  const nowMs = clock.nowMs();
+  const utcMs = clock.utcMs();
+  let ownMs = 0;
+  let behindMs = 0;
   for (const open of heads) {
     const { history, behind, storedMs } = open;
     ownMs = Math.max(ownMs, history?.isPostponed ? nowMs - history.retryAtMs : utcMs - storedMs);

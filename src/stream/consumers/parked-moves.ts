@@ -178,7 +178,8 @@ export class ParkedMoves {
     const { index, slices } = this.context.log;
     const countersOf = ({ id, parentId = id }: Event): number[] => [id.counter, parentId.counter];
     const wanted = new Set(copies.flatMap(countersOf));
-    const [first, last] = [Math.min(...wanted), Math.max(...wanted)];
+    const first = Math.min(...wanted);
+    const last = Math.max(...wanted);
     const links = await index.links.between(first, last, slices, (counter) => wanted.has(counter));
     const ordering = new Ordering(settings.orderBy);
     return copies.map((copy) => {

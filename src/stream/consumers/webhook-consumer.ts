@@ -159,7 +159,8 @@ export async function attemptDelivery(
   attempt: number,
   signal: AbortSignal,
 ): Promise<{ readonly attempt: WebhookAttempt } & Pick<WebhookResponse, 'storedError' | 'retryAfterMs'>> {
-  const [atMs, beganMs] = [clock.utcMs(), clock.nowMs()];
+  const atMs = clock.utcMs();
+  const beganMs = clock.nowMs();
   const { storedError, retryAfterMs, status, error, answer } = await transport.post(request, signal);
   const tookMs = Math.round(clock.nowMs() - beganMs);
   return { attempt: { id: request.event.id, attempt, atMs, tookMs, status, error, answer }, storedError, retryAfterMs };

@@ -283,7 +283,8 @@ class ErasureWriter {
       this.options.erasedKeys.add(group.term, group.state.machine.revisionIndex, this.keys);
       return (await group.execute(erasureCommand(group.self, part, through))).index;
     });
-    const [events, copies] = [result.events + counts.events, result.copies + counts.copies];
+    const events = result.events + counts.events;
+    const copies = result.copies + counts.copies;
     this.result = { id: id ?? lastIndex, lastIndex, events, copies };
     [this.counters, this.scheduled, this.counts] = [[], [], { events: 0, copies: 0 }];
     this.keys.clear();

@@ -76,7 +76,9 @@ export class HiddenEvents {
     while (group.state.machine.erasureIndex > this.loadedThrough) {
       const through = group.state.machine.erasureIndex;
       const listed: Removal[] = [];
-      let [previous, firstCounter, timeMs] = [through, 1, 0];
+      let previous = through;
+      let firstCounter = 1;
+      let timeMs = 0;
       for await (const part of erasureRecords(group, through, this.loadedThrough)) {
         listed.push(Removal.listedBy([part]));
         firstCounter = Math.max(firstCounter, part.firstCounter);

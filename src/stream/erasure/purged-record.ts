@@ -61,7 +61,8 @@ export function* findingBlanks(record: LogRecord): Work<CounterRange[]> {
     const blank = reader.namespaces.indexOf(ERASED_NAMESPACE);
     for (let position = 0; blank !== -1 && position < reader.count; position++) {
       if (reader.namespaceIndexOf(position) !== blank) continue;
-      const [found, last] = [batch.header.baseCounter + position, ranges.at(-1)];
+      const found = batch.header.baseCounter + position;
+      const last = ranges.at(-1);
       if (last?.[1] === found - 1) last[1] = found;
       else ranges.push([found, found]);
     }

@@ -128,7 +128,8 @@ function* addingChildren(descent: DescendantSearch, records: readonly LogRecord[
         if (parentId === undefined) continue;
         const id = { counter: counter(baseCounter + position), actor };
         if (!descent.wants(id, parentId)) continue;
-        const [namespace, type] = [body.namespaceOf(position), body.typeOf(position)];
+        const namespace = body.namespaceOf(position);
+        const type = body.typeOf(position);
         descent.add({ id, parentId, namespace, type, timestampMs });
       }
     }

@@ -191,7 +191,8 @@ export class TagWatches {
   private async applyLinks(watch: TagWatch): Promise<void> {
     const { events, rule } = watch;
     const { lastIndex } = this.index.links;
-    const [first = 1, last = 0] = [events[0]?.id.counter, events.at(-1)?.id.counter];
+    const first = events[0]?.id.counter ?? 1;
+    const last = events.at(-1)?.id.counter ?? 0;
     const counters = new Set<number>(events.map(({ id }) => id.counter));
     const links = await this.index.links.between(first, last, this.slices, (each) => counters.has(each), true);
     const linked = events.map((event) => withLinkEntries(event, links.get(event.id.counter)));

@@ -39,7 +39,8 @@ export function untaggedEvents(group: StreamGroup, index: EventIndex, request: U
     for await (const found of candidates(group, index, { ...request, afterCounter: after })) {
       const matches = await runSliced(slices, selected(found, query, after));
       const suspects = matches.map(withOwnMark).filter(isUntagged);
-      const [first = 1, last = 0] = [suspects[0]?.id.counter, suspects.at(-1)?.id.counter];
+      const first = suspects[0]?.id.counter ?? 1;
+      const last = suspects.at(-1)?.id.counter ?? 0;
       const links = suspects.length === 0 ? undefined : await index.links.between(first, last, slices, undefined, true);
       for (const suspect of suspects) {
         const event = withLinkEntries(suspect, links?.get(suspect.id.counter));

@@ -35,7 +35,9 @@ const TURN_MS = 4;
 const LOOKUPS_PER_TIME_CHECK = 256;
 const NO_END = Number.POSITIVE_INFINITY;
 /** The approximate memory of a decoded event, of a match and of its entry in a queue. */
-const [EVENT_BYTES, MATCH_BYTES, ENTRY_BYTES] = [512, 256, 16];
+const EVENT_BYTES = 512;
+const MATCH_BYTES = 256;
+const ENTRY_BYTES = 16;
 
 /**
  * Decodes each committed record once, finds the consumers that want its events, and wakes only those. Tails,

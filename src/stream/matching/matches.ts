@@ -54,7 +54,8 @@ export class MatchStep {
   /** Takes matches from the start of `queue`, up to the record `last`. The first one must qualify. */
   constructor(queue: readonly Match[], last: LogIndex) {
     const matches: Match[] = [];
-    let [bytes, events] = [0, 0];
+    let bytes = 0;
+    let events = 0;
     let isFull = false;
     for (const match of queue) {
       // End where another step starts, so that consumers that started at different records converge.

@@ -67,7 +67,8 @@ export class Pacer {
 
   private readonly startRound = (): void => {
     this.state = 'waking';
-    const [nowMs, pauseMs] = [this.clock.nowMs(), this.pacing.pauseMs(this.due.size)];
+    const nowMs = this.clock.nowMs();
+    const pauseMs = this.pacing.pauseMs(this.due.size);
     this.pausedUntilMs = nowMs + pauseMs;
     this.earliestMs = nowMs + EARLIEST_SHARE * pauseMs;
     this.wakeSome(this.due.size);

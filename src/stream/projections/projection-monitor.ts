@@ -167,7 +167,8 @@ export class ProjectionMonitor {
     const { eventId, sinceMs, through, isMismatch } = projection.failure;
     const { error, cleared } = this.observedOf(projection);
     // If the failed events were erased, no commit ends the failure until a later event matches.
-    const [position, last] = [checkpointCounter(projection.checkpoint), checkpointCounter(through)];
+    const position = checkpointCounter(projection.checkpoint);
+    const last = checkpointCounter(through);
     const isGone = cleared?.filter === projection.filter && cleared.after <= position && last <= cleared.through;
     if (isGone && position < last && !isMismatch && !this.isOvertaken(projection)) return undefined;
     if (error?.sinceMs !== sinceMs) return { eventId, sinceMs, message: '', lastMs: sinceMs, attempts: 0 };

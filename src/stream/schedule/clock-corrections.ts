@@ -55,7 +55,8 @@ export class ScheduleCorrector {
 
   async check(schedules: readonly RecurringSchedule[]): Promise<void> {
     const { group, clock, budget, onFatal } = this.options;
-    const [latestMs, checkedMs] = [group.time.now()?.latestMs, clock.nowMs()];
+    const latestMs = group.time.now()?.latestMs;
+    const checkedMs = clock.nowMs();
     if (this.isChecking || clock.isExact === true || latestMs === undefined) return;
     this.isChecking = true;
     try {

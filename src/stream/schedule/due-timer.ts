@@ -56,7 +56,8 @@ export class DueTimer {
    */
   reachedMs(): number | undefined {
     const { time } = this.options.group;
-    const [agreed, stamp] = [time.now(), time.stamp()];
+    const agreed = time.now();
+    const stamp = time.stamp();
     return agreed && stamp && Math.floor(Math.min(agreed.earliestMs, stamp.timestampMs));
   }
 

@@ -22,7 +22,8 @@ export function exceedsRateLimit(timings: readonly Timing[], { amount, per }: Ra
 }
 
 export function isMoreFrequent(timing: Timing, than: Timing, { per }: RateLimit): boolean {
-  const [one, other] = [frequencyOf(timing), frequencyOf(than)];
+  const one = frequencyOf(timing);
+  const other = frequencyOf(than);
   return one[per] > other[per] || one.day > other.day;
 }
 

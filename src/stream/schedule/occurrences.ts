@@ -34,7 +34,8 @@ export function occurrencesAround(timing: Timing, dueMs: number, nowMs: number):
 
 /** Finds the whole second at which a test becomes true. It must be false at `afterMs` and true at `lastMs`. */
 function firstSecond(afterMs: number, lastMs: number, test: (ms: number) => boolean): number {
-  let [low, high] = [Math.floor(afterMs / SECOND_MS), Math.floor(lastMs / SECOND_MS)];
+  let low = Math.floor(afterMs / SECOND_MS);
+  let high = Math.floor(lastMs / SECOND_MS);
   while (high - low > 1) {
     const middle = Math.floor((low + high) / 2);
     if (test(middle * SECOND_MS)) high = middle;
@@ -91,7 +92,8 @@ class CronTimes {
 
   after(afterMs: number): number {
     const { zone } = this;
-    let [fromMs, offsetMs] = [afterMs, zone.offsetAt(afterMs)];
+    let fromMs = afterMs;
+    let offsetMs = zone.offsetAt(afterMs);
     for (;;) {
       const localMs = this.localAfter(fromMs + offsetMs);
       const candidateMs = localMs - offsetMs;

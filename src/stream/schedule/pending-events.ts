@@ -84,7 +84,8 @@ export class PendingEvents {
     const { endCounter = Number.POSITIVE_INFINITY, limit = Number.POSITIVE_INFINITY, hasTime } = selection;
     const loaded = new Map<ScheduleKey, Event | undefined>();
     const last: LastBatch = {};
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     while (loaded.size < keys.length && count < limit) {
       const slice = keys.slice(loaded.size, Math.min(SLICE_GROWTH * loaded.size + 1, loaded.size + limit));
       for (const key of slice.sort((left, right) => left[1] - right[1])) {

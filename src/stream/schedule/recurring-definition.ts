@@ -61,7 +61,8 @@ export function requireRoom(
   replaced?: RecurringSchedule,
 ): void {
   const factor = 1 + reserves * LIMITS.recurringReserveShare;
-  const [recurringSchedules, recurringBytes] = [LIMITS.recurringSchedules * factor, LIMITS.recurringBytes * factor];
+  const recurringSchedules = LIMITS.recurringSchedules * factor;
+  const recurringBytes = LIMITS.recurringBytes * factor;
   // Only growth is refused, because managers may have filled the stream beyond this caller's limits.
   const growth = bytesOf(event) - bytesOf(replaced?.event);
   const fits = growth <= 0 || all.reduce((sum, each) => sum + bytesOf(each.event), growth) <= recurringBytes;

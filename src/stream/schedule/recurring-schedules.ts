@@ -127,7 +127,8 @@ export class RecurringSchedules {
     definition: RecurringDefinition,
     { findOwner, requireRate, reserves, isSecured, staysAnonymous }: SetRights,
   ): Promise<RecurringSchedule> {
-    const [timing, event] = [timingOf(definition), storedEventOf(definition.event)];
+    const timing = timingOf(definition);
+    const event = storedEventOf(definition.event);
     return await this.inTurn(async (through) => {
       const before = this.named(target.name);
       if (before !== undefined && !target.isAccessible(before))

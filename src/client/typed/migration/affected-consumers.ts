@@ -87,7 +87,8 @@ export async function typeProblems(
   const lists = await consumersOf(client, signal);
   return changes.flatMap(({ template, from, to }) => {
     const loses = ({ glob = [], types: own = [], anyOf = [] }: FilterOptions): boolean => {
-      const [globs, types] = [[glob].flat(), [own, ...anyOf.map((item) => item.types ?? [])].flat()];
+      const globs = [glob].flat();
+      const types = [own, ...anyOf.map((item) => item.types ?? [])].flat();
       const mayMatch = globs.length === 0 || globs.some((each) => mayMatchTemplate(each, template));
       return mayMatch && types.includes(from) && !types.includes(to);
     };

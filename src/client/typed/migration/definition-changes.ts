@@ -36,7 +36,8 @@ export function changesBetween(before: Description | undefined, after: Descripti
   if (before === undefined) return [{ code: 'DEFINITION_ADDED', template, message: `${template}: new definition` }];
   const changes: MigrationChange[] = [];
   const compare = (code: MigrationChange['code'], what: string, textOf: (each: Description) => string): void => {
-    const [from, to] = [textOf(before), textOf(after)];
+    const from = textOf(before);
+    const to = textOf(after);
     if (from !== to) changes.push({ code, template, message: `${template}: ${what} changes from ${from} to ${to}` });
   };
   compare('TEMPLATE_CHANGED', 'the template', (each) => each.template);

@@ -137,7 +137,9 @@ export class Migration {
   private async tag(surveys: readonly KindSurvey[], after: string, totalEvents: number): Promise<void> {
     const { context, signal } = this;
     const page: { id: string; tags: readonly string[] }[] = [];
-    let [calls, searches, lastCounter] = [0, 0, Number.NEGATIVE_INFINITY];
+    let calls = 0;
+    let searches = 0;
+    let lastCounter = Number.NEGATIVE_INFINITY;
     const send = async (events: typeof page): Promise<void> => {
       throwIfAborted(signal);
       await addTags(context, events, { signal });

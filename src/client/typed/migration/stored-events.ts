@@ -60,7 +60,8 @@ export function rawTagsOf(
     return { tags: tagsFrom((name) => values[name]), isGuess: false };
   } catch {
     // The tags that depend on the parameters may need no data.
-    const [own, any] = [trialTags(kind.tags, kind.match(event.namespace)), trialTags(kind.tags)];
+    const own = trialTags(kind.tags, kind.match(event.namespace));
+    const any = trialTags(kind.tags);
     return { tags: tagsFrom((name) => (own[name] === any[name] ? undefined : own[name])), isGuess: true };
   }
 }
@@ -104,7 +105,8 @@ export async function* sampleAfter(
 ): AsyncGenerator<Event, void, undefined> {
   let from = after;
   for (const backwards of [false, true]) {
-    let [count, bytes] = [0, 0];
+    let count = 0;
+    let bytes = 0;
     for await (const events of eventsAfter(context, from, { glob: kind.template.glob, backwards, ...options })) {
       for (const event of events) {
         bytes += event.data.byteLength;

@@ -68,7 +68,8 @@ export async function stage(
 
 /** Moves the staged files into place. After a crash, it continues where it stopped. */
 export async function installStaged({ path, disk }: StoppedFolder): Promise<void> {
-  const [staging, groups] = [recoveryStagingPathOf(path), groupsPathOf(path)];
+  const staging = recoveryStagingPathOf(path);
+  const groups = groupsPathOf(path);
   const move = async (from: string, to: string, names: readonly string[]): Promise<void> => {
     for (const folder of [from, to]) if (!(await pathExists(folder))) await disk.makeDirectory(folder);
     await disk.syncDirectory(path);

@@ -69,7 +69,8 @@ export async function recordsInDatabase(path: string, first: number, last: numbe
   for (const { kind, bytes } of await piecesOfDatabase(path)) {
     for (const found of recordsIn(bytes, first, last)) {
       const { index, checksum } = found.record;
-      const [earlier, before] = [records.get(index), records.get(index - 1)];
+      const earlier = records.get(index);
+      const before = records.get(index - 1);
       const supersedes = continues(before, found) || found.record.term > (earlier?.record.term ?? 0);
       if (earlier === undefined || (found.isIntact && earlier.record.checksum === checksum)) records.set(index, found);
       else if (kind === 'log' && earlier.record.checksum !== checksum && supersedes) {

@@ -63,7 +63,8 @@ export class SalvagedLog {
 
   private async *unpurgedRecords(): AsyncGenerator<SalvagedRecord, void, undefined> {
     // The original and the salvaged tail have different checksums after the first placeholder.
-    let [original, tail] = [this.start.before, this.start.before];
+    let original = this.start.before;
+    let tail = this.start.before;
     let actor = actorId(1);
     function* fillUntil(index: number, nextCounter: number): Generator<SalvagedRecord> {
       if (hidesGap(index - tail.index, nextCounter - tail.nextCounter)) {

@@ -75,7 +75,8 @@ export function withRange(tree: RangeTree, range: CounterRange): RangeTree {
 /** Subtracts a range, and keeps the rest of those that it overlaps. */
 export function withoutRange(tree: RangeTree, range: CounterRange): RangeTree {
   const [first, last] = range;
-  const [start, end] = [rangeAt(tree, first)?.[0] ?? first, rangeAt(tree, last)?.[1] ?? last];
+  const start = rangeAt(tree, first)?.[0] ?? first;
+  const end = rangeAt(tree, last)?.[1] ?? last;
   const rest: RangeTree =
     end > last ? join(below(tree, first), [last + 1, end], above(tree, last)) : withoutEntries(tree, range);
   return start < first ? withEntry(rest, [start, first - 1]) : rest;

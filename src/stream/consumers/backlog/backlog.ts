@@ -124,7 +124,9 @@ export class Backlog {
     };
     const stats = (counts: Partial<Record<UnfinishedState, Count>>): CountedStats => {
       const countOf = (kind: UnfinishedState): Count => counts[kind] ?? this.tallies[kind].known(sets[kind]);
-      const [unsettled, replays, parked] = [countOf('unsettled'), countOf('replaying'), countOf('parked')];
+      const unsettled = countOf('unsettled');
+      const replays = countOf('replaying');
+      const parked = countOf('parked');
       const { count, oldestMs, queues = [] } = sumOf([unsettled, replays]);
       const through = Math.min(unsettled.through, replays.through);
       const replaying = replays.through >= end ? replays.count : group.replaying;

@@ -10,7 +10,8 @@ export interface FailureReport extends Pick<JobFailure, 'attempt' | 'consumer'> 
 }
 
 const ELLIPSIS = '…';
-const [ENCODER, DECODER] = [new TextEncoder(), new TextDecoder('utf-8', { ignoreBOM: true })];
+const ENCODER = new TextEncoder();
+const DECODER = new TextDecoder('utf-8', { ignoreBOM: true });
 const buffer = new Uint8Array(LIMITS.jobErrorBytes);
 
 export function storedFailureOf(report: FailureReport, generation: number, atMs: number): StoredFailure {

@@ -102,7 +102,8 @@ export function queueFilter({ settings, ledger, start }: ConsumerGroup, queue: J
   let filter = all;
   const priority = settings.priorities?.[queue.priority];
   if (priority !== undefined) {
-    const [namespaces, { items }] = [namespacesOfPriority(priority), compileStoredFilter(priority)];
+    const namespaces = namespacesOfPriority(priority);
+    const { items } = compileStoredFilter(priority);
     if (namespaces !== undefined) filter = { ...filter, namespaces: narrowed(filter.namespaces, namespaces) };
     else if (items !== undefined && all.items === undefined)
       filter = { ...filter, items: items.map((item) => ({ ...item, namespaces: ANY_NAMESPACE })) };

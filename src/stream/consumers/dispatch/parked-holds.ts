@@ -84,7 +84,8 @@ export class ParkedHolds {
 
   add(event: Event, copy: number): void {
     if (this.copies.has(copy) || this.isResolved(copy)) return;
-    const [key, { counter }] = [this.keyOf(event), event.id];
+    const key = this.keyOf(event);
+    const { counter } = event.id;
     const holds = this.byKey.getOrInsert(key, []);
     const place = firstWhere(holds, (hold) => hold.counter > counter);
     holds.splice(place, 0, { counter, copy });

@@ -82,7 +82,9 @@ export class RateReservations {
 
   private async write(reserved: number): Promise<void> {
     const { clock, window, progress, runner, tenant } = this.options;
-    const [{ unsaved }, added, atMs] = [window, this.wanted - this.granted, clock.utcMs()];
+    const { unsaved } = window;
+    const added = this.wanted - this.granted;
+    const atMs = clock.utcMs();
     const starts: Starts[] = unsaved === 0 ? [] : [[Math.ceil(atMs - clock.nowMs() + window.lastStartMs), unsaved]];
     // These are not written again after a failure, whose outcome may be unknown.
     const freed = window.freed.splice(0).map((ms) => Math.floor(atMs - clock.nowMs() + ms) - CONVERSION_ERROR_MS);

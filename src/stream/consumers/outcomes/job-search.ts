@@ -165,7 +165,8 @@ function classify(
   const parked = copies.filter(({ copyId }) => !isIn(unparked, copyId.counter));
   const open = outcome === 'missed' ? [at, ...waiting] : waiting;
   const counters = { open, parked: parked.map(({ copyId }) => copyId.counter) };
-  const [next, copy] = [waiting[0], parked.at(-1)];
+  const next = waiting[0];
+  const copy = parked.at(-1);
   if (next !== undefined) return { status: known ?? storedStatus(stateAt(next), clock), ...counters };
   if (copy !== undefined) {
     const failure = { attempt: copy.attempts, lastError: copy.reason, copyId: formatEventId(copy.copyId) };

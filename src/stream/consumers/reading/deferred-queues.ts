@@ -216,7 +216,8 @@ export class DeferredQueues {
       const isThrottled = queue.tenant.limitedBy === 'rateLimit';
       // A queue that could start a job keeps one, unless a more urgent queue needs the memory.
       const keptMin = isThrottled || queue.priority > urgent ? 0 : 1;
-      let [count, bytes] = [queue.aheadCount, queue.aheadBytes];
+      let count = queue.aheadCount;
+      let bytes = queue.aheadBytes;
       for (const open of events) {
         if (open.counter <= queue.pinned || count <= keptMin || bytes <= (isThrottled ? 0 : share)) break;
         [count, bytes] = [count - 1, bytes - open.weight];

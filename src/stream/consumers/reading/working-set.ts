@@ -342,7 +342,8 @@ export class WorkingSet implements EventOwner {
    * copies, so those of one queue could otherwise fill the memory before another queue's are found.
    */
   private unloadIfSurplus(open: OpenEvent): void {
-    const [{ turns }, { memory }] = [this.dispatcher, this.context];
+    const { turns } = this.dispatcher;
+    const { memory } = this.context;
     if (turns === undefined || !open.isAhead || open.history !== undefined) return;
     const queue = queueOf(open);
     if (shareOf(memory.node.unloadedRoom, queue.openCount * open.unloadedWeight) < open.unloadedWeight) return;

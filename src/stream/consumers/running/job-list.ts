@@ -40,7 +40,9 @@ export async function listJobs(source: JobSource): Promise<Job[]> {
 async function parkedEntries(source: JobSource): Promise<Entry[]> {
   const { dispatcher, log, group, limit, isVisible } = source;
   const copies = dispatcher.lanes.parkedHolds?.firstCopies() ?? [];
-  const [first, last, wanted] = [copies[0], copies.at(-1), new Set(copies)];
+  const first = copies[0];
+  const last = copies.at(-1);
+  const wanted = new Set(copies);
   const entries: Entry[] = [];
   if (first === undefined || last === undefined) return entries;
   await scanToCount(log, { namespaces: parkedNamespaces(group.name) }, [first, last], ({ events }) => {

@@ -75,7 +75,8 @@ export class Settlements {
 
   /** Ends the lease of a cancelled job. */
   cancel(open: OpenEvent): void {
-    const [{ member }, id] = [leaseOf(open), this.parts.leases.idOf(open)];
+    const { member } = leaseOf(open);
+    const id = this.parts.leases.idOf(open);
     open.isCancelled = true;
     this.parts.leases.end(open);
     this.parts.dispatcher.rates.started([open]);
@@ -177,7 +178,8 @@ export class Settlements {
     const { leases, dispatcher } = this.parts;
     const events = settlement.extended.flatMap((id) => leases.answerable(member, id) ?? []);
     const idle = new Set(settlement.held);
-    const [started, waiting] = [dispatcher.newLease(member, true), dispatcher.newLease(member, false)];
+    const started = dispatcher.newLease(member, true);
+    const waiting = dispatcher.newLease(member, false);
     for (const open of events) leases.extend(open, idle.has(leases.idOf(open)) ? waiting : started);
     dispatcher.rates.started(events.filter(({ lease }) => lease === started));
     this.scheduleExpiry();

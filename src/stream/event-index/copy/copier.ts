@@ -108,7 +108,8 @@ export class Copier {
   private async attempt(attempt: Attempt): Promise<void> {
     const { clock, log } = this.options;
     const { tree, signal } = attempt;
-    const [startMs, startIndex] = [clock.nowMs(), tree.tail.index];
+    const startMs = clock.nowMs();
+    const startIndex = tree.tail.index;
     const patienceMs = Math.min(PATIENCE.maxMs, PATIENCE.msPerEvent * this.status.lagEvents);
     const isDone = (): boolean => signal.aborted || !this.lacksMuch(tree);
     const step = (): Promise<void> => new Promise((resolve) => clock.after(PATIENCE.stepMs, resolve));
@@ -134,7 +135,8 @@ export class Copier {
   private async copyFrom(peer: ActorId, attempt: Attempt): Promise<Prospect> {
     const { log, stored, observer } = this.options;
     const { peers, tree, signal } = attempt;
-    const [before, progress] = [tree.tail, { peer, bytes: 0, totalBytes: 0 }];
+    const before = tree.tail;
+    const progress = { peer, bytes: 0, totalBytes: 0 };
     const onStored = (bytes: number): void => {
       progress.bytes += bytes;
       observer?.fileCopied?.(bytes);

@@ -114,7 +114,8 @@ export class ComponentPattern {
 
   constructor(glob: string) {
     const texts = glob.replace(CHARACTER_CLASS, '?').split('/');
-    const [first, last] = [texts.indexOf('**'), texts.lastIndexOf('**')];
+    const first = texts.indexOf('**');
+    const last = texts.lastIndexOf('**');
     const isWild = (text: string): boolean => /[*?]/.test(text);
     for (const [position, text] of texts.entries()) {
       const [component] = isWild(text) ? [] : componentsOf(text);
@@ -131,8 +132,10 @@ export class ComponentPattern {
 
   /** False proves that no name with this key matches, or none in which `literal` is the key's component. */
   mayMatch(key: string, literal?: Literal): boolean {
-    const [position, depth] = [key.charCodeAt(5), key.charCodeAt(6)];
-    const [wordAt, wordHash] = [key.charCodeAt(7) - 1, key.charCodeAt(8)];
+    const position = key.charCodeAt(5);
+    const depth = key.charCodeAt(6);
+    const wordAt = key.charCodeAt(7) - 1;
+    const wordHash = key.charCodeAt(8);
     if (this.isRecursive ? depth < this.depth : depth !== this.depth) return false;
     return this.literals.every((each) => {
       if (each.at === undefined) return true;

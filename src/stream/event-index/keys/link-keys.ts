@@ -50,7 +50,8 @@ export async function readLinked(log: CountedLog, link: LogRecord, slices: TimeS
 
 export function* addingLinkKeys(link: LogRecord, linked: readonly LinkedEvents[], sink: EventSink): Work<void> {
   const pass = linkHeaderOf(link.payload).pass.toString(36);
-  const [encoded, rows] = [new ByteSink(), new ByteSink()];
+  const encoded = new ByteSink();
+  const rows = new ByteSink();
   let work = 0;
   for (const { index, recordBytes, events, gained } of linked) {
     encoded.clear();
@@ -94,7 +95,8 @@ function* grouping(
   };
   for (const event of events) {
     const { namespace, type = '', tags = NO_TAGS } = event;
-    const [at, start] = [offsets.length - 1, encoded.byteLength];
+    const at = offsets.length - 1;
+    const start = encoded.byteLength;
     writeRowNamespace(encoded, namespace);
     writeRow(encoded, event);
     const bytes = encoded.byteLength - start;

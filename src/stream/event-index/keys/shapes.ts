@@ -122,7 +122,8 @@ export function shapeOfGlob(glob: string): Shape {
 
 /** Compares the components before the first `**` and after the last. */
 function fits(shape: Shape, pattern: Shape): boolean {
-  const [first, last] = [pattern.indexOf(ANY_DEPTH), pattern.lastIndexOf(ANY_DEPTH)];
+  const first = pattern.indexOf(ANY_DEPTH);
+  const last = pattern.lastIndexOf(ANY_DEPTH);
   if (first === -1 && shape.length !== pattern.length) return false;
   return pattern.every((wanted, at) => {
     if (wanted === ANY || (at >= first && at <= last)) return true;

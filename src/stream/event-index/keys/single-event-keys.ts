@@ -7,7 +7,8 @@ import { counterKey, KEY_KINDS, keyOf, TAG_END, TAG_PREFIX, typeHashOf, typeKey 
 import { type EventSink, FORMS, writePosting, writeRowsPosting } from './posting.ts';
 import { COPIED_TAGS, LOG_BYTES } from './record-keys.ts';
 
-const [row, name] = [new ByteSink(), new ByteSink()];
+const row = new ByteSink();
+const name = new ByteSink();
 
 /**
  * Writes the same postings as `RecordKeys` for a record with one small event, which most commands produce and which

@@ -52,7 +52,8 @@ export async function* eventsAt(
   let previous: LogRecord | undefined;
   let readBytes = 0;
   for (let at = 0; at < counters.length;) {
-    const [start, first] = [at, counter(counters[at] ?? 0)];
+    const start = at;
+    const first = counter(counters[at] ?? 0);
     if (previous !== undefined && first - tailAfter(previous).nextCounter > LIMITS.linkGapEvents) previous = undefined;
     if (previous === undefined) readBytes += SEARCH_BYTES;
     const records = await recordsFrom(log, first, lastNearby(counters, at), previous);

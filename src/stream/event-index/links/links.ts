@@ -33,7 +33,8 @@ export function encodeLinks(
   passers: readonly Passer[] = [],
 ): Uint8Array {
   const counters = [...links.keys()];
-  const [firstCounter = 0, lastCounter = 0] = [counters[0], counters.at(-1)];
+  const firstCounter = counters[0] ?? 0;
+  const lastCounter = counters.at(-1) ?? 0;
   const sink = new ByteSink();
   const pass = passFor(directory, firstCounter);
   const previous = directory?.index ?? 0;

@@ -38,7 +38,8 @@ export async function applyAddedTags(
   query: Query,
   slices: TimeSlices,
 ): Promise<LogMatches> {
-  const [first, last] = [found.records[0], found.records.at(-1)];
+  const first = found.records[0];
+  const last = found.records.at(-1);
   if (first === undefined || last === undefined) return found;
   const links = await reader.between(first.firstCounter, last.firstCounter + last.eventCount - 1, slices);
   return links.size === 0 ? found : await runSliced(slices, addingTags(found, links, query));

@@ -25,7 +25,9 @@ export class ForwardScan {
     const last = logIndex(Math.min(to, from + this.size - 1));
     this.size = Math.min(RECORDS_MAX, GROWTH * this.size);
     const records = await this.log.read(logIndex(from), last, Math.ceil(this.share * LIMITS.readChunkBytes));
-    let [count, stored, plain] = [0, 0, 0];
+    let count = 0;
+    let stored = 0;
+    let plain = 0;
     for (const record of records) {
       stored += record.bytes.byteLength;
       plain += plainSizeOf(record);

@@ -299,7 +299,8 @@ export class PostingWindow {
     let fitting = 0;
     for (let bytes = 0; fitting < Math.min(postings.length, limits.postings) && bytes < limits.bytes; fitting++)
       bytes += (postings[fitting]?.end ?? 0) - (postings[fitting]?.start ?? 0);
-    const [nearest, excess] = [postings[0], postings[fitting]];
+    const nearest = postings[0];
+    const excess = postings[fitting];
     if (nearest !== undefined && excess?.index === nearest.index) {
       // Too many keys of this record match, so read it from the log instead.
       postings = [{ ...nearest, form: FORMS.log, end: nearest.start }];

@@ -196,7 +196,8 @@ async function costOf(
   keysMax: number,
   shapes: PartShapes | undefined,
 ): Promise<number> {
-  let [keys, events] = [0, 0];
+  let keys = 0;
+  let events = 0;
   for (const { from, end } of set.ranges) {
     for (let key = await cursor.seek(from); key !== undefined && key < end; key = await cursor.seek(keyAfter(key))) {
       if (++keys > keysMax) return Number.POSITIVE_INFINITY;

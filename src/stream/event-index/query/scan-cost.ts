@@ -13,7 +13,8 @@ const COPY_FACTOR = 2;
 
 /** Whether scanning all records from the first of some sorted postings to the last costs less than following them. */
 export function isScanCheaper(postings: readonly Posting[], log: IndexedLog): boolean {
-  const [nearest, farthest] = [postings[0], postings.at(-1)];
+  const nearest = postings[0];
+  const farthest = postings.at(-1);
   if (nearest === undefined || farthest === undefined) return false;
   const { ancestry, nextCounter } = log.state.machine;
   const eventBytes = log.storedBytes / Math.max(1, ancestry.count(log.begin.nextCounter, nextCounter - 1));

@@ -188,7 +188,8 @@ export class Search {
   private denseRecords({ postings, span, isCrowded }: PostingWindow): Search['dense'] {
     if (!(isCrowded && postings.length === 1) && !isScanCheaper(postings, this.index.log)) return undefined;
     const [step, end] = this.query.backwards ? [-1, span.from] : [1, span.to];
-    const [nearest = end, farthest = end] = [postings[0]?.index, postings.at(-1)?.index];
+    const nearest = postings[0]?.index ?? end;
+    const farthest = postings.at(-1)?.index ?? end;
     const stretch = Math.min(STRETCH_MAX, this.dense === undefined ? 1 : GROWTH * this.dense.stretch);
     const length = step * (farthest - nearest) + 1;
     const hasEnded = step * (end - farthest) >= length;

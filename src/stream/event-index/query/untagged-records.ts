@@ -108,7 +108,8 @@ export class UntaggedSearch {
     const { slices } = this.terms;
     if (slices.isDue) await slices.next();
     const span = { from: to, to: from };
-    let [lacked, mayBeErased] = [0, false];
+    let lacked = 0;
+    let mayBeErased = false;
     for (const { cursor, key } of family.lacking) {
       const summary = await cursor.summarize(key, { from, to });
       if (summary === undefined) continue;

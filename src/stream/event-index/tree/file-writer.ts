@@ -111,7 +111,8 @@ export class FileWriter {
     if (stored === undefined || leaf.row(0).offset !== (isSameKey ? row.eventsBefore + row.count : 0)) return false;
     this.finishRow();
     if (this.leaf.rows > 0) this.finishChild(0, postings, this.kind.compresses);
-    const [offset, start] = [this.size, output.byteLength];
+    const offset = this.size;
+    const start = output.byteLength;
     output.appendAll(stored);
     appendChecksum(output, start, blockSeed(this.options.seed, offset));
     this.size += output.byteLength - start;

@@ -55,7 +55,8 @@ function completeRunsToMerge(runs: readonly Run[], terms: MergeTerms): Run[] {
   for (const [at, { plainBytes }] of runs.slice(0, -1).entries()) {
     const due = runs.slice(at);
     while (due.length > 1 && plainBytesOf(due) > bytesMax) due.pop();
-    const [inputs, newerBytes] = [due.slice(0, INPUTS_MAX), plainBytesOf(due) - plainBytes];
+    const inputs = due.slice(0, INPUTS_MAX);
+    const newerBytes = plainBytesOf(due) - plainBytes;
     const ratio =
       SIZE_RATIOS[isQuiet ? 'quiet' : plainBytes < SMALL_RUN_BYTES ? 'small' : isBuilding ? 'building' : 'busy'];
     const areEnough = inputs.length >= INPUTS_MIN || (isQuiet && plainBytes + newerBytes >= PAIR_BYTES);

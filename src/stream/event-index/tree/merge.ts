@@ -98,7 +98,8 @@ async function purgeLeaves(file: RunFile, writer: RunWriter, job: MergeJob, slic
 
 function keepsAll(leaf: Block, job: MergeJob): boolean {
   for (let at = 0; at < leaf.rows; at++) {
-    const [key, row] = [leaf.key(at), leaf.row(at)];
+    const key = leaf.key(at);
+    const row = leaf.row(at);
     for (let { start } = row; start < row.end;) {
       const posting = readPosting(key, leaf.bytes, start);
       if (restOf(posting, job) !== undefined) return false;
@@ -125,7 +126,8 @@ function enterNextLeaf(input: Input): boolean {
 }
 
 function copyPostings(leaf: Block, at: number, writer: RunWriter, job: MergeJob): void {
-  const [key, postings] = [leaf.key(at), new KeyedPostings().atRow(leaf, at)];
+  const key = leaf.key(at);
+  const postings = new KeyedPostings().atRow(leaf, at);
   for (let { start, end } = postings; start < end;) {
     const posting = readPosting(key, leaf.bytes, start);
     const rest = restOf(posting, job);

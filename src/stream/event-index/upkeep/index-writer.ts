@@ -130,7 +130,8 @@ export class IndexWriter {
 
   private linkedBy(link: LogRecord): Promise<LinkedEvents[]> {
     const { log, begin, budget } = this;
-    const [read, indexOfCounter] = [log.read.bind(log), log.indexOfCounter.bind(log)];
+    const read = log.read.bind(log);
+    const indexOfCounter = log.indexOfCounter.bind(log);
     return readLinked({ begin, commitIndex: link.index, read, indexOfCounter }, link, budget.slices);
   }
 
