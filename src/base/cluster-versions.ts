@@ -22,8 +22,11 @@ export const VERSION_9 = 9;
 /** The cluster version of release 0.9.0. */
 export const VERSION_10 = 10;
 
+/** The cluster version of release 0.10.0. */
+export const VERSION_11 = 11;
+
 /**
  * The oldest release whose nodes and clients this one works with, and its cluster version. Older ones get
  * UPGRADE_NEEDED. Their stored data still opens.
  */
-export const OLDEST_SUPPORTED = { release: '0.8.0', clusterVersion: VERSION_9 } as const;
+export const OLDEST_SUPPORTED = { release: '0.9.0', clusterVersion: VERSION_10 } as const;

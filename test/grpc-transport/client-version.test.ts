@@ -1,23 +1,23 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { proto } from '../../src/codecs/index.ts';
-import { optsInToChecks, RpcClient } from '../../src/grpc-transport/index.ts';
+import { RpcClient } from '../../src/grpc-transport/index.ts';
 import { appendRequest, appendResponse, startFixture } from './rpc-fixture.ts';
 
 const stating = (version: string) => ({ metadata: { 'flotilla-client-version': version } });
 
-test('a client before 0.8.0 is refused before its handler runs, and the audit log records it', async (context) => {
+test('a client before 0.9.0 is refused before its handler runs, and the audit log records it', async (context) => {
   const outcomes: string[] = [];
   const { client, internalErrors } = await startFixture(
     context,
     {},
     { onAnswered: (_, __, code) => outcomes.push(code) },
   );
-  const versions = ['0.2.0', '0.7.0', '0.7.99', '0.7', 'v0.7.0', '0.7.0-rc.1', '0.0.0'];
+  const versions = ['0.2.0', '0.8.0', '0.8.99', '0.8', 'v0.8.0', '0.8.0-rc.1', '0.0.0'];
   for (const version of versions)
     await assert.rejects(client.unary('append', appendRequest(''), stating(version)), {
       code: 'UPGRADE_NEEDED',
-      message: /upgrade .* to 0\.8\.0 or later/,
+      message: /upgrade .* to 0\.9\.0 or later/,
     });
   assert.deepEqual(internalErrors, []);
   assert.deepEqual(outcomes, new Array(versions.length).fill('UPGRADE_NEEDED'));
@@ -25,19 +25,8 @@ test('a client before 0.8.0 is refused before its handler runs, and the audit lo
 
 test('a later version, or a value that is not a version, is served', async (context) => {
   const { client } = await startFixture(context, { append: async () => appendResponse('served') });
-  for (const version of ['0.8.0', '0.8.0-rc.1', '0.9.0-dev', '0.10.0', '1.0.0', '', 'latest', '0', 'my-app/0.1.0'])
+  for (const version of ['0.9.0', '0.9.0-rc.1', '0.10.0-dev', '0.10.0', '1.0.0', '', 'latest', '0', 'my-app/0.1.0'])
     assert.equal((await client.unary('append', appendRequest(''), stating(version))).receipt?.firstId, 'served');
-});
-
-test('only a client of 0.8.0 has to opt in to checks', async (context) => {
-  const { client } = await startFixture(context, {
-    append: async (_, call) => appendResponse(String(optsInToChecks(call))),
-  });
-  const optsIn = async (options) => (await client.unary('append', appendRequest(''), options)).receipt?.firstId;
-  for (const version of ['0.8.0', 'v0.8.3', '0.8', '0.8.0-rc.1']) assert.equal(await optsIn(stating(version)), 'true');
-  for (const version of ['0.9.0', '0.80.0', '1.8.0', '', 'latest'])
-    assert.equal(await optsIn(stating(version)), 'false');
-  assert.equal(await optsIn({}), 'false');
 });
 
 test('an outdated client that calls an unknown method is asked to upgrade itself', async (context) => {
@@ -46,7 +35,7 @@ test('an outdated client that calls an unknown method is asked to upgrade itself
   context.after(() => client.close());
   const request = proto.AddTagsRequest.decode(new Uint8Array(0));
   await assert.rejects(client.unary('addTags', request, stating('0.3.0')), { code: 'UPGRADE_NEEDED' });
-  await assert.rejects(client.unary('addTags', request, stating('0.8.0')), { code: 'FOREIGN_NODE' });
+  await assert.rejects(client.unary('addTags', request, stating('0.9.0')), { code: 'FOREIGN_NODE' });
 });
 
 test('calls between nodes are left to the handshake', async (context) => {

@@ -1,5 +1,5 @@
 import type { TestContext } from 'node:test';
-import { VERSION_10 } from '../../src/base/index.ts';
+import { VERSION_11 } from '../../src/base/index.ts';
 import { proto } from '../../src/codecs/index.ts';
 import { type Handlers, RpcClient } from '../../src/grpc-transport/index.ts';
 import { RpcServer, type RpcServerOptions } from '../../src/grpc-transport/server.ts';
@@ -17,7 +17,7 @@ export interface Fixture {
 
 /** The member list of a node that passes the client's version check. */
 export async function listMembers(): Promise<proto.ListMembersResponse> {
-  return { members: [], highestVersion: VERSION_10, activeVersion: VERSION_10 };
+  return { members: [], highestVersion: VERSION_11, activeVersion: VERSION_11 };
 }
 
 /** Starts a server and a client, and closes both after the test. Methods without a given handler fail. */

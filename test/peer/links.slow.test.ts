@@ -265,11 +265,11 @@ test('sending fails after the links are closed', async (context) => {
 for (const [which, ours, theirs, advice] of [
   [
     'the active version',
-    { lowest: 10, highest: 10 },
-    9,
-    /protocol 1-9, and version 10 is active in this cluster: upgrade actor 2/,
+    { lowest: 11, highest: 11 },
+    10,
+    /protocol 1-10, and version 11 is active in this cluster: upgrade actor 2/,
   ],
-  ['the baseline', { lowest: 8, highest: 9 }, 8, /on actor 2.*upgrade every node to 0\.8\.0 first, or stop all nodes/],
+  ['the baseline', { lowest: 9, highest: 10 }, 9, /on actor 2.*upgrade every node to 0\.9\.0 first, or stop all nodes/],
 ])
   test(`rejects a peer below ${which}, and both log the way forward`, async (context) => {
     const members = await makeMembers(2);

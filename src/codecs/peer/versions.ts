@@ -1,4 +1,4 @@
-import { VERSION_10 } from '../../base/index.ts';
+import { VERSION_11 } from '../../base/index.ts';
 
 /** An inclusive range of cluster versions, which cover both the peer protocol and the log format. */
 export interface VersionRange {
@@ -10,7 +10,7 @@ export interface VersionRange {
  * The cluster versions that this build supports. Peers take the lower end of a hello's range for the active version, so
  * it must stay at 1. Older nodes are refused by their highest version instead.
  */
-export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: VERSION_10 };
+export const SUPPORTED_VERSIONS: VersionRange = { lowest: 1, highest: VERSION_11 };
 
 /** Formats a range for the handshake, such as `1` or `1-2`. */
 export function formatVersions({ lowest, highest }: VersionRange): string {

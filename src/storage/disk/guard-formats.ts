@@ -7,6 +7,7 @@ import {
   VERSION_8,
   VERSION_9,
   VERSION_10,
+  VERSION_11,
 } from '../../base/index.ts';
 
 /*
@@ -15,7 +16,17 @@ import {
  */
 
 /** The cluster version that each format number stands for, starting with format 1. */
-const GUARDED_VERSIONS = [FIRST_VERSION, VERSION_4, VERSION_5, VERSION_6, VERSION_7, VERSION_8, VERSION_9, VERSION_10];
+const GUARDED_VERSIONS = [
+  FIRST_VERSION,
+  VERSION_4,
+  VERSION_5,
+  VERSION_6,
+  VERSION_7,
+  VERSION_8,
+  VERSION_9,
+  VERSION_10,
+  VERSION_11,
+];
 
 export const NEWEST_GUARD_FORMAT = GUARDED_VERSIONS.length;
 

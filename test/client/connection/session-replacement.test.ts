@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, LIMITS, present, VERSION_9 } from '../../../src/base/index.ts';
+import { FlotillaError, LIMITS, present, VERSION_10 } from '../../../src/base/index.ts';
 import { ClientClock } from '../../../src/client/connection/clock.ts';
 import { ConnectionPool } from '../../../src/client/connection/connection-pool.ts';
 import { Hosts } from '../../../src/client/connection/hosts.ts';
@@ -25,7 +25,7 @@ function skipping(context: TestContext): (ms: number) => void {
 
 async function serve(context: TestContext, handlers: Partial<CarriedHandlers>): Promise<string> {
   const server = new RpcServer({ clusterId: () => 'c'.repeat(32), onInternalError: () => undefined });
-  const listMembers = async () => ({ members: [], highestVersion: VERSION_9, activeVersion: VERSION_9 });
+  const listMembers = async () => ({ members: [], highestVersion: VERSION_10, activeVersion: VERSION_10 });
   server.add(proto.SessionServiceDefinition, sessionHandlers({ listMembers, ...handlers }));
   // A session uses the decoders of the plain calls.
   const unused = new Proxy({}, { get: () => () => Promise.reject(new FlotillaError('NOT_FOUND', 'not in this test')) });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { type TestContext, test } from 'node:test';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { LIMITS, present, VERSION_9 } from '../../../src/base/index.ts';
+import { LIMITS, present, VERSION_10 } from '../../../src/base/index.ts';
 import { FlotillaClient } from '../../../src/client/index.ts';
 import { proto } from '../../../src/codecs/index.ts';
 import { sessionHandlers } from '../../../src/grpc/session/server-session.ts';
@@ -90,7 +90,7 @@ async function startWithSlowStream(context: TestContext) {
   };
   const handlers = sessionHandlers({
     get,
-    listMembers: async () => ({ members: [], highestVersion: VERSION_9, activeVersion: VERSION_9 }),
+    listMembers: async () => ({ members: [], highestVersion: VERSION_10, activeVersion: VERSION_10 }),
     produce: (call) =>
       call.receive(async ({ stream, requestId, producer }) => {
         if (stream === 'slow' && seen.slowSequences.push(producer?.sequence ?? 0) > 0) await resumed;

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, VERSION_9 } from '../../../src/base/index.ts';
+import { FlotillaError, VERSION_10 } from '../../../src/base/index.ts';
 import { FlotillaClient } from '../../../src/client/index.ts';
 import { proto } from '../../../src/codecs/index.ts';
 import { RpcServer } from '../../../src/grpc-transport/server.ts';
@@ -14,7 +14,7 @@ async function failingGroup(context: TestContext, code: 'OUTCOME_UNKNOWN' | 'NO_
   const fail = () => Promise.reject(new FlotillaError(++calls === 1 ? code : 'NOT_FOUND', 'the change failed'));
   server.add(
     { ...cluster, methods: { listMembers: cluster.methods.listMembers } },
-    { listMembers: async () => ({ members: [], highestVersion: VERSION_9, activeVersion: VERSION_9 }) },
+    { listMembers: async () => ({ members: [], highestVersion: VERSION_10, activeVersion: VERSION_10 }) },
   );
   server.add({ ...groups, methods: { resetGroup, setGroup } }, { resetGroup: fail, setGroup: fail });
   const client = new FlotillaClient({ hosts: `127.0.0.1:${await server.listen('127.0.0.1', 0)}` });

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { VERSION_8, VERSION_9, VERSION_10 } from '../../../src/base/index.ts';
+import { VERSION_9, VERSION_10, VERSION_11 } from '../../../src/base/index.ts';
 import { proto } from '../../../src/codecs/index.ts';
 import { OPERATIONS } from '../../../src/operations/index.ts';
 import { startFixture } from '../../grpc-transport/rpc-fixture.ts';
@@ -12,7 +12,7 @@ const REFUSED = { code: 'UPGRADE_NEEDED', message: /release before 0\.8\.0.*upgr
 
 test('a node that is too old gets no request, and is used as soon as it is upgraded', async () => {
   const node = only((await cluster(1)).nodes);
-  Object.assign(node, { highestVersion: VERSION_8, activeVersion: VERSION_8 });
+  Object.assign(node, { highestVersion: VERSION_9, activeVersion: VERSION_9 });
   node.onGet = () => assert.fail('the node got a request');
   const client = clientOf([node]);
   const calls = [
@@ -26,11 +26,11 @@ test('a node that is too old gets no request, and is used as soon as it is upgra
   ];
   await Promise.all(calls.map((call) => assert.rejects(call, REFUSED)));
   assert.deepEqual([node.received, node.reads], [[], []]);
-  node.highestVersion = VERSION_9;
+  node.highestVersion = VERSION_10;
   await client.produce(EVENT);
 });
 
-for (const activeVersion of [VERSION_8, VERSION_9])
+for (const activeVersion of [VERSION_9, VERSION_10])
   test(`later calls on a connection repeat no check while version ${activeVersion} is active`, async () => {
     const node = Object.assign(only((await cluster(1)).nodes), { activeVersion });
     const client = clientOf([node]);
@@ -46,17 +46,17 @@ for (const activeVersion of [VERSION_8, VERSION_9])
   });
 
 test('until the version is active, a new connection is checked again, because it may reach another node', async () => {
-  const node = Object.assign(only((await cluster(1)).nodes), { activeVersion: VERSION_8 });
+  const node = Object.assign(only((await cluster(1)).nodes), { activeVersion: VERSION_9 });
   const client = clientOf([node]);
   const { id } = await client.produce(EVENT);
   await node.kill();
-  node.highestVersion = VERSION_8;
+  node.highestVersion = VERSION_9;
   await node.start();
   await assert.rejects(client.get(id), REFUSED);
 });
 
 test('a request that uses a versioned feature is sent only once its version is active', async (context) => {
-  const feature = { version: VERSION_10 + 1, name: 'removing actor 3', usedBy: ({ actorId }) => actorId === 3 };
+  const feature = { version: VERSION_11 + 1, name: 'removing actor 3', usedBy: ({ actorId }) => actorId === 3 };
   Object.assign(OPERATIONS.removeMember, { requires: [feature] });
   context.after(() => Object.assign(OPERATIONS.removeMember, { requires: undefined }));
   const node = only((await cluster(1)).nodes);

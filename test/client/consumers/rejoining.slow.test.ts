@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { type TestContext, test } from 'node:test';
-import { FlotillaError, VERSION_10 } from '../../../src/base/index.ts';
+import { FlotillaError, VERSION_11 } from '../../../src/base/index.ts';
 import { MEMBER_REFRESH_MS } from '../../../src/client/connection/member-discovery.ts';
 import { FlotillaClient } from '../../../src/client/index.ts';
 import { proto } from '../../../src/codecs/index.ts';
@@ -87,8 +87,8 @@ async function serve(context: TestContext, consume: Consume, members = (): strin
   const server = new RpcServer({ onInternalError: (error) => process.emitWarning(String(error)) });
   const listMembers = async () => ({
     members: members().map((address) => ({ actorId: 1, address })),
-    highestVersion: VERSION_10,
-    activeVersion: VERSION_10,
+    highestVersion: VERSION_11,
+    activeVersion: VERSION_11,
   });
   server.add(proto.SessionServiceDefinition, sessionHandlers({ listMembers, consume }));
   server.add(proto.ClusterServiceDefinition, {

@@ -5,15 +5,15 @@ import { join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { build } from 'esbuild';
 import { importFrom, modulePath, runsFromSources } from '../../../scripts/compat/checkout-modules.ts';
-import { VERSION_9 } from '../../../src/base/index.ts';
+import { VERSION_10 } from '../../../src/base/index.ts';
 import type * as client from '../../../src/client/index.ts';
 import { scriptOf } from '../../runner/bundle-command.ts';
 import { ROOT } from '../../support/processes/command-process.ts';
 
-/** Release 0.8.0. */
-export const LAST_RELEASE = '38104ce';
+/** Release 0.9.0. */
+export const LAST_RELEASE = '9e7ec38';
 /** The highest cluster version of the last release. */
-export const LAST_RELEASE_VERSION = VERSION_9;
+export const LAST_RELEASE_VERSION = VERSION_10;
 
 const run = promisify(execFile);
 const CACHE = join(ROOT, '.setup', 'releases');

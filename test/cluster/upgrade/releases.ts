@@ -10,7 +10,17 @@ import { filesIn } from '../../upgrade/fixtures.ts';
 import { releaseBuild, releasedClient } from '../compat/release-build.ts';
 
 export type Release =
-  'a8c31cb' | 'ad8c9e0' | '9d5ed7a' | '1e824f7' | 'd3fca2f' | '68dee4a' | '5289e1b' | 'ef64fd6' | '38104ce' | 'current';
+  | 'a8c31cb'
+  | 'ad8c9e0'
+  | '9d5ed7a'
+  | '1e824f7'
+  | 'd3fca2f'
+  | '68dee4a'
+  | '5289e1b'
+  | 'ef64fd6'
+  | '38104ce'
+  | '9e7ec38'
+  | 'current';
 
 export async function launch(release: Release, nodes: readonly ClusterNode[]): Promise<void> {
   const program = commandOf(release === 'current' ? ROOT : await releaseBuild(release));

@@ -1,6 +1,6 @@
 import { EventEmitter } from 'node:events';
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { FlotillaError, VERSION_10 } from '../../../src/base/index.ts';
+import { FlotillaError, VERSION_11 } from '../../../src/base/index.ts';
 import {
   checkPackedBody,
   compileFilter,
@@ -52,8 +52,8 @@ export class FakeNode {
   connections = 0;
   leader: Omit<proto.LeaderNotice, 'isThisNode'> | undefined;
   nodes: Partial<proto.NodeStatus>[] = [];
-  activeVersion = VERSION_10;
-  highestVersion = VERSION_10;
+  activeVersion = VERSION_11;
+  highestVersion = VERSION_11;
   onListMembers: () => void = () => undefined;
   onRemove: (actor: number) => Promise<proto.RemoveMemberResponse> = () =>
     Promise.reject(new FlotillaError('INTERNAL', 'not in this test'));
