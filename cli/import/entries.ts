@@ -1,9 +1,10 @@
 /** Recognizes the format of an input, and reads its events. */
 import { invalidArgument } from '../../src/base/index.ts';
 import { isEscapedJson, POSTGRES_NULL } from './backslashes.ts';
+import { Conventions } from './conventions.ts';
 import type { Entry, InputOptions, ReadOptions, RowReader } from './input.ts';
 import { JsonReader, QUOTED_OBJECT } from './json-reader.ts';
-import type { Omissions } from './omissions.ts';
+import { Omissions } from './omissions.ts';
 import { HEADER_LINES, headerError, headerOf } from './table-layout.ts';
 import { TableReader } from './table-reader.ts';
 import { type Lines, START_LENGTH, textLinesOf, withoutReturn } from './text-lines.ts';
@@ -14,9 +15,14 @@ export interface Input {
   readonly chunks: AsyncIterable<Uint8Array>;
   /** Decides whether to read a last line that has no line break. */
   isFinished(line: number, hidesTruncation: boolean): Promise<boolean>;
+  /** Opens the input a second time. Returns undefined for a pipe. */
+  reopen?(): Input | undefined;
 }
 
-/** Yields the rows that `select` returns. If a row is invalid, the earlier ones are yielded first. */
+/**
+ * Yields the rows that `select` returns. If a row is invalid, the earlier ones are yielded first. Before the first
+ * ambiguous value is yielded, the whole file is searched for one that contradicts it.
+ */
 export async function* entriesIn(
   input: Input,
   given: InputOptions,
@@ -24,16 +30,22 @@ export async function* entriesIn(
   select: (entry: Entry) => Entry | undefined,
 ): AsyncGenerator<Entry[]> {
   const { storedLine = 0 } = input;
-  let line = 0;
-  const options = { storedLine, isStored: () => line <= storedLine, ...given };
-  let last: RowReader | undefined;
-  for await (const [reader, lines] of withReader(textLinesOf(input.chunks, options), options, omissions)) {
-    if (!lines.isTerminated && !(await input.isFinished(lines.firstLine, reader.hidesTruncation)))
-      return omissions.count('unfinishedLines');
+  const conventions = new Conventions(given);
+  const options = { storedLine, isStored: () => conventions.line <= storedLine, conventions, ...given };
+  let hasLookedAhead = false;
+  for await (const [reader, lines] of finishedLines(input, options, omissions)) {
     const entries: Entry[] = [];
     try {
       for (const text of lines.texts) {
-        const entry = reader.read(text, ++line);
+        const line = ++conventions.line;
+        const entry = reader.read(text, line);
+        if (entry !== undefined && line > storedLine) {
+          if (!hasLookedAhead && conventions.isLineAmbiguous) {
+            hasLookedAhead = true;
+            await lookAhead(input, options);
+          }
+          conventions.checkLine();
+        }
         const selected = entry && select(entry);
         if (selected?.emptyTime !== undefined && line > storedLine) throw invalidArgument(selected.emptyTime);
         if (selected !== undefined) entries.push(selected);
@@ -41,6 +53,31 @@ export async function* entriesIn(
     } finally {
       if (entries.length > 0) yield entries;
     }
+  }
+}
+
+/** Skims every row of a file. Throws if the rows cannot be separated or decoded, which could hide a contrary value. */
+async function lookAhead(input: Input, given: ReadOptions): Promise<void> {
+  const again = input.reopen?.();
+  if (again === undefined) return;
+  const conventions = new Conventions(given);
+  const options = { ...given, conventions, fromLine: Number.POSITIVE_INFINITY, isStored: () => true };
+  for await (const [reader, lines] of finishedLines(again, options, Omissions.unreported()))
+    for (const text of lines.texts) reader.read(text, ++conventions.line);
+  given.conventions.learnFrom(conventions);
+}
+
+/** Leaves out a last line that is still being written. */
+async function* finishedLines(
+  input: Input,
+  options: ReadOptions,
+  omissions: Omissions,
+): AsyncGenerator<[RowReader, Lines]> {
+  let last: RowReader | undefined;
+  for await (const [reader, lines] of withReader(textLinesOf(input.chunks, options), options, omissions)) {
+    if (!lines.isTerminated && !(await input.isFinished(lines.firstLine, reader.hidesTruncation)))
+      return omissions.count('unfinishedLines');
+    yield [reader, lines];
     last = reader;
   }
   last?.end?.();

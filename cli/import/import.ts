@@ -8,7 +8,7 @@ import { addFilterOptions, filterOf } from '../io/filter-options.ts';
 import { clientCommand, openClient, Settings } from '../io/options.ts';
 import { EXIT, eventsText, note, printResult, warn, withProgress } from '../io/output.ts';
 import { untilInterrupted } from '../server/stop-requests.ts';
-import { entriesIn } from './entries.ts';
+import { entriesIn, type Input } from './entries.ts';
 import type { ImportJob, ImportRun } from './import-run.ts';
 import type { Entry, InputOptions } from './input.ts';
 import { InputFile } from './input-file.ts';
@@ -141,16 +141,27 @@ class CommandJob implements ImportJob {
   }
 
   async *entries(storedLine?: number): AsyncIterable<Entry[]> {
-    const { flags, file, omissions } = this;
-    const isFinished = async (line: number, hidesTruncation: boolean): Promise<boolean> => {
-      if (flags.verify) return true;
-      if (flags.name !== undefined && (await file.isGrowing())) return false;
-      if (hidesTruncation) warn(`line ${line} has no line break; check that the input is not cut off`);
-      return true;
-    };
+    const { flags, omissions } = this;
     omissions.clearCounts();
-    const input = { chunks: file.chunks(this.signal), isFinished, storedLine };
+    const input = { storedLine, ...this.inputOf(this.file, warn) };
     yield* entriesIn(input, flags.input, omissions, (each) => selected(each, flags, omissions));
+  }
+
+  private inputOf(file: InputFile, onWarning?: (message: string) => void): Input {
+    const { flags } = this;
+    return {
+      chunks: file.chunks(this.signal),
+      isFinished: async (line, hidesTruncation) => {
+        if (flags.verify) return true;
+        if (flags.name !== undefined && (await file.isGrowing())) return false;
+        if (hidesTruncation) onWarning?.(`line ${line} has no line break; check that the input is not cut off`);
+        return true;
+      },
+      reopen: () => {
+        const again = file.reopen();
+        return again && this.inputOf(again);
+      },
+    };
   }
 
   readonly onReceivers = (receivers: readonly ImportReceiver[]): void => {

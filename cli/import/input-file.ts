@@ -1,4 +1,4 @@
-import { createReadStream, ReadStream } from 'node:fs';
+import { createReadStream, fstatSync, ReadStream, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import type { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -12,17 +12,32 @@ const SETTLED_MS = 1000;
 export class InputFile {
   /** Undefined unless the input is a regular file. */
   private readonly path: string | undefined;
+  /** Whether it is a regular file, which may be redirected to stdin. */
+  private readonly isSeekable: boolean;
   private unread: Readable | undefined;
   private readBytes = 0;
 
-  private constructor(path: string | undefined, source: Readable) {
+  private constructor(path: string | undefined, isSeekable: boolean, source: Readable) {
     this.path = path;
+    this.isSeekable = isSeekable;
     this.unread = source;
   }
 
   static async open(path: string | undefined): Promise<InputFile> {
     const source = await openInput(path);
-    return new InputFile(source instanceof ReadStream ? path : undefined, source);
+    if (!(source instanceof ReadStream)) return new InputFile(undefined, false, source);
+    return new InputFile(path, (path === undefined ? fstatSync(0) : statSync(path)).isFile(), source);
+  }
+
+  /** Returns a second reader of a regular file. It reads by position, so that it does not move the first. */
+  reopen(): InputFile | undefined {
+    const { path } = this;
+    if (!this.isSeekable) return undefined;
+    const source =
+      path === undefined
+        ? createReadStream('', { fd: 0, start: 0, autoClose: false })
+        : createReadStream(path, { start: 0 });
+    return new InputFile(path, true, source);
   }
 
   /** Reads from the start. An abort throws, so that a partial line is never taken for the last one. */

@@ -1,4 +1,5 @@
 import type { ExportedEvent } from '../../src/codecs/index.ts';
+import type { Conventions } from './conventions.ts';
 import type { MapRule } from './map-rules.ts';
 import type { TimeOptions } from './times.ts';
 import type { DecimalMark } from './values.ts';
@@ -23,6 +24,7 @@ export interface InputOptions extends TimeOptions {
 export interface ReadOptions extends InputOptions {
   /** The last line that earlier runs have imported, or 0. */
   readonly storedLine: number;
+  readonly conventions: Conventions;
   /** Whether the current line is among them. It must then not stop the import, which could never continue. */
   isStored(): boolean;
 }
@@ -39,7 +41,7 @@ export interface Entry extends ExportedEvent {
 export interface RowReader {
   /** Whether a row that was cut off can look complete. */
   readonly hidesTruncation: boolean;
-  /** Returns undefined if the line completes no row. */
+  /** Returns undefined if the line completes no row. A row before `fromLine` only adds to the `conventions`. */
   read(text: string, line: number): Entry | undefined;
   /** Throws if the input ends inside a row. */
   end?(): void;

@@ -3,10 +3,10 @@ import { type ExportedEvent, exportedEventFromJson, memberTexts, parseRecord } f
 import { givenOccurrenceOf, parseEventId } from '../../src/event/index.ts';
 import { checkJsonLine } from '../events/lines.ts';
 import { isEscapedJson, unescaped } from './backslashes.ts';
-import { cellsOf } from './csv-cells.ts';
+import { type Cell, cellsOf } from './csv-cells.ts';
 import type { Entry, ReadOptions, RowReader } from './input.ts';
 import { missingColumnsText, missingNames } from './map-rules.ts';
-import type { Omissions } from './omissions.ts';
+import { Omissions } from './omissions.ts';
 import { oversizeProblem } from './oversized-json.ts';
 import { emptyTimeText, RowMapping } from './row-mapping.ts';
 import { timeOf } from './times.ts';
@@ -41,7 +41,7 @@ export class JsonReader implements RowReader {
   }
 
   read(written: string, line: number): Entry | undefined {
-    if (line < (this.options.fromLine ?? 0)) return undefined;
+    if (line < (this.options.fromLine ?? 0)) return void this.skim(written);
     const field = `line ${line}`;
     const problem = oversizeProblem(written, this.options.rules);
     if (problem !== undefined) throw new FlotillaError('MESSAGE_TOO_LARGE', `${field}: ${problem}`);
@@ -61,7 +61,10 @@ export class JsonReader implements RowReader {
   private entryOf(text: string, line: number): Entry | undefined {
     const field = `line ${line}`;
     if (isCancelled(text)) return void this.omissions.count('cancelled');
-    if (this.isMapped) return this.mapped(text, line);
+    if (this.isMapped) {
+      const { mapping, cells } = this.rowOf(text, field, 'imported');
+      return mapping.entryOf(cells, line);
+    }
     const { id, timestamp, hasTimeKey, event } = exportedOf(text, field);
     const isDated = givenOccurrenceOf(event) !== undefined;
     // A serialized draft has a `timestamp` of null, which only marks its version.
@@ -90,14 +93,25 @@ export class JsonReader implements RowReader {
     return Array.isArray(cells) && cells.length === 1 ? String(cells[0]) : text;
   }
 
-  private mapped(text: string, line: number): Entry {
-    const record = parseRecord(text, `line ${line}`);
+  private skim(written: string): void {
+    if (!this.isMapped || oversizeProblem(written, this.options.rules) !== undefined) return;
+    try {
+      const { mapping, cells } = this.rowOf(this.jsonOf(written), 'a skipped line', 'skipped');
+      mapping.skim(cells);
+    } catch (error) {
+      if (!(error instanceof FlotillaError)) throw error;
+    }
+  }
+
+  private rowOf(text: string, field: string, use: 'imported' | 'skipped'): { mapping: RowMapping; cells: Cell[] } {
+    const record = parseRecord(text, field);
     const columns = [...record.keys()];
-    const keys = JSON.stringify(columns);
+    const keys = use + JSON.stringify(columns);
     let mapping = this.mappings.get(keys);
     if (mapping === undefined) {
       if (this.mappings.size === CACHED_MAPPINGS || keys.length > CACHED_KEYS_LENGTH) this.mappings.clear();
-      mapping = new RowMapping({ columns, delimiter: undefined }, this.options, this.omissions);
+      const omissions = use === 'imported' ? this.omissions : Omissions.unreported();
+      mapping = new RowMapping({ columns, delimiter: undefined }, this.options, omissions);
       this.mappings.set(keys, mapping);
     }
     let written: ReadonlyMap<string, string> | undefined;
@@ -108,7 +122,7 @@ export class JsonReader implements RowReader {
       written ??= memberTexts(text);
       return written.get(key) ?? null;
     });
-    return mapping.entryOf(cells, line);
+    return { mapping, cells };
   }
 
   /**

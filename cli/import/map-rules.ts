@@ -53,6 +53,11 @@ export function isData(field: Field): boolean {
   return field === 'data' || field === 'dataBase64';
 }
 
+/** Whether the meaning of a rule's values can depend on the decimal mark or the date order. */
+export function hasConvention(rule: MapRule): boolean {
+  return ['occurredAt', 'deliverAt', 'delayMs'].includes(rule.field) || placeholdersOf([rule])[0]?.type === 'number';
+}
+
 const RULE = /^([^=.[]+)(?:\.([^=]+?)|((?:\[[^[\]]+\])+))?\s*=(.*)$/s;
 
 function ruleOf(text: string): MapRule {

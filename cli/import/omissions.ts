@@ -40,6 +40,11 @@ export class Omissions {
     this.warn = warn;
   }
 
+  /** For rows that are read without being imported. */
+  static unreported(): Omissions {
+    return new Omissions(() => undefined);
+  }
+
   count(kind: keyof typeof TEXTS, count = 1): void {
     if (count > 0) this.counts.set(kind, (this.counts.get(kind) ?? 0) + count);
   }

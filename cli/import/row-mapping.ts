@@ -16,6 +16,7 @@ import {
   FIELDS,
   type Field,
   findColumn,
+  hasConvention,
   isData,
   type MapRule,
   mapFlag,
@@ -30,6 +31,7 @@ import {
   jsonValueGetter,
   memberGetter,
   namespaceGetter,
+  numberGetter,
   type RowShape,
   textGetter,
 } from './templates.ts';
@@ -58,6 +60,18 @@ const BYTEA_ADVICE =
   "looks like PostgreSQL's bytea; select convert_from(COLUMN, 'UTF8') instead, or encode(COLUMN, 'base64') " +
   'and map it to dataBase64. To store this text, add --map contentType=text/plain';
 
+function emptyDraft(): Draft {
+  return {
+    namespace: '',
+    data: NO_DATA,
+    type: undefined,
+    contentType: undefined,
+    tags: undefined,
+    metadata: undefined,
+    occurredAt: undefined,
+  };
+}
+
 export function emptyTimeText(place: string, column: string): string {
   const flag = mapFlag(`occurredAt={${column}?}`);
   return `${place}: has an empty time; fill it in, or add ${flag} to give such rows the time of the import`;
@@ -71,6 +85,7 @@ export class RowMapping {
   private readonly options: ReadOptions;
   private readonly omissions: Omissions;
   private readonly steps: readonly Step[];
+  private readonly conventionSteps: readonly Step[];
   private readonly writeData: (members: readonly Cell[]) => string;
   /** Set if the rows have a `namespace`, and so are in the form of an export. */
   private readonly getId: Getter | undefined;
@@ -92,6 +107,7 @@ export class RowMapping {
       .filter(({ parts }) => parts.length > 0)
       .sort((one, other) => rank(one) - rank(other))
       .map((rule) => this.watched(this.stepOf(rule)));
+    this.conventionSteps = this.steps.filter(({ rule }) => hasConvention(rule));
     const members = this.steps.filter(({ set }) => set === undefined);
     this.writeData = objectWriter(members.map(({ rule: { key = '', path = [key] } }) => path));
     const paths = placeholdersOf(rules).flatMap(({ name }) => findColumn(columns, name) ?? []);
@@ -104,15 +120,7 @@ export class RowMapping {
 
   /** Throws INVALID_ARGUMENT, which names the column and the line on which the row starts. */
   entryOf(cells: readonly Cell[], line: number, firstLine = line): Entry {
-    const event: Draft = {
-      namespace: '',
-      data: NO_DATA,
-      type: undefined,
-      contentType: undefined,
-      tags: undefined,
-      metadata: undefined,
-      occurredAt: undefined,
-    };
+    const event = emptyDraft();
     const members: Cell[] = [];
     let emptyRule: MapRule | undefined;
     for (const { rule, get, set } of this.steps) {
@@ -135,6 +143,18 @@ export class RowMapping {
     const entry = { line, id: this.idOf(cells, line), event };
     if (emptyRule === undefined || givenOccurrenceOf(event) !== undefined) return entry;
     return { ...entry, emptyTime: this.emptyTimeOf(emptyRule, cells, firstLine) };
+  }
+
+  /** Reads only the numbers and times of a row, for what they reveal about the conventions. It may be invalid. */
+  skim(cells: readonly Cell[]): void {
+    for (const { get, set } of this.conventionSteps) {
+      try {
+        const text = get(cells);
+        if (text !== null) set?.(emptyDraft(), text, cells);
+      } catch (error) {
+        if (!(error instanceof BadValue || error instanceof FlotillaError)) throw error;
+      }
+    }
   }
 
   /** Returns the error for a row without a time, unless its rule allows that. */
@@ -188,6 +208,7 @@ export class RowMapping {
     if (rule.field === 'data' && rule.key !== undefined)
       return { rule, get: memberGetter(rule, shape, options), set: undefined };
     const set = rule.field === 'data' ? this.dataSetter(rule) : setterOf(rule.field, rule.key, options);
+    if (rule.field === 'delayMs') return { rule, get: numberGetter(rule, shape, options), set };
     const get = rule.field === 'namespace' ? namespaceGetter(rule, shape) : textGetter(rule, shape);
     const isTimestamp = !options.rules.includes(rule) && placeholdersOf([rule])[0]?.name === 'timestamp';
     if (!isTimestamp) return { rule, get, set };

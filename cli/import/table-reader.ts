@@ -52,7 +52,7 @@ export class TableReader implements RowReader {
     const row = hasQuotes(options.format) ? this.rows.add(text, line) : { text, line, cells: this.split(text) };
     if (row === undefined) return undefined;
     const written = this.checkedCells(row);
-    if (line < (options.fromLine ?? 0)) return undefined;
+    if (line < (options.fromLine ?? 0)) return void this.mapping.skim(written);
     if (this.isDecoration(row, written)) return void this.omissions.count('otherLines');
     const cells = this.withNulls(row, written);
     if (cells.every(isBlank)) return undefined;

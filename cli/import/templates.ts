@@ -6,7 +6,7 @@ import { escapeParameter, excerpt } from '../../src/event/index.ts';
 import type { Cell } from './csv-cells.ts';
 import type { ReadOptions } from './input.ts';
 import { findColumn, type MapRule, type Placeholder, resolved } from './map-rules.ts';
-import { booleanOf, checkedJson, identifierOf, numberOf, numberReader, textOfJson } from './values.ts';
+import { booleanOf, checkedJson, identifierOf, numberOf, textOfJson } from './values.ts';
 
 export interface RowShape {
   readonly columns: readonly string[];
@@ -111,17 +111,26 @@ export function jsonValueGetter({ parts: [part, ...more] }: MapRule, shape: RowS
 }
 
 /** The JSON text for `data.KEY`. */
-export function memberGetter(rule: MapRule, shape: RowShape, { decimal, isStored }: ReadOptions): Getter {
+export function memberGetter(rule: MapRule, shape: RowShape, options: ReadOptions): Getter {
   const { type } = typeof rule.parts[0] === 'object' ? rule.parts[0] : {};
+  if (type === 'number') return numberGetter(rule, shape, options);
   const getText = textGetter(rule, shape);
-  const getJson = jsonValueGetter(rule, shape);
-  if (type === undefined) return getJson ?? ((cells) => JSON.stringify(getText(cells)));
-  const readNumber =
-    decimal === undefined ? numberReader(shape.delimiter, isStored) : (text: string) => numberOf(text, decimal);
+  if (type === undefined) return jsonValueGetter(rule, shape) ?? ((cells) => JSON.stringify(getText(cells)));
   return (cells) => {
     const text = getText(cells)?.trim();
     if (!text) return null;
-    if (type !== 'number') return type === 'json' ? checkedJson(text) : booleanOf(text);
-    return getJson?.(cells) === text ? numberOf(text, 'point') : readNumber(text);
+    return type === 'json' ? checkedJson(text) : booleanOf(text);
+  };
+}
+
+/** The template's value as a JSON number. One that the input has as a JSON number is never ambiguous. */
+export function numberGetter(rule: MapRule, shape: RowShape, options: ReadOptions): Getter {
+  const getText = textGetter(rule, shape);
+  const getJson = jsonValueGetter(rule, shape);
+  return (cells) => {
+    const text = getText(cells)?.trim();
+    if (!text) return null;
+    const isJsonNumber = getJson?.(cells) === text && /^-?\d/.test(text);
+    return isJsonNumber ? text : numberOf(text, shape.delimiter, options);
   };
 }

@@ -1,5 +1,6 @@
 /** Reads the times that databases and spreadsheets write. Unlike a flag, a file has no default time zone. */
 import { offsetMsOf, type TimeZone } from '../../src/codecs/index.ts';
+import type { Conventions } from './conventions.ts';
 import { BadValue } from './values.ts';
 
 export const DATE_ORDERS = ['dmy', 'mdy'] as const;
@@ -9,6 +10,7 @@ export interface TimeOptions {
   readonly timeZone?: TimeZone | undefined;
   readonly dateOrder?: (typeof DATE_ORDERS)[number] | undefined;
   readonly timeUnit?: (typeof TIME_UNITS)[number] | undefined;
+  readonly conventions?: Conventions;
   isStored?(): boolean;
 }
 
@@ -144,7 +146,7 @@ function millisecondsOf(fraction: string): number {
   return Number(fraction.slice(0, 3).padEnd(3, '0'));
 }
 
-function dayMsOf(text: string, parts: Parts, { dateOrder }: TimeOptions): number {
+function dayMsOf(text: string, parts: Parts, { dateOrder, conventions }: TimeOptions): number {
   const { first, next, year = '' } = parts;
   let { day, month = '' } = parts;
   if (first !== undefined && next !== undefined) {
@@ -153,6 +155,8 @@ function dayMsOf(text: string, parts: Parts, { dateOrder }: TimeOptions): number
       throw new BadValue(text, 'is ambiguous; add --date-order dmy if the day comes first, or --date-order mdy');
     const isDayFirst = dateOrder === undefined ? Number(first) > 12 : dateOrder === 'dmy';
     [day, month] = isDayFirst ? [first, next] : [next, first];
+    if (Number(day) <= 12 && Number(month) > 12) conventions?.noteContrary('date-order', text);
+    else if (Number(day) <= 12 && Number(day) !== Number(month)) conventions?.noteAmbiguous('date-order', text);
   }
   const monthIndex = Number(month)
     ? Number(month) - 1

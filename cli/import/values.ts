@@ -2,6 +2,7 @@
 
 import { elementTexts, memberTexts } from '../../src/codecs/index.ts';
 import { excerpt } from '../../src/event/index.ts';
+import type { Conventions } from './conventions.ts';
 
 /** A value that cannot be converted. The mapping adds its line and column. */
 export class BadValue extends Error {
@@ -44,36 +45,40 @@ const NUMBERS: Readonly<Record<DecimalMark, RegExp>> = {
   comma: /^([+−-]?)(?=,?\d)(\d*|[1-9]\d{0,2}(?:[.'’\s]\d{3})+)(?:,(\d+))?(e[+-]?\d+)?$/i,
 };
 
-/** Returns a JSON number. */
-export function numberOf(text: string, mark: DecimalMark): string {
-  const number = numberWith(mark, text);
-  if (number === undefined) throw new BadValue(text, `is not a number with a decimal ${mark}`);
-  return number;
+interface NumberOptions {
+  readonly decimal?: DecimalMark | undefined;
+  readonly conventions: Conventions;
+  isStored(): boolean;
 }
 
 /**
- * Returns a reader for a column whose decimal mark is not given. 1.234 has a decimal point, except beside semicolons
- * or decimal commas, which come from regions in which it may be a whole number.
+ * Returns a JSON number. Without a decimal mark, 1.234 has a decimal point, except beside semicolons or decimal commas,
+ * which come from regions in which it may be a whole number.
  */
-export function numberReader(delimiter: string | undefined, isStored: () => boolean): (text: string) => string {
-  const seen: { comma?: string; doubtful?: string } = {};
-  return (text) => {
-    const point = numberWith('point', text);
-    const comma = /[.,]/.test(text) ? numberWith('comma', text) : point;
-    const number = point ?? comma;
-    if (number === undefined) throw new BadValue(text, 'is not a number');
-    if (comma === undefined || comma === point) return number;
-    seen[point === undefined ? 'comma' : 'doubtful'] = text;
-    const { doubtful } = seen;
-    const hasRival = seen.comma !== undefined || delimiter === ';' || text.includes(',');
-    if (doubtful === undefined || !hasRival || isStored()) return number;
-    const [one, other] = DECIMAL_MARKS.map((mark) => numberWith(mark, doubtful));
-    const values = `is ${one} with --decimal point, or ${other} with --decimal comma; add the flag that fits the input`;
-    throw new BadValue(
-      text,
-      text === doubtful ? values : `has a decimal comma, but the earlier ${excerpt(doubtful)} ${values}`,
-    );
-  };
+export function numberOf(text: string, delimiter: string | undefined, options: NumberOptions): string {
+  const { decimal, conventions } = options;
+  const point = numberWith('point', text);
+  const comma = /[.,]/.test(text) ? numberWith('comma', text) : point;
+  const any = point ?? comma;
+  if (any === undefined) throw new BadValue(text, 'is not a number');
+  if (point === comma) return any;
+  const assumed = decimal === 'comma' ? comma : point;
+  if (assumed === undefined) {
+    conventions.noteContrary('decimal', text);
+    if (decimal !== undefined) throw new BadValue(text, `is not a number with a decimal ${decimal}`);
+    return any;
+  }
+  if (point === undefined || comma === undefined) return assumed;
+  const hasBareComma = decimal === undefined && text.includes(',');
+  // The flag that 1,234 needs may change the meaning of an earlier 1.234.
+  if (hasBareComma) conventions.noteContrary('decimal', text);
+  else conventions.noteAmbiguous('decimal', text);
+  const needsFlag = hasBareComma || (decimal === undefined && delimiter === ';');
+  if (!needsFlag || options.isStored()) return assumed;
+  throw new BadValue(
+    text,
+    `is ${point} with --decimal point, or ${comma} with --decimal comma; add the flag that fits the input`,
+  );
 }
 
 function numberWith(mark: DecimalMark, text: string): string | undefined {

@@ -266,12 +266,10 @@ test('a zone abbreviation must agree with --time-zone, and selects one of two eq
 test('a column with decimal commas does not read 1.234 as a fraction', async () => {
   const map = ['namespace=/a', 'data.n={n:number}'];
   for (const content of ['a\tn\n1\t99,95\n2\t1.234\n', 'a,n\n1,1.234\n2,"99,95"\n']) {
-    await assert.rejects(eventsOf(content, map), /"1.234" is 1.234 with --decimal point, or 1234 with/);
+    await assert.rejects(eventsOf(content, map), /"1.234" has two meanings.*--decimal comma/);
     assert.ok((await textsOf(content, map, { decimal: 'comma' })).includes('/a {"n":1234}'));
   }
   assert.deepEqual(await textsOf('a,n\n1,1.234\n2,"1,234.5"\n', map), ['/a {"n":1.234}', '/a {"n":1234.5}']);
-  const twoColumns = await textsOf('n,m\n"99,95",1.234\n', [...map, 'data.m={m:number}']);
-  assert.deepEqual(twoColumns, ['/a {"n":99.95,"m":1.234}']);
 });
 
 test('a bytea column is not stored as its hex digits', async () => {

@@ -15,7 +15,7 @@ const columns = ['id', 'note'];
 const MERGED = 'id\tnote\n0\tok\n1\t"Best in town\n2\tfine\n3\tsize 12"\n';
 const TICKS = 'id,note,Timestamp\n1,a,638448966000000000\n';
 
-/** Reads the content as a file, and as pipes that deliver single lines and single bytes. */
+/** Reads the content from pipes that deliver it whole, in single lines and in single bytes. */
 async function read(content: string, map = MAP, options: Parameters<typeof outcomeOf>[2] = {}) {
   const outcome = await outcomeOf(content, map, options);
   assert.deepEqual(await outcomeOf(content.split(/(?<=\n)/), map, options), outcome);
@@ -41,7 +41,7 @@ test('quotes that would merge rows stop the import before them', async () => {
   assert.match((await read(MERGED, ['namespace=/a', 'data.note={id}'])).error, /--format unquoted/);
 });
 
-test('a file and a pipe with the same bytes give the same events, warnings and error', async () => {
+test('the same bytes give the same events, warnings and error in chunks of any size', async () => {
   const lines = [
     ...['id,note', 'id;note', 'id\tnote', 'note', 'Title', '', 'sep=;', '"id","note"', '"a', 'b"', '--+--'],
     ...['1,a', '1,a,', '1;1,5', '1\t"a"', '1\t\\N', '1\ta\\nb', '1,"a" b', '1,1.234', '1,"2,5"', '1,NA', '"1","NA"'],
@@ -144,7 +144,10 @@ test('1.234 has a decimal point, except beside semicolons or decimal commas', as
   assert.deepEqual(await notesOf(`${start}2\t99.95\n`, NUMBERS), [5, 1.234, 99.95]);
   assert.deepEqual(await notesOf('id;note\n1;1,5\n2;1.234,5\n3;2.5\n', NUMBERS), [1.5, 1234.5, 2.5]);
   assert.match((await read('id;note\n1;1.234\n', NUMBERS)).error, /line 2.*--decimal comma/);
-  assert.match((await read(`${start}2\t99,95\n`, NUMBERS)).error, /line 4.*the earlier "1.234".*--decimal comma/);
+  assert.match(
+    (await read(`${start}2\t99,95\n`, NUMBERS)).error,
+    /line 3: "1.234".*"99,95" in line 4.*--decimal comma/,
+  );
 });
 
 test('a quoted null marker is text, unless the header is quoted too', async () => {
