@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
-import type { FlotillaClient } from '../../src/client/index.ts';
+import type { FlotillaClient, FlotillaError } from '../../src/client/index.ts';
 import { until } from '../support/until.ts';
 
 /** Fails if the fixture of a new release has an expected property that no test checks yet. */
@@ -23,6 +23,14 @@ export async function assertDelivers(client: FlotillaClient, name: string, ids: 
 /** Asserts deep equality, but allows extra keys in `actual`. */
 export function assertContains(actual: unknown, expected: unknown): void {
   assert.deepEqual(restricted(actual, expected), expected);
+}
+
+/** Returns `accepted`, or the code of the call's error. */
+export async function outcomeOf(call: Promise<unknown>): Promise<string> {
+  return await call.then(
+    () => 'accepted',
+    ({ code }: FlotillaError) => code,
+  );
 }
 
 /** Converts dates to the strings that the JSON files hold. */

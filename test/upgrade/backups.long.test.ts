@@ -87,6 +87,9 @@ const CONTINUED = [
   { name: '68dee4a/uploading', backup: 'bucket' },
   { name: '38104ce/queues', backup: 'backup-queues', sourceStream: 'jobs-sealed' },
   { name: '38104ce/marked', backup: 'bucket' },
+  { name: '9e7ec38/tasks', backup: 'backup-tasks', sourceStream: 'jobs' },
+  { name: '9e7ec38/revised', backup: 'backup-revised', sourceStream: 'stays-sealed' },
+  { name: '9e7ec38/revised', backup: 'bucket', sourceStream: 'restored' },
 ];
 
 for (const { name, backup, sourceStream = 'default', expectedWarnings = [] } of CONTINUED)

@@ -132,6 +132,14 @@ export interface Expected {
   /** An embedded store that must not wait for the leases of its own earlier worker. */
   readonly embeddedJob?: { readonly dataDir: string; readonly leaseMs: number };
   readonly version9?: Readonly<Record<string, ExpectedVersion9>>;
+  /** version-10.ts defines the keys. */
+  readonly version10?: Readonly<Record<string, object>>;
+  /** The runs of tasks in each stream. tasks.ts defines the keys. */
+  readonly tasks?: Readonly<Record<string, object>>;
+  /** A node whose clock is at `time`, when the longest waits of those runs are over. */
+  readonly clock?: { readonly node: ExpectedNode; readonly time: string };
+  /** sqlite.ts defines the keys. */
+  readonly sqlite?: object;
   readonly lenient?: Readonly<Record<string, ExpectedLenient>>;
   readonly permits?: readonly ExpectedPermit[];
   /** A limit of events that the idempotency keys in `tagged` must survive. */
@@ -150,11 +158,18 @@ const CHECKED_KEYS = [
   ...['version7', 'cutTo', 'unprotected', 'incomplete', 'joins'],
   ...['version8', 'leases', 'embeddedJob', 'lenient', 'permits'],
   ...['version9', 'confirms', 'asCopy', 'awaitsCopies'],
+  ...['version10', 'tasks', 'clock', 'sqlite'],
 ];
+
+/** These streams chose `keepUnfinished: false` and keep it, although their limits were removed afterwards. */
+const CHOSEN_WITHOUT_LIMITS = ['9e7ec38/lossy'];
 
 export function expectedOf(fixture: string): Expected {
   const expected = JSON.parse(readFileSync(join(FIXTURES, `${fixture}.json`), 'utf8')) as Expected;
   assertNoOtherKeys(Object.fromEntries(Object.entries(expected).filter(([key]) => !CHECKED_KEYS.includes(key))));
+  for (const [name, stream] of Object.entries(expected.streams))
+    if (stream.settings !== undefined && !CHOSEN_WITHOUT_LIMITS.includes(`${expected.release}/${name}`))
+      Object.assign(stream, { settings: currentSettings(stream.settings) });
   return expected;
 }
 
@@ -194,12 +209,12 @@ export async function assertStream(client: FlotillaClient, stream: ExpectedStrea
     channels: await client.channels(),
     webhooks: webhooks.map((webhook) => ({ ...webhook, paused: webhook.pausedFor !== '' })),
   };
-  assertContains(actual, { ...expected, ...(expected.settings && { settings: currentSettings(expected.settings) }) });
+  assertContains(actual, expected);
   if (refuses !== undefined) await assert.rejects(client.append([refuses]), /schema/);
 }
 
 /** Only a `false` that 0.8.0 stored with limits is not the default. That release also introduced `history`. */
-export function currentSettings(settings: Partial<StreamInfo['settings']>): object {
+function currentSettings(settings: Partial<StreamInfo['settings']>): object {
   const hasLimits = (settings.maxEvents ?? settings.maxBytes ?? settings.maxAgeMs ?? null) !== null;
   const isChosen = hasLimits && settings.history !== undefined;
   return settings.keepUnfinished === false && !isChosen ? { ...settings, keepUnfinished: null } : settings;

@@ -3,30 +3,25 @@ import { appendFileSync, cpSync, existsSync, readdirSync, readFileSync, rmSync }
 import { basename, dirname, join } from 'node:path';
 import { type TestContext, test } from 'node:test';
 import { releases } from '../../scripts/compat/records.ts';
-import type { ClientOptions, FlotillaClient, FlotillaError } from '../../src/client/index.ts';
+import type { ClientOptions, FlotillaClient } from '../../src/client/index.ts';
 import { SUPPORTED_VERSIONS } from '../../src/codecs/index.ts';
 import { open } from '../../src/node/index.ts';
 import { verifyNode } from '../../src/offline/index.ts';
 import { storedClusterState } from '../../src/offline/inspect/dump.ts';
 import { withLockedNode } from '../../src/offline/locked-node.ts';
-import { systemClock } from '../../src/raft-group/index.ts';
 import { copyOf } from '../storage/fixture.ts';
 import { Receiver, verified } from '../support/clients/receiver.ts';
-import { flotilla } from '../support/processes/command-process.ts';
-import { EmbeddedNode } from '../support/processes/embedded-node.ts';
 import { freePort, isReserved } from '../support/processes/free-ports.ts';
 import { TestKey } from '../support/processes/secure-cluster.ts';
 import { until } from '../support/until.ts';
 import { assertHeldAsCopy } from './as-copy.ts';
-import { assertContains, assertDelivers, assertNoOtherKeys } from './assertions.ts';
+import { assertContains, assertDelivers, assertNoOtherKeys, outcomeOf } from './assertions.ts';
 import { assertHistories, assertIncomplete, assertUploaded } from './bucket.ts';
 import { assertDerived, assertDerivedAgain } from './derived.ts';
 import {
   assertStream,
-  currentSettings,
   type Expected,
   type ExpectedCsv,
-  type ExpectedNode,
   type ExpectedPermit,
   type ExpectedStream,
   expectedOf,
@@ -34,11 +29,14 @@ import {
 import { ARCHIVES, filesIn, fixturesEndingIn, Unpacked } from './fixtures.ts';
 import { assertLenient, changeOtherSettings } from './lenient.ts';
 import { assertWaitsForRemoval } from './missing-member.ts';
+import { assertReadModels } from './sqlite.ts';
+import { addNode, run, setClock, start } from './start.ts';
 import { assertTagged, assertTaggedAgain } from './tagged.ts';
 import { assertVersion6, assertVersion6Again } from './version-6.ts';
 import { assertQuotaUsed, assertVersion7, assertVersion7Again } from './version-7.ts';
 import { assertFinishes, assertUnfinished, firstLongDelivery } from './version-8.ts';
 import { assertDrains, assertQueued, assertRenewed } from './version-9.ts';
+import { assertJobStates, assertVersion10 } from './version-10.ts';
 
 const NEW_EVENT = { namespace: '/after/upgrade', data: 'new' };
 const HOUR_MS = 3_600_000;
@@ -52,11 +50,13 @@ test('the last release has fixtures, and every archive has its expected contents
       release,
     );
   assert.deepEqual(fixturesEndingIn('.json'), ARCHIVES);
+  for (const name of ARCHIVES) assert.equal(expectedOf(name).release, dirname(name));
 });
 
 test('no other test can take the port of a fixture', () => {
-  const ports = ARCHIVES.map(expectedOf).flatMap(({ nodes, needsKey, unprotected, leases, asCopy, webhookPort }) => {
-    const all = [...nodes, needsKey, unprotected?.node, leases?.node, asCopy?.node, asCopy?.withoutUrl];
+  const ports = ARCHIVES.map(expectedOf).flatMap((expected) => {
+    const { nodes, needsKey, unprotected, leases, asCopy, clock, webhookPort } = expected;
+    const all = [...nodes, needsKey, unprotected?.node, leases?.node, asCopy?.node, asCopy?.withoutUrl, clock?.node];
     return [...all.map((node) => node?.port), webhookPort].filter((port) => port !== undefined);
   });
   assert.deepEqual(
@@ -218,7 +218,7 @@ for (const name of ARCHIVES) {
       const fixture = new Unpacked(context, name);
       await start(fixture, expected);
       for (const permit of permits)
-        assert.equal(await outcomeOf(fixture, permit), permit.outcome, JSON.stringify(permit));
+        assert.equal(await tryPermit(fixture, permit), permit.outcome, JSON.stringify(permit));
     });
 
   const { version9, asCopy, awaitsCopies } = expected;
@@ -229,11 +229,12 @@ for (const name of ARCHIVES) {
       if (meteredUntilMs.length > 0) setClock(context, Math.min(...meteredUntilMs) - HOUR_MS);
       const fixture = new Unpacked(context, name);
       await start(fixture, expected);
-      for (const [stream, section] of queues) await assertQueued(fixture.client({ stream }), section);
+      const access = expected.access && fixture.admin();
+      for (const [stream, section] of queues) await assertQueued(fixture.client({ ...access, stream }), section);
       await fixture.stop();
       await fixture.start();
       for (const [stream, section] of queues) {
-        const client = fixture.client({ stream });
+        const client = fixture.client({ ...access, stream });
         await assertQueued(client, section);
         await assertDrains(client, section);
       }
@@ -262,6 +263,27 @@ for (const name of ARCHIVES) {
       await assertAndAppend(fixture, (stream) => fixture.client({ stream }), expected);
     });
 
+  const { version10, sqlite } = expected;
+  if (version10 !== undefined)
+    test(`the fixture ${name} keeps its recorded tags, versions, usage and ids through a restart`, async (context) => {
+      const fixture = new Unpacked(context, name);
+      const sections = Object.entries(version10);
+      const connect: Connect = (stream) => fixture.client({ ...fixture.admin(), stream });
+      await start(fixture, expected);
+      for (const [stream, section] of sections) await assertJobStates(connect(stream), section);
+      await fixture.stop();
+      await fixture.start();
+      for (const [stream, section] of sections)
+        await context.test(stream, () => assertVersion10(connect(stream), section, fixture.secrets().webhook));
+    });
+
+  if (sqlite !== undefined)
+    test(`the read models of the fixture ${name} continue at their checkpoints in SQLite`, async (context) => {
+      const fixture = new Unpacked(context, name);
+      await start(fixture, expected);
+      await assertReadModels(fixture, sqlite);
+    });
+
   if (embedded === undefined) continue;
   test(`the fixture ${name} opens with all its data as an embedded store, then in a server`, async (context) => {
     const fixture = new Unpacked(context, name);
@@ -279,12 +301,6 @@ test('the fixture 5289e1b/thinned keeps its keys if retention meets a skipped ch
   await start(fixture, expected);
   await assertKeysSurvive(fixture, expected, 200);
 });
-
-/** Moves the wall clock of the nodes in this process. It keeps running from there. */
-function setClock(context: TestContext, utcMs: number): void {
-  const offsetMs = utcMs - Date.now();
-  context.mock.method(systemClock, 'utcMs', () => Date.now() + offsetMs);
-}
 
 /** No API reports this, so it reads the JSON header of each manifest. */
 function hasPostponedCopies({ dataDir }: Unpacked): boolean {
@@ -329,9 +345,18 @@ async function assertAndAppend(fixture: Unpacked, connect: Connect, expected: Ex
     await assertVersion6(client, version6[stream] ?? {});
     await assertVersion7(client, version7[stream] ?? {});
     if (csv !== undefined && stream === 'default') await assertFileImport(fixture, client, csv);
+    if (expected.tasks !== undefined) await untilTimersHaveFired(client);
     written.set(stream, await eventsOf(client));
   }
   return written;
+}
+
+/** The node appends a copy of each timer that has become due since the fixture was written. */
+async function untilTimersHaveFired(client: FlotillaClient): Promise<void> {
+  await until('no timer is overdue', async () => {
+    const timers = await Array.fromAsync(client.scheduled());
+    return timers.every(({ deliverAt }) => Number(deliverAt) > Date.now());
+  });
 }
 
 async function assertReopened(connect: Connect, expected: Expected, written: Map<string, unknown>): Promise<void> {
@@ -340,12 +365,13 @@ async function assertReopened(connect: Connect, expected: Expected, written: Map
     assert.deepEqual(await eventsOf(client), events);
     await assertDerivedAgain(client, expected.derived?.[stream] ?? {});
     await assertTaggedAgain(client, expected.tagged?.[stream] ?? {});
-    await assertVersion6Again(client, expected.version6?.[stream] ?? {});
+    // An empty section means that the stream has no definitions. `version10` describes them by their effects instead.
+    const version6 = expected.version6?.[stream] ?? (expected.version10?.[stream] === undefined ? {} : undefined);
+    if (version6 !== undefined) await assertVersion6Again(client, version6);
     await assertVersion7Again(client, expected.version7?.[stream] ?? {});
     const contents = expected.streams[stream];
     if (contents === undefined) continue;
-    if (contents.settings !== undefined)
-      assertContains((await client.stream()).settings, currentSettings(contents.settings));
+    if (contents.settings !== undefined) assertContains((await client.stream()).settings, contents.settings);
     const producer = await client.openProducer(producerOf(contents));
     assert.equal(producer.lastSequence, (contents.producers?.[producer.name] ?? 0) + 1);
   }
@@ -369,14 +395,6 @@ async function assertFileImport(fixture: Unpacked, client: FlotillaClient, csv: 
   assert.deepEqual(await notes(), [...before, row.split(',')[1]]);
 }
 
-async function start(fixture: Unpacked, { nodes, confirms, beforeStart, afterStart }: Expected): Promise<void> {
-  if (confirms !== undefined) rmSync(join(fixture.folder, confirms));
-  if (beforeStart !== undefined) await run(fixture, beforeStart);
-  for (const node of nodes) addNode(fixture, node);
-  await fixture.start();
-  if (afterStart !== undefined) await run(fixture, [...afterStart, '-p', String(nodes[0]?.port)]);
-}
-
 /** The nodes run in this process and cannot be killed, so this puts back their files from before the shutdown. */
 async function crash(context: TestContext, fixture: Unpacked): Promise<void> {
   const copy = await copyOf(context, fixture.folder);
@@ -384,25 +402,6 @@ async function crash(context: TestContext, fixture: Unpacked): Promise<void> {
   rmSync(fixture.folder, { recursive: true });
   // The directories get new inodes, so their origin files would mark them as copies.
   cpSync(copy, fixture.folder, { recursive: true, filter: (path) => basename(path) !== 'origin' });
-}
-
-function addNode(fixture: Unpacked, { port, args }: ExpectedNode): void {
-  const isImplied = (arg: string | undefined): boolean => arg === '-d' || arg === '-A';
-  const further = args.filter((arg, at) => !isImplied(arg) && !isImplied(args[at - 1]));
-  const actor = args.includes('-A') ? Number(args[args.indexOf('-A') + 1]) : undefined;
-  fixture.addNode(port, withAbsolutePaths(fixture, further), EmbeddedNode, actor);
-}
-
-async function run(fixture: Unpacked, args: readonly string[]): Promise<void> {
-  const { code, stderr } = await flotilla(withAbsolutePaths(fixture, args), { cwd: fixture.folder });
-  assert.equal(code, 0, stderr);
-}
-
-function withAbsolutePaths({ folder, bucketUrl }: Unpacked, args: readonly string[]): string[] {
-  return args.map((arg) => {
-    if (arg === 'file:///proc/self/cwd/bucket') return bucketUrl;
-    return arg.endsWith('.key') ? join(folder, arg) : arg;
-  });
 }
 
 function producerOf({ settings, producers = {} }: ExpectedStream): string {
@@ -435,7 +434,7 @@ async function assertAccess(fixture: Unpacked, { access: expected, worker }: Exp
   return admin;
 }
 
-async function outcomeOf(fixture: Unpacked, permit: ExpectedPermit): Promise<string> {
+async function tryPermit(fixture: Unpacked, permit: ExpectedPermit): Promise<string> {
   const { account, stream, append, group = '', outcome: _, ...others } = permit;
   assertNoOtherKeys(others);
   const { keys, logins = {} } = fixture.secrets();
@@ -443,11 +442,7 @@ async function outcomeOf(fixture: Unpacked, permit: ExpectedPermit): Promise<str
   const login = logins[account];
   const token = login && (await fixture.client({ ca }).access.createToken(login)).token;
   const client = fixture.client({ ca, stream, ...(token === undefined ? { apiKey: keys[account] } : { token }) });
-  const call = append === undefined ? client.group(group).info() : client.produce({ namespace: append });
-  return await call.then(
-    () => 'accepted',
-    ({ code }: FlotillaError) => code,
-  );
+  return await outcomeOf(append === undefined ? client.group(group).info() : client.produce({ namespace: append }));
 }
 
 async function assertUndelivered(

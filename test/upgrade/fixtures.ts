@@ -8,10 +8,14 @@ import { pathToFileURL } from 'node:url';
 import { type ClientOptions, FlotillaClient } from '../../src/client/index.ts';
 import { ClusterNode } from '../support/processes/cluster-node.ts';
 import { ROOT } from '../support/processes/command-process.ts';
+import { isEphemeral, isFree } from '../support/processes/free-ports.ts';
 import { scratchRoot } from '../support/scratch-root.ts';
-import { until } from '../support/until.ts';
+import { DEADLINE_MS, until } from '../support/until.ts';
 
 export const FIXTURES = join(ROOT, 'test', 'fixtures');
+
+/** How long Linux keeps the port of a closed connection. */
+const TIME_WAIT_MS = 60_000;
 
 /** The names of the archives, such as `a8c31cb/killed`. */
 export const ARCHIVES = fixturesEndingIn('.tar.gz');
@@ -74,6 +78,7 @@ export class Unpacked {
   }
 
   async start(): Promise<void> {
+    await this.untilPortsAreFree();
     const starts = this.nodes.map(async (node) => {
       rmSync(node.logPath, { force: true });
       node.start();
@@ -84,6 +89,13 @@ export class Unpacked {
       await until(`node ${node.actor} is ready`, isReady, { state: () => node.lastLogLines() });
     });
     await Promise.all(starts);
+  }
+
+  /** The members of a cluster need their recorded ports, which outgoing connections may have if they are ephemeral. */
+  async untilPortsAreFree(): Promise<void> {
+    const ports = this.nodes.map(({ port }) => port).filter(isEphemeral);
+    const areFree = async (): Promise<boolean> => (await Promise.all(ports.map(isFree))).every(Boolean);
+    await until(`the ports ${ports} are free`, areFree, { timeoutMs: DEADLINE_MS + TIME_WAIT_MS });
   }
 
   async stop(): Promise<void> {

@@ -8,6 +8,7 @@ import type { Unpacked } from './fixtures.ts';
 /** Starts an old cluster without one member, and follows the advice of its errors until it serves. */
 export async function assertWaitsForRemoval(fixture: Unpacked, missing: number): Promise<void> {
   const advice = new RegExp(`Missing: actor ${missing} \\(127.*flotilla cluster remove ${missing}`);
+  await fixture.untilPortsAreFree();
   for (const node of fixture.nodes) node.start();
   const logs = () => fixture.nodes.map(({ logPath }) => readFileSync(logPath, 'utf8'));
   const state = () => logs().join('');

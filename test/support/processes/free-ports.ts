@@ -4,6 +4,8 @@ import { createServer } from 'node:net';
 /** The range lies below the ephemeral ports, which an outgoing connection could take while the node is down. */
 const FIRST = 12_000;
 const LAST = 30_000;
+/** The first ephemeral port on Linux. Other systems start higher. */
+const FIRST_EPHEMERAL = 32_768;
 /** The default offset of a node's HTTP port from its gRPC port. */
 const HTTP_OFFSET = 1000;
 
@@ -21,6 +23,7 @@ const FIXTURE_PORTS = [
   { first: 27_200, last: 27_299 },
   { first: 29_200, last: 29_299 },
   { first: 31_200, last: 31_299 },
+  { first: 33_200, last: 33_299 },
 ];
 /** This process's current slice. It is replaced when it runs out of ports. */
 let own = takeSlice();
@@ -59,6 +62,11 @@ export function isReserved(port: number): boolean {
   return port < FIRST || FIXTURE_PORTS.some(({ first, last }) => port >= first && port <= last);
 }
 
+/** Whether the system can give this port to an outgoing connection. */
+export function isEphemeral(port: number): boolean {
+  return port >= FIRST_EPHEMERAL;
+}
+
 async function takeSlice(): Promise<number> {
   for (let tries = 0; tries < SLICES; tries++) {
     const slice = (process.pid + tries) % SLICES;
@@ -76,7 +84,7 @@ async function takeSlice(): Promise<number> {
   throw new Error('all ports for tests are taken');
 }
 
-async function isFree(port: number): Promise<boolean> {
+export async function isFree(port: number): Promise<boolean> {
   const server = createServer();
   server.listen({ port, host: '127.0.0.1', exclusive: true });
   try {
