@@ -1,8 +1,9 @@
 /**
- * Runs the tests: `npm test -- [--list] [--record] [--soak] [SET | PATH]…`.
+ * Runs the tests: `npm test -- [--list] [--record] [--resume] [--soak] [SET | PATH]…`.
  * A set is `quick` (the default), `slow` or `long`, and a path is a test file or a directory. `--list` prints the files
- * instead of running them. `--record` stores their durations. `--soak` runs only the random and repeated tests among
- * them, with many more seeds and rounds.
+ * instead of running them. `--record` stores their durations. `--resume` skips those that passed in an interrupted run
+ * of the same command on the same commit. `--soak` runs only the random and repeated tests among them, with many more
+ * seeds and rounds.
  *
  * Prints one line per file, then the failures, then a summary. Exits with 1 if a test fails or times out, if a file
  * contains no test, or if there is nothing to run.
@@ -16,6 +17,7 @@ import { onParentGone } from '../scripts/parent.ts';
 import { runBatch } from './runner/batch-process.ts';
 import { bundleCommand } from './runner/bundle-command.ts';
 import { recordDurations } from './runner/durations.ts';
+import { PassRecord } from './runner/resume.ts';
 import { batchesOf, isLong, isScalable, runsAlone, SETS, setOf, testFiles } from './runner/sets.ts';
 
 const ROOT = resolve(import.meta.dirname, '..');
@@ -42,13 +44,14 @@ const stop = new AbortController();
 setMaxListeners(0, stop.signal);
 stopWithParent();
 const FLAG = { type: 'boolean' };
-await main(parseArgs({ options: { list: FLAG, record: FLAG, soak: FLAG }, allowPositionals: true }));
+await main(parseArgs({ options: { list: FLAG, record: FLAG, resume: FLAG, soak: FLAG }, allowPositionals: true }));
 
-async function main({ values: { list, record, soak }, positionals: args }) {
+async function main({ values: { list, record, resume, soak }, positionals: args }) {
   const files = chosen(args.length > 0 ? args : ['quick']).filter((file) => !soak || isScalable(file));
   if (list) return process.stdout.write(files.map((file) => `${file}\n`).join(''));
   if (files.length === 0) return fail(`no test file found${args.length > 0 ? ` for ${args.join(' ')}` : ''}`);
   if (soak) process.env['SOAK'] = '1';
+  const passes = resume ? openPassRecord(files) : undefined;
   // Some long tests check the package's type declarations, which `npm test` does not otherwise need.
   if (args.includes('long')) await (await import('../scripts/setup.ts')).setup({ declarations: true });
   process.env['COMMAND_BUNDLE'] = (process.env['SOAK'] ? undefined : await bundleCommand(ROOT)) ?? '';
@@ -62,20 +65,58 @@ async function main({ values: { list, record, soak }, positionals: args }) {
     results.push(result);
     console.log(lineOf(result));
   };
-  const together = files.filter((file) => !runsAlone(file));
-  const alone = files.filter(runsAlone).map((file) => [file]);
-  await runAll(process.env['SOAK'] ? together.map((file) => [file]) : batchesOf(together), JOBS, onResult);
-  await runAll(alone, 1, onResult);
+  const pending = files.filter((file) => !passes?.earlier.some((result) => result.file === file));
+  const together = pending.filter((file) => !runsAlone(file));
+  const alone = pending.filter(runsAlone).map((file) => [file]);
+  await runAll(process.env['SOAK'] ? together.map((file) => [file]) : batchesOf(together), JOBS, onResult, passes);
+  await runAll(alone, 1, onResult, passes);
   if (record) recordDurations(results, testFiles());
-  summarize(results, files.length);
+  summarize(results, files.length, passes ? closePassRecord(passes) : []);
 }
 
-async function runAll(batches, jobs, onResult) {
+function openPassRecord(files) {
+  const passes = PassRecord.open(files);
+  if (passes === undefined) {
+    console.log('The checkout has uncommitted or untracked changes, so all files run and this run cannot be resumed.');
+  } else if (passes.earlier.length === 0) {
+    console.log(
+      `All files run, because none has passed in an interrupted run on ${passes.commit} with these settings.`,
+    );
+  } else {
+    console.log(`Resuming an interrupted run on ${passes.commit}. These files passed in it, and are skipped:`);
+    for (const result of passes.earlier) console.log(`ok    earlier  ${result.file}  (${countsOf([result])})`);
+  }
+  return passes;
+}
+
+/** Returns the earlier results that count for this run. */
+function closePassRecord(passes) {
+  if (passes.hasCheckoutChanged()) {
+    console.log(
+      `The checkout changed during this run. Its result does not hold for the commit, and no skipped file counts.`,
+    );
+    return [];
+  }
+  // A run that reaches its end is final even if it failed. Otherwise a second run would be a retry of flaky tests.
+  if (!stop.signal.aborted) passes.delete();
+  return passes.earlier;
+}
+
+async function runAll(batches, jobs, onResult, passes) {
   const work = async () => {
     while (batches.length > 0 && !stop.signal.aborted) {
       const files = batches.shift();
-      const remaining = await runBatch(files, { timeoutMs: timeoutMsOf(files), signal: stop.signal, onResult });
+      const results = [];
+      const collect = (result) => {
+        results.push(result);
+        onResult(result);
+      };
+      const options = { timeoutMs: timeoutMsOf(files), signal: stop.signal, onResult: collect };
+      const remaining = await runBatch(files, options);
       if (remaining.length > 0) batches.unshift(remaining);
+      // An error at exit can come from any file of the process, and another file's failure hides it.
+      if (results.length === files.length && results.every(({ failures }) => failures.length === 0))
+        passes?.add(results);
     }
   };
   await Promise.all(Array.from({ length: jobs }, work));
@@ -101,7 +142,8 @@ function countsOf(results) {
   return counts.flatMap(([count, word], at) => (count > 0 || at === 0 ? `${count} ${word}` : [])).join(', ');
 }
 
-function summarize(results, fileCount) {
+function summarize(current, fileCount, earlier) {
+  const results = [...earlier, ...current];
   const failed = results.filter(({ failures }) => failures.length > 0);
   for (const { file, failures, output } of failed) {
     for (const { name, details } of failures) console.log(`\n--- ${file}: ${name}\n${details}`);
@@ -113,7 +155,8 @@ function summarize(results, fileCount) {
     for (const { name, message } of failures) console.log(`failed: ${file}: ${name}: ${abbreviate(message)}`);
   }
   const seconds = Math.round(performance.now() / 1000);
-  console.log(`${countsOf(results)} in ${results.length} of ${fileCount} files, ${seconds} s`);
+  const resumed = earlier.length > 0 ? ` (${earlier.length} of them in an interrupted run, ${current.length} now)` : '';
+  console.log(`${countsOf(results)} in ${results.length} of ${fileCount} files${resumed}, ${seconds} s`);
   if (failed.length > 0 || results.length !== fileCount) process.exitCode ||= 1;
 }
 

@@ -1,27 +1,11 @@
 /** Tests of test/run.ts, which must never report success without running the tests. */
 import assert from 'node:assert/strict';
-import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import {
-  copyFileSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs';
-import { tmpdir } from 'node:os';
-import { dirname, join, resolve } from 'node:path';
-import { type TestContext, test } from 'node:test';
+import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
-
-const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
-const testFile = (...lines: string[]): string => ["import { test } from 'node:test';", ...lines, ''].join('\n');
-const PASSES = testFile("test('passes', () => {});");
-const FAILS = testFile("test('fails', () => {", "  throw new Error('on purpose');", '});');
+import { FAILS, PASSES, plant, ROOT, run, start, testFile } from './planted-runner.ts';
 
 test('one failing test fails the run, and the output ends with a combined summary', async (context) => {
   const house = plant(context, { 'test/base/good.test.ts': PASSES, 'test/cluster/bad.test.ts': FAILS });
@@ -179,48 +163,6 @@ test('a signal stops the running test files and fails the run', async (context) 
   assert.equal(code, 143);
   await until(() => !isRunning(pid));
 });
-
-function plant(context: TestContext, files: Readonly<Record<string, string>>): string {
-  const house = mkdtempSync(join(tmpdir(), 'flotilla-runner-'));
-  context.after(() => rmSync(house, { recursive: true, force: true }));
-  symlinkSync(join(ROOT, 'node_modules'), join(house, 'node_modules'));
-  writeFileSync(join(house, 'package.json'), '{"type":"module"}');
-  mkdirSync(join(house, 'test/runner'), { recursive: true });
-  mkdirSync(join(house, 'scripts'));
-  for (const script of [
-    'test/run.ts',
-    'test/runner/batch.ts',
-    'test/runner/batch-process.ts',
-    'test/runner/batch-reporter.ts',
-    'test/runner/bundle-command.ts',
-    'test/runner/durations.ts',
-    'test/runner/untracked-promises.cjs',
-    'test/runner/sets.ts',
-    'scripts/parent.ts',
-  ])
-    copyFileSync(join(ROOT, script), join(house, script));
-  for (const [path, content] of Object.entries(files)) {
-    mkdirSync(join(house, dirname(path)), { recursive: true });
-    writeFileSync(join(house, path), content);
-  }
-  return house;
-}
-
-function start(house: string, ...args: string[]): ChildProcess {
-  return spawn(process.execPath, ['test/run.ts', ...args], { cwd: house, stdio: ['ignore', 'pipe', 'pipe'] });
-}
-
-async function run(house: string, ...args: string[]): Promise<{ code: number | null; output: string }> {
-  const child = start(house, ...args);
-  let output = '';
-  for (const stream of [child.stdout, child.stderr]) {
-    stream?.setEncoding('utf8').on('data', (text: string) => {
-      output += text;
-    });
-  }
-  await once(child, 'close');
-  return { code: child.exitCode, output };
-}
 
 async function until<T>(condition: () => T | false): Promise<T> {
   const deadline = Date.now() + 20_000;
