@@ -1,13 +1,14 @@
 /** Checks which test files `npm test`, CI and a release run. */
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { ALWAYS, BUDGET_MINUTES, changedTests, ciSet, defaultBase, minutesOf } from '../runner/ci-set.ts';
+import { ALWAYS, BUDGET_MINUTES, changedTests, ciSet, defaultBase, minutesOf, releaseSet } from '../runner/ci-set.ts';
 import { batchesOf, isForRelease, isLong, secondsOf, setOf } from '../runner/sets.ts';
 import { scratchDirectory } from '../storage/fixture.ts';
+import { gitIn } from './planted-runner.ts';
 import { houseFiles } from './tidy-rules.ts';
 
 const ROOT = resolve(fileURLToPath(new URL('../..', import.meta.url)));
@@ -84,11 +85,7 @@ test('if every file has changed, CI keeps its budget and reports the longest one
 
 test('edits since the last release count as changes, but moves, imports and commits do not', async (context) => {
   const cwd = await scratchDirectory(context);
-  const config = ['user.name=test', 'user.email=test@example.com', 'commit.gpgsign=false'].flatMap((each) => [
-    '-c',
-    each,
-  ]);
-  const git = (...args: string[]) => execFileSync('git', [...config, ...args], { cwd, encoding: 'utf8' }).trim();
+  const git = gitIn(cwd);
   const pathOf = (name: string) => `test/a/${name}.test.ts`;
   const write = (name: string, head: string) =>
     writeFileSync(join(cwd, pathOf(name)), head + `${name}();\n`.repeat(50));
@@ -113,6 +110,40 @@ test('edits since the last release count as changes, but moves, imports and comm
       ['added', 'edited', 'reworked.long', 'untracked'].map(pathOf),
     );
     git('commit', '--allow-empty', '-qm', 'Change');
+  }
+});
+
+test('a release runs every file, but the benchmarks only if they changed since the last one', async (context) => {
+  const benchmarks = 'test/bench/benchmarks.long.test.ts';
+  assert.ok(ALL.includes(benchmarks));
+  assert.deepEqual(without(ALL, [benchmarks, ...printedBy('test/runner/ci-set.ts', '--release')]), []);
+
+  const cwd = await scratchDirectory(context);
+  const git = gitIn(cwd);
+  const commit = (path) => {
+    writeFileSync(join(cwd, path), git('rev-list', '--all'));
+    git('add', '.');
+    git('commit', '-qm', 'Change');
+  };
+  const release = (name = git('rev-parse', '--short', 'HEAD')) => mkdirSync(join(cwd, 'test/compat/releases', name));
+  const leftOut = () => without(ALL, releaseSet(cwd, ALL));
+  for (const folder of ['bench', 'test/bench', 'test/compat/releases'])
+    mkdirSync(join(cwd, folder), { recursive: true });
+  git('init', '-q');
+  commit('bench/main.ts');
+  release('0123abc');
+  assert.deepEqual(leftOut(), [], 'the commit of the release is unknown');
+  release();
+  commit('other.ts');
+  assert.deepEqual(leftOut(), [benchmarks]);
+  writeFileSync(join(cwd, 'bench/untracked.ts'), '');
+  assert.deepEqual(leftOut(), []);
+  rmSync(join(cwd, 'bench/untracked.ts'));
+  for (const path of ['bench/main.ts', benchmarks]) {
+    commit(path);
+    assert.deepEqual(leftOut(), [], path);
+    release();
+    assert.deepEqual(leftOut(), [benchmarks], path);
   }
 });
 

@@ -1,10 +1,11 @@
 /**
  * `node test/runner/ci-set.ts` prints the files that CI runs after `npm test`. All long tests take over an hour on two
- * cores, so only a release runs them all.
+ * cores, so only a release runs them all. With `--release`, it prints the files of a release, including the quick ones.
  */
 import { execFileSync } from 'node:child_process';
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { parseArgs } from 'node:util';
 import { isForRelease, isLong, runsAlone, secondsOf, setOf, testFiles } from './sets.ts';
 
 /** The prefixes of the long tests that every run includes. */
@@ -37,6 +38,8 @@ export const ALWAYS = [
   'test/house/sets.',
 ];
 
+const BENCHMARKS = 'test/bench/benchmarks.long.test.ts';
+
 /** The number of files that run at a time on two cores. */
 const JOBS = 3;
 /** Changed files are added while the tests are expected to end within this time. The fixed set is never cut. */
@@ -57,6 +60,17 @@ export function ciSet(all, changed) {
   return { selected: files.filter((file) => selected.includes(file)), omitted: omitted.sort() };
 }
 
+/** Leaves out the test that starts every benchmark, unless it or `bench/` has changed since the last release. */
+export function releaseSet(root, all) {
+  const release = newestOf(root, releasesOf(root));
+  const paths = ['--', 'bench', BENCHMARKS];
+  const hasChanged =
+    release === '' ||
+    git(root, 'diff', '--name-only', release, ...paths) !== '' ||
+    git(root, 'ls-files', '--others', '--exclude-standard', ...paths) !== '';
+  return all.filter((file) => hasChanged || file !== BENCHMARKS);
+}
+
 /** Returns the expected duration of a run on two cores. */
 export function minutesOf(files) {
   return (secondsOf(files.filter(runsAlone)) + secondsOf(files.filter((file) => !runsAlone(file))) / JOBS) / 60;
@@ -66,8 +80,17 @@ export function minutesOf(files) {
 export function defaultBase(root) {
   const dayBefore = Number(git(root, 'log', '-1', '--format=%ct')) - 24 * 60 * 60;
   const dayOld = linesOf(git(root, 'rev-list', '-1', `--min-age=${dayBefore}`, 'HEAD'));
-  const releases = readdirSync(join(root, 'test/compat/releases'));
-  return git(root, 'rev-list', '-1', '--ignore-missing', ...dayOld, ...releases).trim() || 'HEAD';
+  return newestOf(root, [...dayOld, ...releasesOf(root)]) || 'HEAD';
+}
+
+function releasesOf(root) {
+  return readdirSync(join(root, 'test/compat/releases'));
+}
+
+/** Returns an empty string if the clone has none of the commits. */
+function newestOf(root, commits) {
+  // Without `--date-order`, a commit can come before its child of the same second.
+  return git(root, 'rev-list', '-1', '--date-order', '--ignore-missing', ...commits).trim();
 }
 
 /** Returns the test files of the working tree that differ from `base` in more than their path and their imports. */
@@ -96,13 +119,26 @@ function linesOf(text) {
   return text.split('\n').filter((line) => line !== '');
 }
 
-if (import.meta.main) {
-  const root = join(import.meta.dirname, '../..');
-  process.chdir(root);
+function printReleaseSet(root) {
+  const selected = releaseSet(root, testFiles());
+  process.stdout.write(selected.map((file) => `${file}\n`).join(''));
+  if (!selected.includes(BENCHMARKS))
+    process.stderr.write(`${BENCHMARKS} is left out, because bench/ has not changed since the last release.\n`);
+}
+
+function printCiSet(root) {
   const { selected, omitted } = ciSet(testFiles(), changedTests(root, process.env['CI_BASE'] || defaultBase(root)));
   process.stdout.write(selected.map((file) => `${file}\n`).join(''));
   if (omitted.length > 0) {
     const command = ['npm test --', ...omitted].join(' \\\n  ');
     process.stderr.write(`These changed files do not fit into CI's time; run them yourself:\n${command}\n`);
   }
+}
+
+if (import.meta.main) {
+  const root = join(import.meta.dirname, '../..');
+  process.chdir(root);
+  const { values } = parseArgs({ options: { release: { type: 'boolean' } } });
+  if (values.release) printReleaseSet(root);
+  else printCiSet(root);
 }
