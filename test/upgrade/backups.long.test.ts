@@ -38,7 +38,7 @@ for (const name of ['standalone', 'killed']) {
     await appendToBoth(client);
     const expected = await contentsOf(client);
     await backUp({ client, stream: 'default', directory: backupDirectory });
-    assert.match(readFileSync(join(backupDirectory, 'manifest'), 'utf8'), /"format":8\b/);
+    assert.match(readFileSync(join(backupDirectory, 'manifest'), 'utf8'), /"format":9\b/);
 
     await restoreInto({ client, backupDirectory, stream: 'copy' });
     assert.deepEqual(await contentsOf(fixture.client({ stream: 'copy' })), expected);
@@ -95,11 +95,12 @@ const CONTINUED = [
 for (const { name, backup, sourceStream = 'default', expectedWarnings = [] } of CONTINUED)
   test(`the fixture ${name} continues its ${backup}, which then restores whole`, async (context) => {
     const fixture = new Unpacked(context, name);
-    const { confirms, access } = expectedOf(name);
+    const { confirms, access, bucket } = expectedOf(name);
     if (confirms !== undefined) rmSync(join(fixture.folder, confirms));
     const url = backup === 'bucket' ? fixture.bucketUrl : undefined;
     const backupDirectory = url ?? join(new Unpacked(context, `${dirname(name)}/${backup}`).folder, 'backup');
     const uploads = url ? ['--backup-url', url, '--backup-interval', '200ms'] : [];
+    if (bucket && !url) uploads.push('--backup-url', 'none');
     const key = access ? ['--cluster-key', join(fixture.folder, 'cluster.key')] : [];
     const node = fixture.addNode(await freePort(), ['--no-webhooks', ...uploads, ...key], EmbeddedNode);
     await fixture.start();
@@ -109,7 +110,7 @@ for (const { name, backup, sourceStream = 'default', expectedWarnings = [] } of 
     const all = existsSync(join(backupDirectory, '@streams')) ? ['--all'] : [];
     if (url) await untilUploaded(client, { url });
     else {
-      const { code, stderr } = await callCli(['backup', backupDirectory, ...all, '-H', node.address]);
+      const { code, stderr } = await callCli(['backup', backupDirectory, ...all, '-H', node.address, ...key]);
       assert.deepEqual([code, stderr], [0, '']);
     }
     const { warnings } = await restoreInto({ client, backupDirectory, sourceStream, stream: 'copy' });

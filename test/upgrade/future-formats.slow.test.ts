@@ -5,13 +5,15 @@ import { test } from 'node:test';
 import { crc32 } from 'node:zlib';
 import { present } from '../../src/base/index.ts';
 import { restoreFrom, verifyBackup, verifyNode } from '../../src/offline/index.ts';
-import { decodeChecked, encodeChecked } from '../../src/storage/disk/index.ts';
+import { decodeChecked, encodeChecked, NEWEST_GUARD_FORMAT } from '../../src/storage/disk/index.ts';
 import { openLevelDatabase } from '../../src/storage/level/index.ts';
 import { requireKnownFormats } from '../../src/upgrade/index.ts';
 import { freePort } from '../support/processes/free-ports.ts';
 import { filesIn, Unpacked } from './fixtures.ts';
 
-const FUTURE = encodeChecked({ format: 9 });
+/** No other file has had as many formats as a directory's identity and a backup's manifest. */
+const FORMAT = NEWEST_GUARD_FORMAT + 1;
+const FUTURE = encodeChecked({ format: FORMAT });
 const METADATA = [
   'checkpoint',
   'footer',
@@ -30,7 +32,7 @@ test("a future format in any metadata file is rejected with the file's path", as
   for (const file of [...files, 'recovery', 'groups/20.tombstone'].map((each) => join(path, each))) {
     const original = existsSync(file) ? readFileSync(file) : undefined;
     writeFileSync(file, FUTURE);
-    await assert.rejects(requireKnownFormats(path), new RegExp(`${file} has format 9`));
+    await assert.rejects(requireKnownFormats(path), new RegExp(`${file} has format ${FORMAT}`));
     if (original === undefined) rmSync(file);
     else writeFileSync(file, original);
   }
@@ -43,10 +45,10 @@ test("a future format in any metadata file is rejected with the file's path", as
       'a checkpoint',
     ),
   );
-  const state = Buffer.from('{"format":9}\n');
+  const state = Buffer.from(`{"format":${FORMAT}}\n`);
   const line = { ...decodeChecked<object>(readFileSync(checkpoint))?.content, stateChecksum: crc32(state) };
   writeFileSync(checkpoint, Buffer.concat([encodeChecked(line), state]));
-  await assert.rejects(requireKnownFormats(path), /the state in .*checkpoint has format 9/);
+  await assert.rejects(requireKnownFormats(path), new RegExp(`the state in .*checkpoint has format ${FORMAT}`));
 });
 
 test('a future format stops a node with no changes, even if another file looks corrupt', async (context) => {
@@ -58,8 +60,8 @@ test('a future format stops a node with no changes, even if another file looks c
   const node = fixture.addNode(await freePort());
   node.start();
   assert.equal((await node.end()).code, 1);
-  assert.match(node.lastLogLines(), /header has format 9/);
-  await assert.rejects(verifyNode({ dataDir, actor: 1 }), /header has format 9/);
+  assert.match(node.lastLogLines(), new RegExp(`header has format ${FORMAT}`));
+  await assert.rejects(verifyNode({ dataDir, actor: 1 }), new RegExp(`header has format ${FORMAT}`));
   assert.deepEqual(filesIn(dataDir), before);
 });
 
@@ -70,23 +72,26 @@ test('a record of a future format stops a member without quarantining its data',
     writeBufferBytes: 2 ** 20,
   });
   const bytes = Buffer.from(present((await database.read(1, 1, 1))[0], 'the first record'));
-  bytes[0] = 9;
+  bytes[0] = FORMAT;
   bytes.writeUInt32LE(crc32(bytes.subarray(52), crc32(bytes.subarray(0, 48))), 48);
   await database.write([{ index: 1, bytes }], 1, 0);
   await database.close();
   const node = fixture.addNode(await freePort());
   node.start();
   assert.equal((await node.end()).code, 1);
-  assert.match(node.lastLogLines(), /record of format 9/);
+  assert.match(node.lastLogLines(), new RegExp(`record of format ${FORMAT}`));
   assert.ok(!existsSync(join(path, 'damaged-1')));
-  await assert.rejects(verifyNode({ dataDir: fixture.dataDir, actor: 1 }), /record of format 9/);
+  await assert.rejects(verifyNode({ dataDir: fixture.dataDir, actor: 1 }), new RegExp(`record of format ${FORMAT}`));
 });
 
 test('rejects a backup in a future format', async (context) => {
   const { folder, dataDir } = new Unpacked(context, 'ad8c9e0/backup');
   const backupDirectory = join(folder, 'backup');
   writeFileSync(join(backupDirectory, 'manifest'), FUTURE);
-  await assert.rejects(verifyBackup(backupDirectory), /manifest has format 9/);
-  await assert.rejects(restoreFrom({ backupDirectory, dataDir, actor: 1 }), /manifest has format 9/);
+  await assert.rejects(verifyBackup(backupDirectory), new RegExp(`manifest has format ${FORMAT}`));
+  await assert.rejects(
+    restoreFrom({ backupDirectory, dataDir, actor: 1 }),
+    new RegExp(`manifest has format ${FORMAT}`),
+  );
   assert.ok(!existsSync(dataDir));
 });
