@@ -96,21 +96,26 @@ export class RecordedRuns {
 
   /** A due timer or an ended lease moves a run to the queue, so only the other runs must keep their order. */
   async #assertLists(task, lists, nowMs) {
-    const due = lists.waiting.filter((id) => isDue(this.#section.runs[`${task}/${id}`], nowMs));
-    const isUnmoved = (id) => !due.includes(id) && !lists.running.includes(id);
+    const recorded = (id) => this.#section.runs[`${task}/${id}`];
+    const due = lists.waiting.filter((id) => isDue(recorded(id), nowMs));
+    const moved = [...due, ...lists.running];
+    // A cancelled run keeps its timer until a worker has seen the cancellation. The timer counts as its latest change.
+    const touched = lists.cancelled.filter((id) => Date.parse(recorded(id).timerAt) <= nowMs);
     // A lease may end between two lists. In this order, its run is in at least one of them.
     const running = await this.#list(task, { state: 'running' });
     for (const [key, ids] of Object.entries(lists)) {
       const label = `${this.#stream}: the list "${key}" of ${task}`;
-      let selection = STATES.includes(key) ? { state: key } : { tenant: key };
-      if (key === 'all') selection = {};
+      const isState = STATES.includes(key);
+      const selection = { state: isState ? key : undefined, tenant: isState || key === 'all' ? undefined : key };
       const actual = key === 'running' ? running : await this.#list(task, selection);
-      assert.deepEqual({ [label]: actual.filter(isUnmoved) }, { [label]: ids.filter(isUnmoved) });
+      const keepsOrder = (id) => !moved.includes(id) && (isState || !touched.includes(id));
+      assert.deepEqual({ [label]: actual.filter(keepsOrder) }, { [label]: ids.filter(keepsOrder) });
+
       const released = lists.running.filter((id) => !running.includes(id) || actual.includes(id));
       let members = ids;
       if (key === 'running') members = ids.filter((id) => running.includes(id));
       if (key === 'queued') members = [...ids, ...due, ...released];
-      if (key === 'waiting') members = ids.filter(isUnmoved);
+      if (key === 'waiting') members = ids.filter((id) => !due.includes(id));
       assert.deepEqual({ [label]: actual.toSorted() }, { [label]: members.toSorted() });
     }
   }
