@@ -46,9 +46,3 @@ export function describeVersions(events: readonly NewEvent[]): EventVersions {
   }
   return { allowUnversioned, exemptions: allowUnversioned ? [] : exemptions, kinds: [...kinds.values()] };
 }
-
-/** The fields of a request that describe its events' versions. A node of 0.8.0 knows only `requireVersion`. */
-export function versionFieldsOf(events: readonly NewEvent[]): { versions: EventVersions; requireVersion: boolean } {
-  const versions = describeVersions(events);
-  return { versions, requireVersion: !versions.allowUnversioned };
-}

@@ -9,16 +9,6 @@ const [OLDEST_MAJOR = 0, OLDEST_MINOR = 0] = OLDEST_SUPPORTED.release.split('.')
 const RELEASE = /^v?(\d{1,9})\.(\d{1,9})(?:\.\d{1,9})?\b/;
 
 /**
- * Whether the caller was written for 0.8.0, whose requests opt in to checks that are now the default. Protobuf does not
- * encode a `false`, so only the header tells its opt-out from a field that a current client has left out. Delete this,
- * and the deprecated fields, when 0.8.0 is no longer supported.
- */
-export function optsInToChecks(call: { metadata(key: string): string | undefined }): boolean {
-  const match = RELEASE.exec(call.metadata(CLIENT_VERSION_HEADER) ?? '');
-  return match?.[1] === '0' && match[2] === '8';
-}
-
-/**
  * Returns UPGRADE_NEEDED if the header's value names a release that is no longer served. Only the first two numbers
  * count, so a pre-release is treated like its release. Any other value proves nothing about the client, and is served.
  */

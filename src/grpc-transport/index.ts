@@ -19,7 +19,6 @@ export {
 } from './channel-security.ts';
 export { type CallOptions, type ConnectionOptions, RpcClient } from './client.ts';
 export { ClientDuplex, ClientReadable, cancelWith } from './client-call.ts';
-export { optsInToChecks } from './client-version.ts';
 export { CLUSTER_HEADER, ClusterPin } from './cluster-pin.ts';
 export { MESSAGE_BYTES_MAX } from './connections.ts';
 export { type OnMessage, observed } from './flow-control.ts';

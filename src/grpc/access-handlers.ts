@@ -1,6 +1,6 @@
 import { formatRateLimit, invalidArgument, pageOf } from '../base/index.ts';
 import { permissionToProto, type proto } from '../codecs/index.ts';
-import { type CallContext, type Handlers, optsInToChecks } from '../grpc-transport/index.ts';
+import type { CallContext, Handlers } from '../grpc-transport/index.ts';
 import type { AccessUseCases, TokenUseCases } from '../service/index.ts';
 import type { ApiKey, User } from '../state-machines/cluster/index.ts';
 
@@ -59,9 +59,10 @@ async function removeAccount(
   request: proto.RevokeApiKeyRequest,
   call: CallContext,
 ): Promise<proto.RevokeApiKeyResponse> {
+  const { name, keepWebhooks } = request;
+  const pauseWebhooks = !keepWebhooks;
   // The audit log reads the request, and must show what was done.
-  if (!optsInToChecks(call)) request.pauseWebhooks = !request.keepWebhooks;
-  const { name, pauseWebhooks } = request;
+  Object.assign(request, { pauseWebhooks });
   const { webhooks, schedules, uncheckedStreams } = await access.removeAccount(call.caller, {
     kind,
     name,

@@ -12,7 +12,6 @@ import {
   type Arrival,
   type BatchContent,
   firstSentAfter,
-  type LabelChecks,
   labelChecksFrom,
   type NewBatch,
   type NumberedBatch,
@@ -27,29 +26,19 @@ export interface BatchRequest extends proto.AppendRequest {
 }
 
 /** Throws INVALID_ARGUMENT, or the validation error from the worker thread. */
-export function batchFromProto(request: BatchRequest, arrival: Arrival, optsIn: boolean): NewBatch {
+export function batchFromProto(request: BatchRequest, arrival: Arrival): NewBatch {
   const { idempotencyKey, contentDigest, job } = request;
-  const stamped = Object.assign(stampedFromProto(request, arrival, optsIn), checksFromProto(request, optsIn));
-  if (optsIn) Object.assign(stamped, { acceptsLimits: true });
+  const stamped = Object.assign(stampedFromProto(request, arrival), labelChecksFrom(request.versions));
   const batch = job === undefined ? stamped : { job, ...stamped };
   if (contentDigest === undefined) return idempotencyKey === '' ? batch : { idempotencyKey, ...batch };
   if (idempotencyKey === '') throw invalidArgument('content_digest: requires idempotency_key');
   return { idempotencyKey, contentDigest: contentDigest.checksum, ...batch };
 }
 
-/** `optsIn` is the result of `optsInToChecks`. */
-export function checksFromProto(
-  { versions, requireVersion }: Pick<BatchRequest, 'versions'> & { readonly requireVersion?: boolean },
-  optsIn: boolean,
-): LabelChecks {
-  return optsIn && !requireVersion ? {} : labelChecksFrom(versions);
-}
-
-function stampedFromProto(request: BatchRequest, arrival: Arrival, optsIn: boolean): NewBatch {
+function stampedFromProto(request: BatchRequest, arrival: Arrival): NewBatch {
   const { stream, producer } = request;
   const content = contentFromProto(request);
-  const given = conditionsFromProto(request.conditions, optsIn);
-  const conditions = optsIn ? given.map(allowingUntagged) : given;
+  const conditions = conditionsFromProto(request.conditions, 'client');
   if (producer === undefined) return { stream, content, conditions };
   const { incarnation, firstSentMsAgo } = producer;
   const stamp = stampFromProto(producer);
@@ -78,11 +67,10 @@ export function contentFromProto({
 export function numberedFromProto(
   request: proto.ProduceRequest & Pick<BatchRequest, 'taken'>,
   arrival: Arrival,
-  optsIn: boolean,
 ): NumberedBatch {
   const { requestId } = request;
   try {
-    return { requestId, batch: batchFromProto(request, arrival, optsIn) };
+    return { requestId, batch: batchFromProto(request, arrival) };
   } catch (error) {
     if (!(error instanceof FlotillaError)) throw error;
     return { requestId, batch: error };
@@ -112,8 +100,3 @@ export function produceResponseToProto(answer: ProduceAnswer): proto.ProduceResp
 
 /** The request id of responses that do not refer to a batch. */
 const NO_REQUEST = '0';
-
-/** A client of 0.8.0 can neither mark nor repair events, and looks for untagged ones by itself. */
-export function allowingUntagged<Terms extends object>(terms: Terms): Terms {
-  return Object.assign(terms, { allowUntagged: true });
-}

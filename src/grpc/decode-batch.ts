@@ -120,7 +120,6 @@ export function rejectedBatch(path: string, bytes: Uint8Array, error: FlotillaEr
     idempotencyKey: '',
     contentDigest: undefined,
     job: undefined,
-    requireVersion: false,
     versions: undefined,
     taken: error,
   };

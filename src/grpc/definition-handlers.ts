@@ -16,12 +16,10 @@ export function definitionHandlers({ definitions }: Service): Handlers<typeof pr
     sampleTags: async (request, { caller, signal }) => {
       const found = await definitions.sampleTags(caller, request, signal);
       const samples = found.samples.map((each) => ({
-        mayRepair: false,
         ...each,
-        definition: each.definition && definitionToProto(each.definition),
         events: each.events.map((event) => eventToProto(event)),
       }));
-      return { linkIndex: 0, ...found, samples };
+      return { ...found, samples };
     },
   };
 }
@@ -30,7 +28,7 @@ function definitionToProto(definition: Definition): proto.Definition {
   return { ...definition, tags: definition.tags.map((tag) => ({ version: 0, ...tag })) };
 }
 
-/** Version 1 is stored as an absent field, which is how a node of 0.8.0 stores it. */
+/** Version 1 is stored as an absent field, as in the definitions from before tags had versions. */
 function definitionFromProto(definition: proto.Definition): Definition {
   const tags = definition.tags.map(({ version, ...tag }) =>
     version === 0 || version === 1 ? tag : { ...tag, version },

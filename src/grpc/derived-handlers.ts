@@ -1,5 +1,5 @@
 import { filterToProto, type proto } from '../codecs/index.ts';
-import { type Handlers, optsInToChecks } from '../grpc-transport/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
 import type { AggregateUseCases, ProjectionStatus, ProjectionUseCases } from '../service/index.ts';
 
 /** Implements proto/flotilla/v1/aggregate_service.proto. */
@@ -15,10 +15,9 @@ export function aggregateHandlers(aggregates: AggregateUseCases): Handlers<typeo
 /** Implements proto/flotilla/v1/projection_service.proto. */
 export function projectionHandlers(useCases: ProjectionUseCases): Handlers<typeof proto.ProjectionServiceDefinition> {
   return {
-    acquireProjection: async ({ allowPartial, ...request }, call) => {
-      if (!optsInToChecks(call)) request.usesStreamHistory = !allowPartial;
-      return { projection: toProto(await useCases.acquire(call.caller, request)) };
-    },
+    acquireProjection: async ({ allowPartial, ...request }, { caller }) => ({
+      projection: toProto(await useCases.acquire(caller, { ...request, usesStreamHistory: !allowPartial })),
+    }),
     updateProjection: async (request, { caller }) => ({ projection: toProto(await useCases.update(caller, request)) }),
     getProjection: async (request, { caller }) => ({ projection: toProto(await useCases.show(caller, request)) }),
     listProjections: async (request, { caller }) => ({
@@ -35,6 +34,6 @@ export function projectionHandlers(useCases: ProjectionUseCases): Handlers<typeo
 
 function toProto(status: ProjectionStatus): proto.Projection {
   const { failure } = status.details;
-  const details = { heartbeats: 0, ...status.details, failure: failure && { stack: '', ...failure } };
+  const details = { ...status.details, failure: failure && { stack: '', ...failure } };
   return { ...status, details, filter: filterToProto(status.filter), health: status.health };
 }

@@ -1,15 +1,15 @@
 import { type proto, withoutEmptyLists } from '../codecs/index.ts';
-import { type Handlers, optsInToChecks } from '../grpc-transport/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
 import type { ErasureUseCases } from '../service/index.ts';
 
 /** Implements proto/flotilla/v1/erasure_service.proto. */
 export function erasureHandlers(erasures: ErasureUseCases): Handlers<typeof proto.ErasureServiceDefinition> {
   return {
-    erase: async ({ ids, filter, limit, requireTags, allowUntagged, ...request }, call) => ({
+    erase: async ({ ids, filter, limit, allowUntagged, ...request }, call) => ({
       backup: undefined,
       ...(await erasures.erase(call.caller, {
         ...request,
-        accept: optsInToChecks(call) ? !requireTags : allowUntagged,
+        accept: allowUntagged,
         ...withoutEmptyLists({ ids }),
         ...(filter && { filter: withoutEmptyLists({ ...filter, anyOf: filter.anyOf.map(withoutEmptyLists) }) }),
         ...(limit && { maxEvents: limit.value }),

@@ -1,48 +1,40 @@
 import { invalidArgument } from '../base/index.ts';
 import { EncodedMessage, eventToProto, type proto, receiptToProto, rejectSeconds } from '../codecs/index.ts';
 import { formatEventId } from '../event/index.ts';
-import { type Handlers, optsInToChecks } from '../grpc-transport/index.ts';
-import type { Consistency, EventUseCases, ReadPart, ReadRequest, ReadSink } from '../service/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
 import {
-  allowingUntagged,
-  batchFromProto,
-  checksFromProto,
-  contentFromProto,
-  numberedFromProto,
-  produceResponseToProto,
-} from './batch-mapping.ts';
+  type Consistency,
+  type EventUseCases,
+  labelChecksFrom,
+  type ReadPart,
+  type ReadRequest,
+  type ReadSink,
+} from '../service/index.ts';
+import { batchFromProto, contentFromProto, numberedFromProto, produceResponseToProto } from './batch-mapping.ts';
 
 /** Implements proto/flotilla/v1/event_service.proto. */
 export function eventHandlers(events: EventUseCases): Handlers<typeof proto.EventServiceDefinition> {
   return {
     append: async (request, call) => ({
-      receipt: receiptToProto(await events.append(call.caller, batchFromProto(request, call, optsInToChecks(call)))),
+      receipt: receiptToProto(await events.append(call.caller, batchFromProto(request, call))),
     }),
-    publish: async (request, call) => {
-      const checks = checksFromProto(request, optsInToChecks(call));
-      return {
-        nodes: await events.publish(call.caller, {
-          stream: request.stream,
-          content: contentFromProto(request),
-          ...checks,
-        }),
-      };
+    publish: async (request, { caller }) => {
+      const { stream, versions } = request;
+      const content = contentFromProto(request);
+      return { nodes: await events.publish(caller, { stream, content, ...labelChecksFrom(versions) }) };
     },
-    produce: (stream, call) => {
-      const optsIn = optsInToChecks(call);
-      return events.produce(call.caller, {
-        receive: (onBatch) => stream.receive((request) => onBatch(numberedFromProto(request, call, optsIn))),
+    produce: (stream, call) =>
+      events.produce(call.caller, {
+        receive: (onBatch) => stream.receive((request) => onBatch(numberedFromProto(request, call))),
         answer: (answer) => stream.send(produceResponseToProto(answer)),
-      });
-    },
+      }),
     read: (request, stream, call) => {
       const sink: ReadSink = {
         send: (part) => stream.send({ content: partToProto(part) }),
         whenOpen: () => stream.whenOpen(),
         encoded: { format: 'protobuf', send: ({ bytes }) => stream.send(new EncodedReadResponse(bytes)) },
       };
-      const read = readFromProto(request);
-      return events.readInto(call.caller, optsInToChecks(call) ? allowingUntagged(read) : read, sink, call.signal);
+      return events.readInto(call.caller, readFromProto(request), sink, call.signal);
     },
     get: async (request, { caller, signal }) => ({ event: eventToProto(await events.get(caller, request, signal)) }),
     findReceipt: async (request, { caller, signal }) => {

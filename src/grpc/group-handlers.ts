@@ -23,7 +23,7 @@ import {
 } from '../codecs/index.ts';
 import type { ParkedEvent } from '../event/index.ts';
 import { formatEventId, isCompressed, parkedPosition, parseEventId } from '../event/index.ts';
-import { type CallContext, type Handlers, optsInToChecks } from '../grpc-transport/index.ts';
+import type { CallContext, Handlers } from '../grpc-transport/index.ts';
 import {
   backlogOf,
   type GroupInfo,
@@ -51,7 +51,7 @@ export function groupHandlers(groups: GroupUseCases): Handlers<typeof proto.Grou
       return { groups: items.map(groupToProto), next };
     },
     setGroup: async ({ settings, ...request }, call) => {
-      const changes = { ...request, settings: settingsFromProto(settings), guardsNamespaces: !optsInToChecks(call) };
+      const changes = { ...request, settings: settingsFromProto(settings), guardsNamespaces: true };
       return { group: groupToProto(await groups.change(call.caller, changes)) };
     },
     resetGroup: async ({ start, ...request }, { caller }) => ({
@@ -265,9 +265,7 @@ function requestFromProto({ request, credit }: proto.ConsumeRequest, call: CallC
   if (request?.$case !== 'settlement') return { join: request?.value, credit };
   return {
     credit,
-    settlement: settlementFromProto(request.value, (append) =>
-      batchFromProto(uncompressed(append), call, optsInToChecks(call)),
-    ),
+    settlement: settlementFromProto(request.value, (append) => batchFromProto(uncompressed(append), call)),
   };
 }
 

@@ -1,14 +1,13 @@
 import { pageOf } from '../base/index.ts';
 import { newEventFromProto, newEventToProto, type proto, receiptToProto } from '../codecs/index.ts';
-import { type CallContext, type Handlers, optsInToChecks } from '../grpc-transport/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
 import type { RecurringStatus, Service } from '../service/index.ts';
 
 /** Implements proto/flotilla/v1/recurring_service.proto. */
 export function recurringHandlers({ recurring }: Service): Handlers<typeof proto.RecurringServiceDefinition> {
   return {
-    setRecurring: async (request, call) => resultToProto(await recurring.set(call.caller, fromProto(request, call))),
-    changeRecurring: async (request, call) =>
-      resultToProto(await recurring.change(call.caller, fromProto(request, call))),
+    setRecurring: async (request, call) => resultToProto(await recurring.set(call.caller, fromProto(request))),
+    changeRecurring: async (request, call) => resultToProto(await recurring.change(call.caller, fromProto(request))),
     getRecurring: async (request, { caller }) => ({ schedule: toProto(await recurring.show(caller, request)) }),
     listRecurring: async ({ stream, ...page }, { caller }) => {
       const { items, next } = pageOf(await recurring.list(caller, { stream }), page);
@@ -23,12 +22,11 @@ export function recurringHandlers({ recurring }: Service): Handlers<typeof proto
   };
 }
 
-function fromProto(request: proto.SetRecurringRequest, call: CallContext) {
+function fromProto(request: proto.SetRecurringRequest) {
   const { stream, name, cron, timeZone, everyMs, event, versions } = request;
-  const requireVersion = optsInToChecks(call) ? request.requireVersion : !versions?.allowUnversioned;
+  const requireVersion = !versions?.allowUnversioned;
   const timing = { cron: cron || undefined, timeZone: timeZone || undefined, everyMs: everyMs || undefined };
-  const checks = requireVersion && { requireVersion };
-  return { stream, name, ...timing, ...checks, event: event && newEventFromProto(event, 'event') };
+  return { stream, name, ...timing, requireVersion, event: event && newEventFromProto(event, 'event') };
 }
 
 function resultToProto(result: Awaited<ReturnType<Service['recurring']['set']>>): proto.SetRecurringResponse {

@@ -1,7 +1,7 @@
 import { HISTORIES, invalidArgument, LIMITS, pageOf } from '../base/index.ts';
 import { keepUnfinishedFrom, keepUnfinishedToProto, proto } from '../codecs/index.ts';
 import { type EventId, formatEventId } from '../event/index.ts';
-import { type CallContext, type Handlers, optsInToChecks } from '../grpc-transport/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
 import type {
   BackupProgress,
   BackupUseCases,
@@ -39,9 +39,9 @@ export function streamHandlers(streams: StreamUseCases): Handlers<typeof proto.S
     },
     getStream: async (request, { caller }) => ({ stream: infoToProto(await streams.show(caller, request)) }),
     setStream: async (request, call) => ({
-      stream: infoToProto(await streams.change(call.caller, streamChangeOf(request, call))),
+      stream: infoToProto(await streams.change(call.caller, streamChangeOf(request))),
     }),
-    previewRetention: (request, call) => streams.previewRetention(call.caller, streamChangeOf(request, call)),
+    previewRetention: (request, call) => streams.previewRetention(call.caller, streamChangeOf(request)),
   };
 }
 
@@ -105,13 +105,9 @@ export function backupHandlers(
   };
 }
 
-function streamChangeOf(
-  { stream, settings }: proto.SetStreamRequest,
-  call: CallContext,
-): Parameters<StreamUseCases['change']>[1] {
+function streamChangeOf({ stream, settings }: proto.SetStreamRequest): Parameters<StreamUseCases['change']>[1] {
   if (settings === undefined) throw invalidArgument('settings: specify a setting to change');
-  const acceptsLimits = optsInToChecks(call);
-  return { stream, changes: changesFromProto(settings), validation: validationFromProto(settings), acceptsLimits };
+  return { stream, changes: changesFromProto(settings), validation: validationFromProto(settings) };
 }
 
 /** A value of 0 leaves the setting unchanged. */
@@ -163,8 +159,6 @@ function infoToProto({
   const keepUnfinished = keepUnfinishedToProto(settings.keepUnfinished);
   return {
     ...info,
-    // A leader that runs release 0.8.0 omits the flag.
-    replicas: info.replicas.map((replica) => ({ ...replica, unreachable: replica.unreachable === true })),
     retentionHold: hold && {
       isWebhook: false,
       ...hold,

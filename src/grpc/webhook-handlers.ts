@@ -8,7 +8,7 @@ import {
   queuesFromProto,
   queuesToProto,
 } from '../codecs/index.ts';
-import { type Handlers, optsInToChecks } from '../grpc-transport/index.ts';
+import type { Handlers } from '../grpc-transport/index.ts';
 import type { WebhookInfo, WebhookSettings, WebhookUseCases, WebhookWithSecret } from '../service/index.ts';
 import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../state-machines/stream/index.ts';
 import { groupToProto, startFromProto } from './group-handlers.ts';
@@ -18,11 +18,12 @@ export function webhookHandlers(webhooks: WebhookUseCases): Handlers<typeof prot
   return {
     createWebhook: async ({ settings: given, start, sendBacklog, ...request }, call) => {
       const settings = settingsFromProto(given);
-      const defaults = !optsInToChecks(call) && {
+      const webhook = {
+        ...request,
         settings: { ...settings, uniqueIds: settings.uniqueIds ?? true },
+        start: startFromProto(start),
         refuseBacklog: !sendBacklog && start?.start === undefined,
       };
-      const webhook = { ...request, settings, start: startFromProto(start), ...defaults };
       return withSecret(await webhooks.create(call.caller, webhook));
     },
     getWebhook: async (request, { caller }) => ({ webhook: webhookToProto(await webhooks.show(caller, request)) }),

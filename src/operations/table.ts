@@ -9,7 +9,6 @@
  */
 
 import { idempotent, read, write } from './entry.ts';
-import { GROUP_RECONCILIATION, KEY_CHANGES, TAG_REPAIRS, TAG_VERSIONS } from './features.ts';
 import type { Operation } from './operation.ts';
 
 // Who may call an operation.
@@ -93,9 +92,7 @@ export const OPERATIONS = {
   controlRecurringAsManager: write(MANAGE_SCOPED, NO_RPC, 'recurring.control'),
 
   // Consumer groups
-  createGroup: idempotent(CONSUME_GROUP, 'GroupService/CreateGroup', 'groups.create', {
-    requires: [GROUP_RECONCILIATION],
-  }),
+  createGroup: idempotent(CONSUME_GROUP, 'GroupService/CreateGroup', 'groups.create'),
   getGroup: read(READ_GROUP, 'GroupService/GetGroup', 'groups.show'),
   listGroups: read(READ_SCOPED, 'GroupService/ListGroups', 'groups.list', { group: 'any' }),
   setGroup: idempotent(MANAGE_GROUP, 'GroupService/SetGroup', 'groups.change'),
@@ -132,9 +129,7 @@ export const OPERATIONS = {
   // Event definitions
   listDefinitions: read(READ_SCOPED, 'DefinitionService/ListDefinitions', 'definitions.list', REPLICA),
   sampleTags: read(READ_SCOPED, 'DefinitionService/SampleTags', 'definitions.sampleTags', REPLICA),
-  recordDefinitions: idempotent(MANAGE, 'DefinitionService/RecordDefinitions', 'definitions.record', {
-    requires: [TAG_VERSIONS],
-  }),
+  recordDefinitions: idempotent(MANAGE, 'DefinitionService/RecordDefinitions', 'definitions.record'),
 
   // Channels
   createChannel: idempotent(MANAGE, 'ChannelService/CreateChannel', 'channels.create', UNCONFIRMED),
@@ -174,9 +169,7 @@ export const OPERATIONS = {
   // Added tags
   addTags: idempotent(MANAGE, 'TagService/AddTags', 'tags.add', UNCONFIRMED),
   /** The handler also requires `read`. */
-  repairTags: idempotent(APPEND_SCOPED, 'TagService/RepairTags', 'tags.repair', UNCONFIRMED, {
-    requires: [TAG_REPAIRS],
-  }),
+  repairTags: idempotent(APPEND_SCOPED, 'TagService/RepairTags', 'tags.repair', UNCONFIRMED),
 
   // Erasure
   erase: write(ERASE, 'ErasureService/Erase', 'erasures.erase', UNCONFIRMED),
@@ -233,7 +226,7 @@ export const OPERATIONS = {
   createApiKey: write(ADMIN, 'AccessService/CreateApiKey', 'access.createApiKey', CLUSTER),
   listApiKeys: read(ADMIN, 'AccessService/ListApiKeys', NO_RELAY, LOCAL, AUDITED),
   getApiKey: read(ADMIN, 'AccessService/GetApiKey', NO_RELAY, LOCAL, AUDITED),
-  setApiKey: write(ADMIN, 'AccessService/SetApiKey', 'access.setApiKey', CLUSTER, { requires: [KEY_CHANGES] }),
+  setApiKey: write(ADMIN, 'AccessService/SetApiKey', 'access.setApiKey', CLUSTER),
   rotateApiKey: write(ADMIN, 'AccessService/RotateApiKey', 'access.rotateApiKey', CLUSTER, BEFORE_BASELINE),
   revokeApiKey: write(ADMIN, 'AccessService/RevokeApiKey', 'access.revokeApiKey', CLUSTER, BEFORE_BASELINE),
   createUser: write(ADMIN, 'AccessService/CreateUser', 'access.createUser', CLUSTER),

@@ -168,7 +168,7 @@ export class PeerServer {
         key: key && keyFromProto(key),
         ...(job && { job }),
         ...(client !== '' && { client }),
-        conditions: compileConditions(conditionsFromProto(conditions)),
+        conditions: compileConditions(conditionsFromProto(conditions, 'peer')),
       };
       const propose = (): void => {
         // The batch must not be proposed after batches from the stream that replaced this one.

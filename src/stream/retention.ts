@@ -1,6 +1,5 @@
 import { FlotillaError, LIMITS, type LogIndex, logIndex, type RetentionHold, withHold } from '../base/index.ts';
 import type { LogRecord } from '../codecs/index.ts';
-import { RECORDED_USAGE } from '../operations/index.ts';
 import type { Deadline } from '../raft-group/index.ts';
 import {
   changedSettings,
@@ -31,8 +30,7 @@ interface Removal {
   /** The oldest pending scheduled event before `wanted`, if any. It does not report that retention is held. */
   oldestPendingBelow(wanted: number): Promise<number | undefined>;
   readonly consumers: Pick<Consumers, 'unfinished' | 'moves' | 'groups' | 'waitOf' | 'removals'>;
-  /** Returns whether it wrote progress. */
-  removeBefore(begin: LogBeginContent, basis: RemovalBasis): Promise<boolean>;
+  removeBefore(begin: LogBeginContent, basis: RemovalBasis): Promise<void>;
 }
 
 /** The events that a change of limits would delete, from `firstCounter` to `lastCounter`. */
@@ -108,14 +106,14 @@ export class Retention {
    * called on the leader, before any other change of the settings, which the record could otherwise overwrite.
    */
   async initialize(): Promise<void> {
-    const { group, initialSettings, activeVersion } = this.options;
+    const { group, initialSettings } = this.options;
     const { settings, nextCounter } = this.state;
     if (lacksJobRules(settings)) {
       const changes = withJobRules({ keepUnfinished: settings?.keepUnfinished ?? null });
       await group.execute(settingsCommand(group.self, { changes, onlyFirst: false }));
     } else if (settings === undefined && initialSettings !== undefined) {
       const { validation, historyUse, ...given } = initialSettings;
-      const isNew = (historyUse === 'none' || nextCounter === 1) && activeVersion.has(RECORDED_USAGE);
+      const isNew = historyUse === 'none' || nextCounter === 1;
       const changes = withJobRules<SettingsChanges>(isNew ? { historyUse: 'none', ...given } : given);
       await group.execute(settingsCommand(group.self, { changes, validation, onlyFirst: true }));
     } else if (this.awaitsHistoryMark)
@@ -197,13 +195,13 @@ export class Retention {
   }
 
   /**
-   * Whether the stream was created with a mark that its settings could not take before cluster version 10. Nodes of
-   * 0.8.0 record no calls, so only a stream without events is known to have served no command.
+   * Whether the stream was created with a mark that its settings could not take before cluster version 10. No calls
+   * were recorded then, so only a stream without events is known to have served no command.
    */
   private get awaitsHistoryMark(): boolean {
-    const { initialSettings: initial, activeVersion } = this.options;
+    const { initialSettings: initial } = this.options;
     const { settings, nextCounter } = this.state;
-    if (nextCounter > 1 || initial?.historyUse !== 'none' || !activeVersion.has(RECORDED_USAGE)) return false;
+    if (nextCounter > 1 || initial?.historyUse !== 'none') return false;
     return (settings?.historyUse ?? settings?.history ?? initial.history) === undefined;
   }
 
@@ -212,10 +210,7 @@ export class Retention {
     const { state } = this;
     if (group.role !== 'leader' || this.isChecking) return Number.POSITIVE_INFINITY;
     const hasChanged = state.appliedIndex !== this.checkedIndex;
-    if (this.lacksSettings) return hasChanged ? clock.nowMs() : this.nextCheckMs;
-    // A new version changes no record of the stream.
-    if (this.awaitsHistoryMark && group.isEstablishedLeader)
-      return Number.isFinite(this.nextCheckMs) ? this.nextCheckMs : clock.nowMs();
+    if (this.lacksSettings || this.awaitsHistoryMark) return hasChanged ? clock.nowMs() : this.nextCheckMs;
     if (!hasRetention(state.settings) && this.incompleteMoves.length === 0) return Number.POSITIVE_INFINITY;
     return hasChanged
       ? Math.max(clock.nowMs(), Math.min(this.checkedMs + intervalMs, this.nextCheckMs))
@@ -265,9 +260,7 @@ export class Retention {
       // The backup also needs the records without events that follow its last event.
       const limit = hold !== undefined && firstCounter <= this.firstAfter(hold) ? hold.index : applied.index;
       const begin = { firstCounter, index: logIndex(Math.min(index ?? 0, limit)), finishedBefore };
-      const wroteProgress = index !== undefined && (await this.removal.removeBefore(begin, basis));
-      // That progress counts toward max-bytes. If it triggered a check, an idle stream would lose all its events.
-      if (wroteProgress && this.state.nextCounter === nextCounter) this.checkedIndex = this.state.appliedIndex;
+      if (index !== undefined) await this.removal.removeBefore(begin, basis);
       if (firstCounter < allowed && firstOf(group).firstCounter >= firstCounter) this.nextCheckMs = clock.nowMs();
     }
     await this.capacity.measure();

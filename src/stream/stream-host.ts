@@ -1,6 +1,6 @@
 import { Semaphore, TimeSlicer } from '../async/index.ts';
 import { type ActorId, FlotillaError, type GroupId, LIMITS, type Random } from '../base/index.ts';
-import { type ActiveVersion, BASELINE, RECORDED_USAGE } from '../operations/index.ts';
+import { type ActiveVersion, BASELINE } from '../operations/index.ts';
 import type { Clock, CommandTransport, Deadlines, GroupHost, OwnOptions } from '../raft-group/index.ts';
 import type { Proposed } from '../state-machines/index.ts';
 import { STREAM_KIND, type StreamCommand } from '../state-machines/stream/index.ts';
@@ -59,10 +59,9 @@ export class StreamHost {
       listenerBuffer: new ListenerBuffer(),
       matches: new MatchMemory(),
     };
-    for (const feature of [BASELINE, RECORDED_USAGE])
-      options.activeVersion.whenActive(feature, () => {
-        for (const stream of this.streams.values()) stream.runParts();
-      });
+    options.activeVersion.whenActive(BASELINE, () => {
+      for (const stream of this.streams.values()) stream.runParts();
+    });
   }
 
   /** Adds a stream whose Raft group already exists in storage. */

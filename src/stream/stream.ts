@@ -17,7 +17,7 @@ import {
   type Query,
   timestampOfBatch,
 } from '../event/index.ts';
-import { BASELINE, type Feature, TAG_REPAIRS } from '../operations/index.ts';
+import { BASELINE } from '../operations/index.ts';
 import { CommitWaiters } from '../raft-group/index.ts';
 import type { Proposed } from '../state-machines/index.ts';
 import {
@@ -148,8 +148,8 @@ export class Stream {
     const index = new EventIndex({ budget: budget.index, clock, observer, onFatal, ...indexed });
     this.index = index;
     this.events = new EventLookup(group, index);
-    const watches = new TagWatches(group, index, slices, activeVersion);
-    this.tags = { watches, links: index.links, turns: new LinkTurns(), activeVersion };
+    const watches = new TagWatches(group, index, slices);
+    this.tags = { watches, links: index.links, turns: new LinkTurns() };
     this.tagChecks = new TagChecks(group, clock, this.tags);
     const matcher = new CommitMatcher(options);
     this.matcher = matcher;
@@ -199,10 +199,6 @@ export class Stream {
     this.listen();
   }
 
-  has(feature: Feature): boolean {
-    return this.options.activeVersion.has(feature);
-  }
-
   /** Whether calls that state no history need every event. */
   get requiresHistory(): boolean {
     return this.state.settings?.history !== 'partial';
@@ -239,7 +235,7 @@ export class Stream {
       consumers,
       removeBefore: async (begin, basis) => {
         await this.projectionMonitor.recordIdle(begin.firstCounter);
-        return await consumers.removals.remove(begin, basis);
+        await consumers.removals.remove(begin, basis);
       },
     });
   }
@@ -377,7 +373,7 @@ export class Stream {
     const place = await this.appender.append(actor, { progress, ...batch }, (command) => group.propose(command));
     // An earlier append stored the events, but the deliveries must still be settled.
     const events = [place.firstCounter, place.firstCounter + batch.body.count - 1] as const;
-    if (place.isDuplicate) await this.settle(withEarlierResponse(progress, events, this.options.activeVersion));
+    if (place.isDuplicate) await this.settle(withEarlierResponse(progress, events));
     return place;
   }
 
@@ -436,10 +432,8 @@ export class Stream {
 
   /** See {@link findGained}. */
   findGained(filter: Filter, start: number | ConsumerGroup): Promise<Event | undefined> {
-    // A leader of 0.8.0 ignores links, and has not linked the due copies of scheduled events.
-    const followsLinks = this.options.activeVersion.has(TAG_REPAIRS);
-    if (followsLinks && this.state.schedule === undefined) return Promise.resolve(undefined);
-    return findGained(this, filter, start, this.slices, ({ deliverAt }) => !followsLinks || deliverAt !== undefined);
+    if (this.state.schedule === undefined) return Promise.resolve(undefined);
+    return findGained(this, filter, start, this.slices);
   }
 
   /** See {@link untaggedEvents}. */

@@ -6205,7 +6205,6 @@ export interface operations {
                             url: string;
                             hiddenThrough: number;
                             purgedThrough: number;
-                            holdsOlderEvents: boolean;
                         };
                     };
                 };
@@ -6248,7 +6247,6 @@ export interface operations {
                             url: string;
                             hiddenThrough: number;
                             purgedThrough: number;
-                            holdsOlderEvents: boolean;
                         };
                     };
                 };

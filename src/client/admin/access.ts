@@ -375,12 +375,12 @@ async function removeAccount(
 ): Promise<Revocation> {
   checkText(name, 'name');
   const signal = signalOf(options, checkRevocation);
-  const pauseWebhooks = wordOf(options.webhooks, ['list', 'pause'], 'webhooks') !== 'list';
+  const keepWebhooks = wordOf(options.webhooks, ['list', 'pause'], 'webhooks') === 'list';
   const { webhooks, schedules, uncheckedStreams } = await callWithRetry(
     context,
     ACCESS,
     method,
-    { name, pauseWebhooks, keepWebhooks: !pauseWebhooks },
+    { name, keepWebhooks },
     { signal },
   );
   return { webhooks, uncheckedStreams, ...(schedules.length > 0 && { schedules }) };

@@ -111,11 +111,9 @@ export class Erasure {
   readonly #context: ClientContext;
   readonly #incarnation: string;
   readonly #lastIndex: number;
-  /** The backup when `erase()` returned. Only a leader of 0.8.0 returns before that has the erasure. */
-  readonly #backup: proto.BackupPurge | undefined;
 
   /** @internal */
-  constructor(context: ClientContext, incarnation: string, erasure: proto.Erasure, backup?: proto.BackupPurge) {
+  constructor(context: ClientContext, incarnation: string, erasure: proto.Erasure) {
     this.id = erasure.id;
     this.time = erasure.id === 0 ? undefined : new Date(erasure.timeMs);
     this.events = erasure.events;
@@ -126,7 +124,6 @@ export class Erasure {
     this.#context = context;
     this.#incarnation = incarnation;
     this.#lastIndex = erasure.lastIndex;
-    this.#backup = backup;
   }
 
   /** Asks every replica for its progress. */
@@ -182,28 +179,20 @@ export class Erasure {
    */
   async purged(options: PurgedOptions = {}): Promise<void> {
     const signal = signalOf(options, checkPurgedOptions);
-    for (let isBackedUp = (this.#backup?.hiddenThrough ?? this.#lastIndex) >= this.#lastIndex; ;) {
+    for (;;) {
       const report = await this.poll({ signal });
-      if (report.backup !== undefined) this.requireSearched(report.backup.url);
+      // The selector is never stored, so no wait would erase the events that only the backup holds.
+      if (report.backup !== undefined && !this.complete)
+        throw new FlotillaError(
+          'OUTCOME_UNKNOWN',
+          `erasure ${this.id} may have missed events in the backup, because it is incomplete; repeat it`,
+        );
       const replicas = this.progressIn(report);
       warnIfRejected('onProgress', options.onProgress?.(replicas));
-      isBackedUp ||= this.backupIn(report)?.state !== 'pending';
-      if (isBackedUp && replicas.every(({ state }) => state === 'purged')) return;
+      if (replicas.every(({ state }) => state === 'purged')) return;
       await pause(LIMITS.purgePollMs, [signal, this.#context.closing]);
       throwIfAborted(signal);
     }
-  }
-
-  /** The selector is never stored, so no wait would erase the events that only the backup holds. */
-  private requireSearched(url: string): void {
-    const problem = `erasure ${this.id} may have missed events in the backup`;
-    if (!this.complete) throw new FlotillaError('OUTCOME_UNKNOWN', `${problem}, because it is incomplete; repeat it`);
-    if (this.#backup?.holdsOlderEvents !== true) return;
-    throw new FlotillaError(
-      'UPGRADE_NEEDED',
-      `${problem}, because the leader runs 0.8.0; repeat it after the upgrade, or with ` +
-        `"flotilla erase --backup ${url} --stream ${this.#context.stream}"`,
-    );
   }
 }
 
@@ -238,15 +227,13 @@ export async function erase(
     reason,
     dryRun,
     limit,
-    // Only a node of 0.8.0 reads this.
-    requireTags: findMissed === undefined && options.accept !== true,
     allowUntagged: options.accept === true,
     checkedTemplates: missed?.templates ?? [],
     ...selection,
   };
   const send = (each: proto.EraseRequest) => callWithRetry(context, ERASURE, 'erase', each, { signal });
-  const { erasure, incarnation, backup } = await (missed ? sendWithIds(send, request, missed) : send(request));
-  return new Erasure(context, incarnation, present(erasure, 'the response has no erasure'), backup);
+  const { erasure, incarnation } = await (missed ? sendWithIds(send, request, missed) : send(request));
+  return new Erasure(context, incarnation, present(erasure, 'the response has no erasure'));
 }
 
 /** A request cannot select by a filter or by ids, so this takes two erasures. Purging the second purges both. */

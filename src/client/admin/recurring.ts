@@ -7,7 +7,7 @@ import {
   type UntimedEventJson,
   untimedEventToJson,
 } from '../../codecs/index.ts';
-import { checkRecurringName, versionFieldsOf } from '../../event/index.ts';
+import { checkRecurringName, describeVersions } from '../../event/index.ts';
 import { callWithRetry } from '../connection/call-with-retry.ts';
 import type { ClientContext } from '../connection/client-context.ts';
 import { type CallOptions, signalOf } from '../connection/signals.ts';
@@ -141,7 +141,7 @@ export class RecurringSchedule<Input = EventInput> {
     return { stream: this.context.stream, name: this.name };
   }
 
-  private encode(input: Input): Pick<proto.SetRecurringRequest, 'event' | 'versions' | 'requireVersion'> {
+  private encode(input: Input): Pick<proto.SetRecurringRequest, 'event' | 'versions'> {
     const given: Partial<UntimedEventJson> = typeof input === 'object' && input !== null ? input : {};
     const { data, dataBase64, contentType = '' } = given;
     const isDraft =
@@ -156,7 +156,10 @@ export class RecurringSchedule<Input = EventInput> {
       dataBase64 === undefined || isTyped
         ? this.form.encode([input]).map((each) => toNewEvent(each, 'event'))
         : [newEventFromJson(JSON.stringify(input), 'event')];
-    return { event: withDefaults(events, this.form.defaults).map(newEventToProto)[0], ...versionFieldsOf(events) };
+    return {
+      event: withDefaults(events, this.form.defaults).map(newEventToProto)[0],
+      versions: describeVersions(events),
+    };
   }
 }
 

@@ -172,7 +172,6 @@ export class Webhook {
       settings: { ...settingsOf(terms), ids: uniqueIds ? IDS.UNIQUE : IDS.EVENT },
       start: startOf(start, this.context.incarnation.first),
       secret,
-      refuseBacklog: start === undefined,
       sendBacklog: start !== undefined,
     };
     const callOptions = { signal: signalOf(call) };

@@ -85,16 +85,11 @@ export async function callWithRetry<Service extends RpcService, Name extends Met
 }
 
 /** Rejects with UPGRADE_NEEDED unless a feature is active, because an older node would ignore its fields. */
-export async function requireFeature(
-  context: ClientContext,
-  feature: Feature,
-  options: AttemptOptions,
-  waitMs = ACTIVATION_WAIT_MS,
-): Promise<void> {
+export async function requireFeature(context: ClientContext, feature: Feature, options: AttemptOptions): Promise<void> {
   const { versionCheck } = context.pool;
   if (versionCheck.has(feature)) return;
   const shouldRetry: RetryOptions['shouldRetry'] = ({ code }, waitedMs) =>
-    code === 'UPGRADE_NEEDED' && waitedMs < waitMs;
+    code === 'UPGRADE_NEEDED' && waitedMs < ACTIVATION_WAIT_MS;
   await withRetry(context, { ...options, isRead: true, shouldRetry }, async (retry) => {
     const { address } = retry;
     const call = { timeoutMs: retry.attemptTimeoutMs(), signal: options.signal };

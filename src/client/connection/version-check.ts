@@ -29,9 +29,12 @@ export class VersionCheck extends ActiveVersion {
     return !this.isNeeded || this.passed.has(connection);
   }
 
-  /** Throws UPGRADE_NEEDED if the node that sent this response is too old. */
+  /** Throws UPGRADE_NEEDED if the node that sent this response is too old, or may relay requests to one that is. */
   verify(address: string, { highestVersion, activeVersion }: proto.ListMembersResponse): void {
     if (highestVersion < BASELINE.version) throw nodeTooOld(address);
+    // The oldest supported release has an earlier baseline, so it still serves beside the release before it.
+    if (highestVersion === BASELINE.version && activeVersion === BASELINE.version - 1)
+      throw nodeTooOld(`a member of the cluster at ${address}`);
     this.raiseTo(activeVersion);
   }
 
@@ -50,10 +53,10 @@ export class VersionCheck extends ActiveVersion {
   }
 }
 
-export function nodeTooOld(address: string): FlotillaError {
+export function nodeTooOld(node: string): FlotillaError {
   return new FlotillaError(
     'UPGRADE_NEEDED',
-    `${address} runs a release before ${OLDEST_SUPPORTED.release}, which this client does not support; ` +
+    `${node} runs a release before ${OLDEST_SUPPORTED.release}, which this client does not support; ` +
       "upgrade every node first, or use the client of the node's release",
   );
 }

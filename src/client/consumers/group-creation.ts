@@ -1,8 +1,7 @@
-import { FlotillaError, hasCode } from '../../base/index.ts';
+import { FlotillaError } from '../../base/index.ts';
 import { orderRulesFromProto, proto } from '../../codecs/index.ts';
 import { excerpt, globsOfPatterns, type NamespacePatterns, patternsWithout } from '../../event/index.ts';
-import { GROUP_RECONCILIATION, OPERATIONS, requirementOf } from '../../operations/index.ts';
-import { callWithRetry, requireFeature } from '../connection/call-with-retry.ts';
+import { callWithRetry } from '../connection/call-with-retry.ts';
 import type { ClientContext } from '../connection/client-context.ts';
 import { pause } from '../connection/signals.ts';
 import { warnOnce } from '../options/warnings.ts';
@@ -11,7 +10,6 @@ import type { FollowedDefinitions } from './followed-definitions.ts';
 import { type GroupInfo, infoOf, keepsNamespaceOrder } from './group-info.ts';
 import { type GroupOptions, holdOf, orderRulesOf, settingsOf, startOf } from './group-options.ts';
 import type { OrderKey } from './queue-options.ts';
-import { createUnderVersion9 } from './version-9-creation.ts';
 
 /** The first and the longest pause of a worker that waits for its consumer group. */
 const POLL_MS = 20;
@@ -102,29 +100,15 @@ async function sendOrLeaveFilter(
   request: proto.CreateGroupRequest & { readonly settings: proto.GroupSettings },
   signal: AbortSignal | undefined,
 ): Promise<proto.CreateGroupResponse> {
+  const send = (each: proto.CreateGroupRequest): Promise<proto.CreateGroupResponse> =>
+    callWithRetry(context, proto.GroupServiceDefinition, 'createGroup', each, { signal });
   try {
-    return await send(context, request, signal);
+    return await send(request);
   } catch (error) {
     if (!(error instanceof FlotillaError) || error.reason !== 'FILTER_NOT_WIDENED') throw error;
     warnOnce('FLOTILLA_MISSED_EVENTS', `the stored filter stays until a later create() succeeds: ${error.message}`);
     const settings = { ...request.settings, filter: undefined };
-    return await send(context, { ...request, settings, definitions: undefined }, signal);
-  }
-}
-
-async function send(
-  context: ClientContext,
-  request: proto.CreateGroupRequest,
-  signal: AbortSignal | undefined,
-): Promise<proto.CreateGroupResponse> {
-  try {
-    // Only `provisional` cannot be emulated, so only a producer waits for a version that is about to become active.
-    if (requirementOf(OPERATIONS.createGroup, request) !== undefined && !request.provisional)
-      await requireFeature(context, GROUP_RECONCILIATION, { signal }, 0);
-    return await callWithRetry(context, proto.GroupServiceDefinition, 'createGroup', request, { signal });
-  } catch (error) {
-    if (!hasCode(error, 'UPGRADE_NEEDED')) throw error;
-    return await createUnderVersion9(context, request, signal);
+    return await send({ ...request, settings, definitions: undefined });
   }
 }
 

@@ -1,7 +1,5 @@
 import { FlotillaError, hasCode, invalidArgument } from '../../base/index.ts';
 import type { NewEvent } from '../../event/index.ts';
-import { BASELINE } from '../../operations/index.ts';
-import { requireFeature } from '../connection/call-with-retry.ts';
 import type { ClientContext } from '../connection/client-context.ts';
 import { abortable } from '../connection/signals.ts';
 import { optionsCheck } from '../options/option-check.ts';
@@ -35,8 +33,8 @@ export interface JobTarget<In> {
 /** Appends the jobs of one consumer group. */
 export class JobProducer<In> {
   private readonly target: JobTarget<In>;
-  /** The version check or the creation that is in flight. Concurrent calls share it, and continue in call order. */
-  private preparing: Promise<unknown> | undefined;
+  /** The creation that is in flight. Concurrent calls share it, and continue in call order. */
+  private creating: Promise<unknown> | undefined;
 
   constructor(target: JobTarget<In>) {
     this.target = target;
@@ -71,10 +69,8 @@ export class JobProducer<In> {
   }
 
   private async send(events: readonly NewEvent[], terms: AppendTerms, signal?: AbortSignal): Promise<Receipt> {
-    const { context, producer, create } = this.target;
-    // Before the baseline version, a node may relay the batch to an unsupported one, which would ignore its terms.
-    if (this.preparing !== undefined || context.pool.versionCheck.isNeeded)
-      await this.prepare(() => requireFeature(context, BASELINE, {}), signal);
+    const { producer, create } = this.target;
+    if (this.creating !== undefined) await abortable(this.creating, signal, 'CANCELLED');
     try {
       return await producer.appendChecked(events, terms, signal);
     } catch (error) {
@@ -83,16 +79,14 @@ export class JobProducer<In> {
         create().catch((failure: unknown) => {
           if (!hasCode(failure, 'ALREADY_EXISTS') && !hasCode(failure, 'PERMISSION_DENIED')) throw failure;
         });
-      await this.prepare(() => createIfPermitted().catch(asNotAppended), signal);
+      this.creating ??= createIfPermitted()
+        .catch(asNotAppended)
+        .finally(() => {
+          this.creating = undefined;
+        });
+      await abortable(this.creating, signal, 'CANCELLED');
       return await producer.appendChecked(events, terms, signal);
     }
-  }
-
-  private async prepare(step: () => Promise<unknown>, signal: AbortSignal | undefined): Promise<void> {
-    this.preparing ??= step().finally(() => {
-      this.preparing = undefined;
-    });
-    await abortable(this.preparing, signal, 'CANCELLED');
   }
 }
 

@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { actorId, counter, FlotillaError, invalidArgument, present } from '../../base/index.ts';
 import { compressBody, type PackedBody, packBody, type proto } from '../../codecs/index.ts';
-import { type EventId, type NewEvent, parseEventId, versionFieldsOf } from '../../event/index.ts';
+import { describeVersions, type EventId, type NewEvent, parseEventId } from '../../event/index.ts';
 import type { ClientContext } from '../connection/client-context.ts';
 import { Dropped } from './dropped.ts';
 import { appendToImport, listImports } from './import-calls.ts';
@@ -140,7 +140,7 @@ export class ImportWriter<Cursor> {
       startChecksum: next.startChecksum,
       events: [],
       packed,
-      ...versionFieldsOf(events),
+      versions: describeVersions(events),
     });
     if (response === undefined) throw new Overtaken();
     const { receipt } = response;

@@ -1,6 +1,6 @@
 import { FlotillaError } from '../../base/index.ts';
 import { conditionsToProto, failureFromProto, type proto } from '../../codecs/index.ts';
-import { versionFieldsOf } from '../../event/index.ts';
+import { describeVersions } from '../../event/index.ts';
 import type { ClientContext } from '../connection/client-context.ts';
 import type { ProduceCall } from '../connection/produce-call.ts';
 import type { Batch } from './batch.ts';
@@ -87,7 +87,7 @@ export class RpcProduceLink implements ProduceLink {
         idempotencyKey,
         contentDigest,
         job,
-        ...versionFieldsOf(batch.events()),
+        versions: describeVersions(batch.events()),
       },
       written,
     );

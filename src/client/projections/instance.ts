@@ -188,7 +188,6 @@ export class Instance<Out, Transaction> {
       leaseMs,
       growFilter,
       joinedGeneration,
-      usesStreamHistory: true,
       allowPartial: false,
     };
     const kinds = this.hasSentDefinitions ? undefined : this.definition.kinds;

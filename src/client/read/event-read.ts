@@ -177,9 +177,6 @@ export class EventRead implements ResumableRead<proto.ReadResponse, Event[]> {
   }
 
   private started(started: proto.ReadStarted, address: string): void {
-    // A node of 0.8.0 does not check the tags, so the client lists the untagged events before it reads there.
-    if (this.tagCheck !== undefined && !started.checksTags && this.tagRetries === undefined)
-      throw new FlotillaError('CONDITION_FAILED', `${address} has not checked the tags`, { reason: 'UNTAGGED_EVENTS' });
     this.tagRetries = undefined;
     this.attemptEndId = started.endId;
     this.partialHistory = started.partialHistory;

@@ -38,8 +38,14 @@ function itemToProto({ globs = [], subtrees = [], templates = [], types = [], ta
   return { globs: [...globs], subtrees: [...subtrees], templates: [...templates], types: [...types], tags: [...tags] };
 }
 
-/** Throws INVALID_ARGUMENT if an event id is invalid. Peers and clients of 0.8.0 opt in to the check of the history. */
-export function conditionsFromProto(messages: readonly proto.AppendCondition[], optsIn = true): ConditionTerms[] {
+/**
+ * Throws INVALID_ARGUMENT if an event id is invalid. A client's condition without `after` needs the whole history by
+ * default. A peer has already applied that default, and states the result.
+ */
+export function conditionsFromProto(
+  messages: readonly proto.AppendCondition[],
+  sender: 'client' | 'peer',
+): ConditionTerms[] {
   return messages.map(
     (
       {
@@ -74,7 +80,7 @@ export function conditionsFromProto(messages: readonly proto.AppendCondition[], 
       retainedFrom: retainedFrom || undefined,
       turn,
       ...(definedKinds && { definedKinds }),
-      ...((usesStreamHistory || (!optsIn && after === '' && !allowPartial)) && { usesStreamHistory: true }),
+      ...((usesStreamHistory || (sender === 'client' && after === '' && !allowPartial)) && { usesStreamHistory: true }),
       ...(derivedTags.length > 0 && { derivedTags }),
       ...(allowUntagged && { allowUntagged }),
     }),

@@ -527,7 +527,6 @@ const BACKUP_PURGE = object({
   url: text('location of the continuous backup'),
   hiddenThrough: count('a restore applies every erasure whose lastIndex is at most this'),
   purgedThrough: count('the same, for the erasures whose events are gone from the backup'),
-  holdsOlderEvents: { type: 'boolean', description: 'only a leader of 0.8.0 leaves older events in the backup' },
 });
 
 export const ERASED = {

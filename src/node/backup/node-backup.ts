@@ -1,6 +1,6 @@
 import { type Caller, counter, FlotillaError, unrestricted } from '../../base/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
-import { BASELINE, EXPIRED_ERASURE } from '../../operations/index.ts';
+import { BASELINE } from '../../operations/index.ts';
 import type {
   BackupAgent,
   ExpiredErasure,
@@ -124,16 +124,15 @@ export class NodeBackup implements BackupAgent {
 
   async findEraser(): ReturnType<BackupAgent['findEraser']> {
     const { cluster, service, caller } = this;
-    // A member of 0.8.0 cannot search the backup, so until the upgrade has finished, only this node's URL counts.
-    if (this.url === '' && (cluster.backups.url === '' || !cluster.has(EXPIRED_ERASURE))) return undefined;
+    if (this.url === '' && cluster.backups.url === '') return undefined;
     const actors = this.member.members.map(({ actor }) => actor);
     const surveys = await service.backupProgress.survey(caller, actors, 'none');
     const withUrl = surveys.filter(({ url }) => url !== '');
     const isOff = surveys.length === actors.length || this.parts.origin.needsNoBackup;
     if (withUrl.length === 0 && isOff) return undefined;
-    // Prefer the member that uploads. While that may run 0.8.0, this node uploads beside it.
+    // Prefer the member that uploads.
     const { self, leader } = cluster.group;
-    const able = cluster.has(EXPIRED_ERASURE) ? withUrl.filter(({ canUpload }) => canUpload) : [];
+    const able = withUrl.filter(({ canUpload }) => canUpload);
     const chosen =
       able.find(({ actor }) => actor === leader) ??
       able[0] ??

@@ -8,8 +8,7 @@ export interface ReplicaHead {
   readonly isLeader: boolean;
   readonly lastCounter: number;
   readonly erasureIndex: number;
-  /** A member of 0.8.0 omits it. */
-  readonly hasRetention?: boolean;
+  readonly hasRetention: boolean;
 }
 
 export interface StreamLag {

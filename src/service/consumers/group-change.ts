@@ -24,10 +24,7 @@ export interface GroupRelease extends GroupName {
 /** Absent settings are unchanged. */
 export interface GroupChanges extends GroupRelease {
   readonly settings: NewGroupSettings;
-  /**
-   * Applies {@link requireNamespaces}. It is absent for a starting worker, whose options are its whole filter, and for
-   * the clients and nodes of 0.8.0, where such a worker makes this same call.
-   */
+  /** Applies {@link requireNamespaces}. It is absent for a starting worker, whose options are its whole filter. */
   readonly guardsNamespaces?: boolean;
 }
 

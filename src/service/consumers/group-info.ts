@@ -18,7 +18,6 @@ import {
   orderProblemOf,
   patternsOf,
 } from '../../event/index.ts';
-import { RESTORED_WEBHOOKS, TAG_REPAIRS } from '../../operations/index.ts';
 import {
   type ConsumerGroup,
   failingCountOf,
@@ -30,7 +29,6 @@ import {
 import { type BacklogStats, type ConsumerGroupStats, type Stream, unknownGroup } from '../../stream/index.ts';
 import { storedFilter } from '../auth/stored-filter.ts';
 import type { StreamContext } from '../context/dispatcher.ts';
-import { requireCluster } from '../context/members.ts';
 import { requireIncarnation } from '../context/streams.ts';
 import { firstPosition, lastCounterAt, startPosition } from '../read/read-position.ts';
 import { checkedTime } from '../read/read-request.ts';
@@ -184,7 +182,7 @@ export async function startOf(
   start: GroupStart,
 ): Promise<Pick<ConsumerGroup, 'position' | 'start' | 'linkIndex'>> {
   const position = await positionOf(stream, start);
-  const linkIndex = stream.has(TAG_REPAIRS) ? stream.index.links.appliedIndex : 0;
+  const linkIndex = stream.index.links.appliedIndex;
   return { position, ...(position > 0 && { start: position }), ...(linkIndex > 0 && { linkIndex }) };
 }
 
@@ -259,18 +257,13 @@ export function isPausedIn(stream: Stream, { webhook, isPaused = false }: Consum
 }
 
 /** Pauses or resumes a consumer group or a webhook. A webhook that is already paused keeps its reason. */
-export async function changePause(
-  { stream, view }: StreamContext,
-  group: ConsumerGroup,
-  isPaused: boolean,
-): Promise<void> {
+export async function changePause({ stream }: StreamContext, group: ConsumerGroup, isPaused: boolean): Promise<void> {
   // The pause after a restore is not stored. An operator's pause replaces it, which ends the reminder of `doctor`.
   const confirmsPause = isPaused && group.webhook?.pausedFor === '';
   if (isPausedIn(stream, group) === isPaused && !confirmsPause) return;
   const { incarnation } = stream.group;
   let webhook: Partial<Webhook> = { pausedFor: isPaused ? 'requested by an operator' : '' };
   if (!isPaused && group.webhook !== undefined && group.webhook.incarnation !== incarnation) {
-    await requireCluster(view()).requireFeature(RESTORED_WEBHOOKS);
     webhook = { pausedFor: '', incarnation, idsFrom: group.webhook.idsFrom ?? group.webhook.incarnation };
   }
   const change = group.webhook === undefined ? { isPaused } : { webhook };

@@ -31,8 +31,8 @@ export interface JobResult {
 
 interface ResultRequest extends JobRequest {
   readonly waitMs: number;
-  /** A follower of 0.8.0 does not know `isLarge`, and needs all events in one result. */
-  readonly acceptsLarge?: true;
+  /** Only a leader of 0.9.0 reads this. Without it, that release returns all events in one result. */
+  readonly acceptsLarge: true;
 }
 
 type JobWaitsOptions = Pick<SessionOptions, 'streams' | 'dispatcher' | 'readResources'> & {
@@ -111,7 +111,7 @@ export class JobWaits {
       return await new Reader(this.options.readResources, signal).withRecords(async () => {
         const events: Event[] = [];
         for await (const page of readablePages(target, watch, response)) {
-          if (page.rest !== undefined && request.acceptsLarge) return { state: 'finished', isLarge: true };
+          if (page.rest !== undefined) return { state: 'finished', isLarge: true };
           events.push(...page.events);
         }
         return { state: 'finished', events };

@@ -10,7 +10,7 @@ import {
   type SharedSettingName,
 } from '../../base/index.ts';
 import { checkGroupName, checkNewName } from '../../event/index.ts';
-import { OPERATIONS, RESTORED_WEBHOOKS } from '../../operations/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
 import {
   isWebhook,
   pauseOf,
@@ -184,7 +184,7 @@ async function create(
     secrets: [own],
     pausedFor: '',
     incarnation: stream.group.incarnation,
-    ...(oldest && requireCluster(context.view()).has(RESTORED_WEBHOOKS) && { idsFrom: oldest.incarnation }),
+    ...(oldest && { idsFrom: oldest.incarnation }),
     ...(account && { createdBy: account }),
   };
   const { order = settings.orderBy?.length ? 'namespace' : 'all' } = settings;

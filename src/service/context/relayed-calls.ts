@@ -11,7 +11,6 @@ import { permissionToProto } from '../../codecs/index.ts';
 import { OPERATIONS } from '../../operations/index.ts';
 import type { InboundRelay, OutboundRelay, RelayedCall, RelayOptions } from '../../peer/index.ts';
 import { CallerShares } from './caller-shares.ts';
-import { COMPLETIONS } from './omitted-fields.ts';
 
 /** The transport for forwarding calls to other nodes. */
 export interface Relay {
@@ -132,9 +131,8 @@ export class RelayedCalls {
       hasGoneOut: () => relay.hasGoneOut(),
       cancel: () => relay.cancel(),
       receive: async (onAnswer) => {
-        const complete = COMPLETIONS.get(call.name);
         try {
-          await relay.receive(complete === undefined ? onAnswer : (answer) => onAnswer(complete(answer)));
+          await relay.receive(onAnswer);
         } finally {
           forwarded.add(caller, -1);
           count(-unsentBytes);

@@ -316,7 +316,7 @@ function backupPurgeOf({ group }: Stream, view: ClusterView): proto.BackupPurge 
   const url = backups.url || view.backup?.state().url;
   if (!url) return undefined;
   const { index = 0, purgedThrough = 0 } = backups.uploaded[group.id] ?? {};
-  return { url, hiddenThrough: index, purgedThrough, holdsOlderEvents: false };
+  return { url, hiddenThrough: index, purgedThrough };
 }
 
 async function localProgress(streams: Streams, request: ReplicaRequest): Promise<ReplicaProgress> {

@@ -36,7 +36,6 @@ import { requireIncarnation } from '../context/streams.ts';
 import { AppendWindow } from './append-window.ts';
 import { hashesOfKey } from './hashed-key.ts';
 import { type LabelChecks, versionRefusalIn } from './label-check.ts';
-import { placeWithin } from './receipt-scope.ts';
 import { authorizeTaskEvents, checkTaskEvents } from './task-events.ts';
 import { lacksHistoryUse, type UsageRecorder } from './usage-recorder.ts';
 
@@ -65,8 +64,6 @@ export interface NewBatch extends LabelChecks {
   /** All conditions must be met at the batch's position in the log. */
   readonly conditions?: readonly ConditionTerms[];
   readonly job?: JobTerms;
-  /** Set for a client of 0.8.0, which would retry a command that a limit refuses until its timeout. */
-  readonly acceptsLimits?: true;
 }
 
 /** A request to publish events without storing them. */
@@ -237,16 +234,12 @@ export class AppendAdmission {
         ? this.propose(caller, stream, valid)
         : this.window.track(stream, plainLengthOf(body.body), propose(valid));
     const needsHistory = batch.conditions?.some(({ usesStreamHistory }) => usesStreamHistory) === true;
-    const isExpiring = needsHistory && stream.refusesHistory && !batch.acceptsLimits;
+    const isExpiring = needsHistory && stream.refusesHistory;
     const refusal = isExpiring ? expiringHistoryError() : versionRefusalIn(body, batch, stream);
     const proposal = refusal === undefined ? send() : sendIfRetry(stream, valid, refusal, send);
     // An aggregate command needs the timestamp to apply its own events without reading them back.
     const isCommand = valid.key !== undefined || (valid.conditions?.length ?? 0) > 0;
-    const isFirstBatch =
-      valid.key === undefined && valid.job === undefined && isFirstOfUnnamed(batch.stamp ?? NO_PRODUCER);
-    const scope = isFirstBatch ? namespacesFor(caller, 'append', batch.stream) : undefined;
-    const place = scope === undefined ? proposal : placeWithin(stream, proposal, scope);
-    let stored = this.receiptFor(stream, body, place, isCommand);
+    let stored = this.receiptFor(stream, body, proposal, isCommand);
     // A refused batch records nothing, and a caller who has the receipt can rely on the record.
     const { kinds, stream: name } = batch;
     if (kinds !== undefined)

@@ -1,6 +1,6 @@
 import { ignoreFailure, LIMITS, unrestricted } from '../../base/index.ts';
 import type { KindVersion } from '../../event/index.ts';
-import { OPERATIONS, RECORDED_USAGE } from '../../operations/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
 import { mergedVersions, versionsCommand, type WrittenVersion } from '../../state-machines/stream/index.ts';
 import type { Stream } from '../../stream/index.ts';
 import type { Scope } from '../context/authorize.ts';
@@ -31,7 +31,7 @@ export class UsageRecorder {
 
   /** Returns undefined if there is nothing to record. */
   recordHistoryUse(stream: Stream, name: string): Promise<unknown> | undefined {
-    return lacksHistoryUse(stream) ? this.record(stream, { stream: name }) : undefined;
+    return lacksHistoryUse(stream) ? this.record({ stream: name }) : undefined;
   }
 
   /** `name` is the stream's name. Returns undefined if the stream knows these versions. */
@@ -49,11 +49,10 @@ export class UsageRecorder {
       .flatMap((kind) => scope?.globs.map((within) => ({ ...kind, within })) ?? kind)
       .slice(0, LIMITS.writtenVersions);
     const isKnown = mergedVersions(writtenVersions, versions) === writtenVersions;
-    return isKnown ? undefined : this.record(stream, { stream: name, versions });
+    return isKnown ? undefined : this.record({ stream: name, versions });
   }
 
-  private record(stream: Stream, usage: Usage): Promise<unknown> | undefined {
-    if (!stream.has(RECORDED_USAGE)) return undefined;
+  private record(usage: Usage): Promise<unknown> {
     return this.inFlight.getOrInsertComputed(JSON.stringify(usage), (key) =>
       this.recordAtLeader(unrestricted('usage recorder'), usage, AbortSignal.timeout(LIMITS.usageRecordMs))
         .catch(ignoreFailure)

@@ -12,9 +12,7 @@ interface ProjectionFailure extends Omit<proto.ProjectionFailure, 'endsRun' | 's
   endsRun: boolean;
 }
 
-interface ProjectionDetails extends Omit<proto.ProjectionDetails, 'ancestry' | 'failure' | 'replay' | 'heartbeats'> {
-  /** Missing if the leader runs release 0.8.0. */
-  heartbeats?: number;
+interface ProjectionDetails extends Omit<proto.ProjectionDetails, 'ancestry' | 'failure' | 'replay'> {
   failure: ProjectionFailure | undefined;
   ancestry: proto.StreamAncestry | undefined;
   replay: proto.ProjectionReplay | undefined;

@@ -174,17 +174,14 @@ export function planRead(request: ReadRequest, stream: Stream, scope?: Scope): R
   requireIncarnation(stream, incarnation);
   if (request.channel) checkChannelName(request.channel, 'channel');
   const occurred = request.occurred && occurrenceLimitsOf(request.occurred);
-  // A client of 0.8.0 drops `matchDotted` from its projection's filter, and would skip such events.
-  const fed = request.fence && stream.state.projections.find(({ epoch }) => epoch === request.fence?.epoch);
-  const terms = fed?.filter.guardsDots ? { ...filter, matchDotted: true } : filter;
   const { definitions } = stream.state;
-  const selection = filterFor(withUnknownKinds(terms, request.definedKinds, definitions), scope, occurred);
+  const selection = filterFor(withUnknownKinds(filter, request.definedKinds, definitions), scope, occurred);
   const before = boundOf(request.endBefore, false, 'end_before');
   const latest = request.latest === true ? { before } : undefined;
   const { derivedTags = [], allowUntagged } = request;
   checkDerivedTags(derivedTags);
   return {
-    tagTerms: { derivedTags, allowUntagged, within: scope?.globs },
+    tagTerms: { derivedTags, allowUntagged },
     filter: selection.filter,
     filterKey: selection.filterKey,
     hasWhere: selection.hasWhere,

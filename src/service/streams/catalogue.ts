@@ -6,7 +6,6 @@ import {
   type Caller,
   FlotillaError,
   type GroupId,
-  ignoreFailure,
   invalidArgument,
   LIMITS,
   logIndex,
@@ -16,7 +15,7 @@ import {
 } from '../../base/index.ts';
 import type { Cluster } from '../../cluster/index.ts';
 import { checkStreamName } from '../../event/index.ts';
-import { OPERATIONS, RECORDED_USAGE } from '../../operations/index.ts';
+import { OPERATIONS } from '../../operations/index.ts';
 import {
   type CatalogueEntry,
   type ClusterState,
@@ -28,7 +27,6 @@ import {
 import {
   checkSettingsChanges,
   checkValidationChanges,
-  hasRetention,
   type InitialSettings,
   NO_BOUND,
   withJobRules,
@@ -112,7 +110,6 @@ export class Catalogue {
 
   /** Resolves once the stream accepts events. */
   async create(caller: Caller, request: CreateStreamRequest): Promise<StreamSummary> {
-    // A node of 0.8.0 keeps this mark in the catalogue, and leaves it out of the stream's settings.
     await this.createAtLeader(caller, { ...request, settings: { ...request.settings, historyUse: 'none' } });
     const { stream } = request;
     const untilMs = performance.now() + LIMITS.streamCreationMs;
@@ -285,8 +282,6 @@ export class Catalogue {
     if (!Number.isInteger(replicas) || replicas < 0 || replicas > LIMITS.streamReplicas)
       throw invalidArgument(`replicas: ${replicas} is not a whole number from 1 to ${LIMITS.streamReplicas}`);
     const initialSettings = initialSettingsOf(settings);
-    // An upgraded store is about to activate the feature, and a stream that has events by then never gets it.
-    if (hasRetention(initialSettings)) await cluster.requireFeature(RECORDED_USAGE).catch(ignoreFailure);
     if (restoredBy !== undefined) await giveUpUnfinished(cluster, name);
     const incarnation = randomBytes(16).toString('hex');
     const wanted = replicas === 0 ? LIMITS.streamReplicasDefault : replicas;

@@ -48,9 +48,8 @@ async function sampleTags(
   const reader = new Reader(readResources, signal);
   reader.maxWaitMs = LIMITS.indexRetriedWaitMs;
   await stream.index.admit({ patience: 'forward', maxWaitMs: reader.maxWaitMs, signal });
-  const definitions = (): Definition[] => visibleDefinitions(stream, scope);
   const mayAppend = isPermitted(caller, 'append', request.stream);
-  return await tagSamples({ stream, scope, reader, definitions, mayAppend }, request);
+  return await tagSamples({ stream, scope, reader, mayAppend }, request);
 }
 
 function visibleDefinitions({ state: { definitions } }: Stream, scope: Scope | undefined): Definition[] {

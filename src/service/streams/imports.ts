@@ -26,11 +26,8 @@ import { Reader, type ReadResources } from '../read/read-resources.ts';
 import { outlookOf } from './import-outlook.ts';
 
 interface StepRequest
-  extends Omit<proto.AppendToImportRequest, 'events' | 'packed' | 'requireVersion' | 'versions' | 'previousCursor'>,
-    Pick<NewBatch, 'versionExemptions' | 'kinds'> {
-  /** A node of 0.8.0 omits it if it is empty. */
-  readonly previousCursor?: string;
-}
+  extends Omit<proto.AppendToImportRequest, 'events' | 'packed' | 'versions'>,
+    Pick<NewBatch, 'versionExemptions' | 'kinds'> {}
 
 type ListRequest = Omit<proto.ListImportsRequest, 'withOutlook'> & { readonly withOutlook?: boolean };
 

@@ -49,15 +49,13 @@ interface StreamName {
 
 type Holds = Pick<StreamInfo, 'retentionHold' | 'scheduledHoldId'>;
 
-/** A node of 0.8.0 neither sets nor reads `wantsAll`, and its answer is the hold of the jobs alone. */
-type HoldCall = Call<StreamName & { readonly wantsAll?: boolean }, Holds | RetentionHold | undefined>;
+/** Only a leader of 0.9.0 reads `wantsAll`. Without it, that release returns the hold of the jobs alone. */
+type HoldCall = Call<StreamName & { readonly wantsAll: true }, Holds>;
 
 /** A change to a stream's settings. Absent fields are unchanged. */
 interface StreamChange extends StreamName {
   readonly changes: SettingsChanges;
   readonly validation?: ValidationChanges | undefined;
-  /** Set for a client of 0.8.0, whose first limit need not state the history. */
-  readonly acceptsLimits?: boolean;
 }
 
 /** Mirrors the request in proto/flotilla/v1/namespace_service.proto. */
@@ -98,22 +96,17 @@ export class StreamUseCases {
     this.replicasByLeader = dispatcher.register(OPERATIONS.getReplicaLag, ({ stream }) =>
       replicasOf(stream, catalogue),
     );
-    this.holdByLeader = dispatcher.register(OPERATIONS.getRetentionHold, async ({ stream }, { wantsAll }) =>
-      wantsAll ? await holdsOf(stream) : stream.retention.hold,
-    );
+    this.holdByLeader = dispatcher.register(OPERATIONS.getRetentionHold, ({ stream }) => holdsOf(stream));
     this.namespacesInto = dispatcher.registerStreaming(OPERATIONS.listNamespaces, (...call) =>
       this.namespacesHere(...call),
     );
     this.namespaces = iterated(this.namespacesInto);
-    this.change = dispatcher.register(
-      OPERATIONS.setStream,
-      async ({ stream }, { changes, validation, acceptsLimits }) => {
-        checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
-        if (!acceptsLimits) requireChosenHistory(stream, changes);
-        await stream.changeSettings(changes, validation);
-        return await infoOf(catalogue, stream);
-      },
-    );
+    this.change = dispatcher.register(OPERATIONS.setStream, async ({ stream }, { changes, validation }) => {
+      checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
+      requireChosenHistory(stream, changes);
+      await stream.changeSettings(changes, validation);
+      return await infoOf(catalogue, stream);
+    });
     this.previewRetention = dispatcher.register(OPERATIONS.previewRetention, previewOf);
   }
 
@@ -145,7 +138,7 @@ export class StreamUseCases {
       const replicas = await this.replicasByLeader(uncounted(caller), { stream: name }, signal);
       if (!hasRetention(info.settings)) return { ...info, replicas };
       const held = await this.holdByLeader(uncounted(caller), { stream: name, wantsAll: true }, signal);
-      return { ...info, replicas, ...(held && 'state' in held ? { retentionHold: held } : held) };
+      return { ...info, replicas, ...held };
     } catch (error) {
       // Only the leader knows these. Still return the other fields, which matter most when there is no leader.
       if (error instanceof FlotillaError) return info;
@@ -222,10 +215,10 @@ function requireChosenHistory({ state: { settings }, requiresHistory }: Stream, 
 
 async function previewOf(
   { stream }: StreamContext,
-  { changes, validation, acceptsLimits }: StreamChange,
+  { changes, validation }: StreamChange,
 ): Promise<proto.PreviewRetentionResponse> {
   checkSettingsChanges(changes, (setting) => SETTING_FIELDS[setting]);
-  if (!acceptsLimits) requireChosenHistory(stream, changes);
+  requireChosenHistory(stream, changes);
   if (validation !== undefined) await stream.checkValidation(validation);
   return await retryIfOvertaken(stream.group, async () => {
     const { firstCounter, lastCounter, ...counts } = await stream.retention.preview(changes);

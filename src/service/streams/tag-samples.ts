@@ -2,30 +2,24 @@
 
 import { invalidArgument, LIMITS } from '../../base/index.ts';
 import type { proto } from '../../codecs/index.ts';
-import { type Event, formatEventId, globOfTemplate, narrowed, parseEventId, sizeOf } from '../../event/index.ts';
-import { TAG_REPAIRS } from '../../operations/index.ts';
-import type { Definition } from '../../state-machines/stream/index.ts';
+import { type Event, formatEventId, narrowed, parseEventId, sizeOf } from '../../event/index.ts';
 import { retryIfOvertaken, type Stream } from '../../stream/index.ts';
 import type { Scope } from '../context/authorize.ts';
 import type { Reader } from '../read/read-resources.ts';
 
-/** See proto/flotilla/v1/definition_service.proto. A node of 0.8.0 omits the newer fields. */
+/** See proto/flotilla/v1/definition_service.proto. */
 export interface TagSamples extends Pick<proto.SampleTagsResponse, 'endId' | 'incarnation'> {
   readonly samples: readonly TagSample[];
-  readonly linkIndex?: number;
+  readonly linkIndex: number;
 }
 
-interface TagSample extends Omit<proto.TagSample, 'events' | 'definition' | 'mayRepair'> {
-  readonly mayRepair?: boolean;
+interface TagSample extends Omit<proto.TagSample, 'events'> {
   readonly events: readonly Event[];
-  readonly definition: Definition | undefined;
 }
 
 interface Source {
   readonly stream: Stream;
   readonly scope: Scope | undefined;
-  /** The definitions that the caller may see. */
-  readonly definitions: () => readonly Definition[];
   readonly reader: Reader;
   readonly mayAppend: boolean;
 }
@@ -40,11 +34,8 @@ export async function tagSamples(source: Source, request: proto.SampleTagsReques
   for (const [at, query] of request.queries.slice(0, LIMITS.derivedTags).entries()) {
     if (reader.isDue) await reader.next();
     const page = await pageOf(source, query, request.recordedOnly, `queries[${at}]`);
-    const wanted = query.version ? [] : source.definitions();
-    const definition = wanted.find(({ template }) => globOfTemplate(template) === query.glob);
     const isRepairable = stream.tags.watches.recorded.has(query.glob, query.tagName, query.version || 1);
-    const mayRepair = isRepairable && source.mayAppend && stream.tags.activeVersion.has(TAG_REPAIRS);
-    samples.push({ definition, isUnindexed: false, mayRepair, ...page });
+    samples.push({ mayRepair: isRepairable && source.mayAppend, ...page });
     for (const event of page.events) bytes += sizeOf(event);
     if (bytes >= LIMITS.readResponseBytes || performance.now() > endMs) break;
   }
@@ -66,15 +57,12 @@ async function pageOf(
   const tag = watches.recorded.tagOf(rule);
   if (recordedOnly && (tag === undefined || tag.pending || (tag.version ?? 1) !== rule.version)) return NO_EVENTS;
   let afterCounter = start?.value ? parseEventId(start.value, `${field}.after`).counter : 0;
-  // A client of 0.8.0 asks for the migrated events if its function has changed.
-  if (version || start === undefined) {
-    await watches.update([watch], reader);
-    const first = watch.events.find(
-      ({ id, namespace }) => id.counter > afterCounter && scope?.matches(namespace) !== false,
-    );
-    if (first === undefined && watch.through >= stream.state.lastCounter) return NO_EVENTS;
-    afterCounter = Math.max(afterCounter, first === undefined ? watch.through : first.id.counter - 1);
-  }
+  await watches.update([watch], reader);
+  const first = watch.events.find(
+    ({ id, namespace }) => id.counter > afterCounter && scope?.matches(namespace) !== false,
+  );
+  if (first === undefined && watch.through >= stream.state.lastCounter) return NO_EVENTS;
+  afterCounter = Math.max(afterCounter, first === undefined ? watch.through : first.id.counter - 1);
   const query = { namespaces: scope === undefined ? rule.namespaces : narrowed(rule.namespaces, scope) };
   const terms = { query, tagName, version: rule.version, limit: LIMITS.untaggedEvents, slices: reader };
   for (;;) {

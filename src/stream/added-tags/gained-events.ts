@@ -9,16 +9,15 @@ import { EventSet } from '../consumers/base/tally.ts';
 import { decodeLinks, type EventIndex, eventsAt, type Links, withAdded } from '../event-index/index.ts';
 
 /**
- * Finds a retained event that `isSkipped`, and that matches a filter only through added tags. It needs no index.
- * `start` is a counter, or the consumer group that is to get the filter. The events that it has settled, or skips
- * already, then do not count.
+ * Finds a retained scheduled event that matches a filter only through tags that were added before cluster version 10.
+ * Its due copy may lack them, so consumers would skip it. The search needs no index. `start` is a counter, or the
+ * consumer group that is to get the filter. The events that it has settled, or skips already, then do not count.
  */
 export async function findGained(
   { group, index }: { readonly group: StreamGroup; readonly index: EventIndex },
   filter: Filter,
   start: number | ConsumerGroup,
   slices: TimeSlices,
-  isSkipped: (event: Event) => boolean,
 ): Promise<Event | undefined> {
   const wanted = new Set(filter.items?.flatMap(({ tags }) => tags));
   if (wanted.size === 0) return undefined;
@@ -39,7 +38,9 @@ export async function findGained(
     const links = decodeLinks(payload, (counter) => counter >= first);
     const counters = [...links].filter(([, tags]) => tags.some((tag) => wanted.has(tag))).map(([counter]) => counter);
     for await (const { events } of eventsAt(group, counters, slices)) {
-      const pending = events.filter((event) => isSkipped(event) && open.has(event) && outcomeOf(event) === 'open');
+      const pending = events.filter(
+        (event) => event.deliverAt !== undefined && open.has(event) && outcomeOf(event) === 'open',
+      );
       const gained = await runSliced(slices, firstGained(pending, links, filter, stored));
       if (gained !== undefined) return gained;
     }

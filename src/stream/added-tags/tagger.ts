@@ -17,7 +17,6 @@ import {
   sizeOf,
   unionOf,
 } from '../../event/index.ts';
-import { type ActiveVersion, TAG_REPAIRS } from '../../operations/index.ts';
 import { linkCommand, type PassedBy, type Passer } from '../../state-machines/stream/index.ts';
 import { firstOf, lostEventError, type StreamGroup } from '../base/stream-group.ts';
 import type { Consumers } from '../consumers/consumers.ts';
@@ -54,7 +53,6 @@ export interface TagCounts {
 type Additions = ReadonlyMap<number, TagAddition>;
 
 interface TaggerOptions {
-  readonly activeVersion: ActiveVersion;
   readonly group: StreamGroup;
   readonly index: EventIndex;
   readonly eraser: Pick<Eraser, 'exclusively'>;
@@ -89,8 +87,8 @@ export class Tagger {
 
   /** If one of these templates has an event, a record without links invalidates all snapshots and cached histories. */
   async reviseIfStored(templates: readonly string[]): Promise<void> {
-    const { group, eraser, activeVersion } = this.options;
-    if (templates.length === 0 || !activeVersion.has(TAG_REPAIRS)) return;
+    const { group, eraser } = this.options;
+    if (templates.length === 0) return;
     const namespaces = unionOf(templates.map((template) => compileNamespaces({ templates: [template] })));
     for await (const { events } of scanLog(this.options, { namespaces }, [1, group.state.machine.lastCounter])) {
       if (events.length === 0) continue;
@@ -113,9 +111,9 @@ export class Tagger {
   }
 
   private async dueCopiesOf(wanted: Additions, review: Review): Promise<Additions> {
-    const { group, slices, activeVersion } = this.options;
+    const { group, slices } = this.options;
     const scheduled = new Map<number, Event>();
-    const counters = activeVersion.has(TAG_REPAIRS) ? [...wanted.keys()].sort((left, right) => left - right) : [];
+    const counters = [...wanted.keys()].sort((left, right) => left - right);
     for await (const { events } of eventsAt(group, counters, slices))
       for (const event of events.filter(({ deliverAt = 0, timestampMs }) => deliverAt > timestampMs))
         if (review(withOwnMark(event), NO_TAGS) !== 'skip') scheduled.set(event.id.counter, event);
@@ -176,8 +174,7 @@ export class Tagger {
   }
 
   private passersOf({ gains, newTags, isQuiet }: PendingLinks): [PassedBy, Passer[]] {
-    const { group, activeVersion, consumers } = this.options;
-    if (!activeVersion.has(TAG_REPAIRS)) return ['anybody', []];
+    const { group, consumers } = this.options;
     const added = new Set(newTags);
     const passers = group.state.machine.groups.all().flatMap((state): Passer[] => {
       const { filter } = state.settings;

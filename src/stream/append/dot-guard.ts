@@ -3,7 +3,7 @@
  * condition or a permission it does not. This file refuses what would fall between the two meanings.
  */
 import { runSliced } from '../../async/index.ts';
-import { actorId, counter, FlotillaError, invalidArgument, type Work } from '../../base/index.ts';
+import { type FlotillaError, invalidArgument, type Work } from '../../base/index.ts';
 import {
   compileStoredFilter,
   type Filter,
@@ -21,14 +21,12 @@ import {
   definitionAt,
   type Event,
   excerpt,
-  formatEventId,
   globListsOf,
   globOfTemplate,
   isSystemNamespace,
   LEADING_DOT,
   matchesQuery,
 } from '../../event/index.ts';
-import { MATCHED_DOTS } from '../../operations/index.ts';
 import type { Definition, EventSchema, StoredFilter } from '../../state-machines/stream/index.ts';
 import type { StreamOptions } from '../context/stream-options.ts';
 import { type EventIndex, lacksIndex } from '../event-index/index.ts';
@@ -36,13 +34,9 @@ import { scanLog } from '../lookup/log-scan.ts';
 
 type Globbed = StoredFilter | EventSchema;
 
-/** Events get their ids only when the batch is appended, and no filter tests them. */
-const NO_ID = { counter: counter(1), actor: actorId(1) };
-
 export class DotGuard {
   private readonly options: StreamOptions;
   private readonly index: EventIndex;
-  private readonly compiled = new WeakMap<StoredFilter, Filter>();
 
   constructor(options: StreamOptions, index: EventIndex) {
     this.options = options;
@@ -68,12 +62,8 @@ export class DotGuard {
   async marked<Wanted extends Globbed>(wanted: Wanted, unchanged?: Globbed): Promise<Wanted> {
     if (!isUnmarked(wanted)) return wanted;
     // A program that passes what it stored before 0.8.0 may rely on the skipping, if the stream has such an event.
-    if (unchanged !== undefined && isUnmarked(unchanged)) {
-      if (lacksIndex(this.index.state) || (await this.findDependent(wanted))) return wanted;
-    } else if (!('schema' in wanted || unchanged?.guardsDots || this.options.activeVersion.has(MATCHED_DOTS))) {
-      const event = await this.findDependent(wanted);
-      if (event !== undefined) throw upgradeNeeded(`filter: event ${formatEventId(event.id)}`);
-    }
+    const mayRely = unchanged !== undefined && isUnmarked(unchanged);
+    if (mayRely && (lacksIndex(this.index.state) || (await this.findDependent(wanted)))) return wanted;
     return { ...wanted, guardsDots: true };
   }
 
@@ -110,16 +100,6 @@ export class DotGuard {
             `${describe(at)} would escape the condition of its own batch, whose wildcards do not match a leading ` +
               'dot; write the dot as %2E, or select by subtree; nothing was appended',
           );
-      }
-    }
-    if (this.options.activeVersion.has(MATCHED_DOTS)) return undefined;
-    for (const [name, stored] of this.filters()) {
-      if (!stored.guardsDots) continue;
-      const filter = this.compiled.getOrInsertComputed(stored, dependingOnDots);
-      for (const at of positions) {
-        yield;
-        if (yield* selects(filter, reader.eventAt(at, NO_ID, Date.now())))
-          return upgradeNeeded(`${describe(at)} in ${name}`);
       }
     }
     return undefined;
@@ -179,12 +159,4 @@ function dependingOnDots(terms: FilterTerms): Filter {
 
 function* selects({ namespaces, condition }: Filter, event: Event): Work<boolean> {
   return namespaces.matches(event.namespace) && (condition === undefined || (yield* condition(event)));
-}
-
-function upgradeNeeded(subject: string): FlotillaError {
-  return new FlotillaError(
-    'UPGRADE_NEEDED',
-    `${subject}: ${MATCHED_DOTS.name} requires cluster version ${MATCHED_DOTS.version}; upgrade and start every ` +
-      'member, write the dot as %2E, or select by subtree; nothing was changed',
-  );
 }

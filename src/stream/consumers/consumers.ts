@@ -90,7 +90,7 @@ export class Consumers {
     this.options = context;
     this.unfinished = new UnfinishedEvents(log, clock);
     this.passed = new PassedEvents(log, clock);
-    this.plans = new LedgerPlans(this.passed, options.activeVersion);
+    this.plans = new LedgerPlans(this.passed);
     this.failures = new JobFailures(context);
     this.moves = new ParkedMoves(context);
     this.unique = new UniqueJobs(context);

@@ -1,5 +1,4 @@
 import { firstWhere, ignoreFailure, LIMITS } from '../../base/index.ts';
-import { COUNTED_LOSSES } from '../../operations/index.ts';
 import {
   type ConsumerGroup,
   groupCommand,
@@ -52,23 +51,21 @@ export class Removals {
     await requireNoLoss(log, groups.stateOf(name), release, firstKept);
   }
 
-  /** Returns whether it wrote progress, which counts toward max-bytes. That happens only before cluster version 10. */
-  async remove(begin: LogBeginContent, basis: RemovalBasis): Promise<boolean> {
+  async remove(begin: LogBeginContent, basis: RemovalBasis): Promise<void> {
     const { waiters, groups } = this.context;
     await waiters.beforeRemoval(begin.firstCounter);
-    return await groups.parkedChanges.run(() => this.countAndRemove(begin, basis));
+    await groups.parkedChanges.run(() => this.countAndRemove(begin, basis));
   }
 
-  private async countAndRemove(begin: LogBeginContent, basis: RemovalBasis): Promise<boolean> {
+  private async countAndRemove(begin: LogBeginContent, basis: RemovalBasis): Promise<void> {
     const { log, clock, groups } = this.context;
     const { group } = log;
     const losing = group.state.machine.groups.all().filter((state) => this.mayLose(state, begin));
     const untilMs = clock.nowMs() + LIMITS.skipCountMs;
     const hasTime = (): boolean => clock.nowMs() < untilMs;
-    let wroteProgress = false;
     const locals = losing.map((state) => groups.of(state));
     try {
-      for (const state of losing) if (await this.planLoss(state, begin.firstCounter, hasTime)) wroteProgress = true;
+      for (const state of losing) await this.planLoss(state, begin.firstCounter, hasTime);
       // The losses are counted, so the record settles all removed events.
       const settling = { ...begin, finishedBefore: begin.firstCounter };
       const removal = group.execute(logBeginCommand(group.self, settling, basis));
@@ -78,7 +75,6 @@ export class Removals {
       this.committing = undefined;
       for (const local of locals) local.endRemoval();
     }
-    return wroteProgress;
   }
 
   /** A loss that was planned for a removal that failed must be replaced, even by none. */
@@ -90,28 +86,19 @@ export class Removals {
     return settledThrough(state) < firstCounter - 1 || parked + replays.length + missedSpansOf(ledger).length > 0;
   }
 
-  /**
-   * Commits a loss that takes effect with the removal, so that it counts once even if the leader changes in between.
-   * Returns whether it committed the skipped jobs as progress instead, because cluster version 10 is not active. They
-   * then count even if the removal fails, so the total can be too high, but not too low.
-   */
-  private async planLoss(before: ConsumerGroup, firstKept: number, hasTime: () => boolean): Promise<boolean> {
-    const { log, clock, activeVersion, groups } = this.context;
+  /** Commits a loss that takes effect with the removal, so that it counts once even if the leader changes meanwhile. */
+  private async planLoss(before: ConsumerGroup, firstKept: number, hasTime: () => boolean): Promise<void> {
+    const { log, clock, groups } = this.context;
     const { group } = log;
-    const { term } = group;
     const running = groups.of(before).beginRemoval(before, firstKept);
     // A job leaves the runner when its outcome is committed, so the state must include that commit.
     await group.state.reached(group.commitIndex);
     const state = group.state.machine.groups.get(before.name);
-    if (state === undefined) return false;
+    if (state === undefined) return;
     const { skipped, parked, keys } = await countLoss(log, state, firstKept, new Set(running), hasTime);
-    const jobs = activeVersion.has(COUNTED_LOSSES) && skipped + running.length > 0 && { skipped, running };
+    const jobs = skipped + running.length > 0 && { skipped, running };
     const plannedLoss = { firstKept, atMs: clock.utcMs(), count: parked, keys: keys.size, ...jobs };
     if (jobs || parked > 0 || state.plannedLoss !== undefined)
       await group.execute(groupCommand(group.self, { action: 'set', name: state.name, plannedLoss }));
-    if (jobs || skipped === 0) return false;
-    // A full disk refuses progress, and must not keep retention from freeing it.
-    await groups.commit(term, state, { skipped, skippedMs: clock.utcMs() }).catch(ignoreFailure);
-    return true;
   }
 }

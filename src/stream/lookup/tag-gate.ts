@@ -3,7 +3,6 @@ import { FlotillaError } from '../../base/index.ts';
 import type { BodyReader } from '../../codecs/index.ts';
 import {
   accountsFor,
-  compileNamespaces,
   type DerivedTag,
   deliveredNamespace,
   formatEventId,
@@ -16,7 +15,6 @@ import {
   type TagRule,
   tagNameOf,
 } from '../../event/index.ts';
-import { type ActiveVersion, TAG_REPAIRS } from '../../operations/index.ts';
 import type { UntaggedTest } from '../../state-machines/stream/index.ts';
 import type { LinkReader } from '../event-index/index.ts';
 import type { LinkTurns } from './link-turns.ts';
@@ -28,15 +26,12 @@ export interface TagTerms {
   readonly allowUntagged?: boolean | undefined;
   /** The recorded tags of these templates do not count. */
   readonly checkedTemplates?: readonly string[] | undefined;
-  /** The namespaces of a restricted caller, for derived tags without a version. */
-  readonly within?: readonly string[] | undefined;
 }
 
 export interface TagSource {
   readonly watches: TagWatches;
   readonly links: LinkReader;
   readonly turns: LinkTurns;
-  readonly activeVersion: ActiveVersion;
 }
 
 interface GateTest extends UntaggedTest {
@@ -75,9 +70,7 @@ export class TagGate {
 
   /** The caller's own rules come first, so that it repairs what it can. Throws INVALID_ARGUMENT for an invalid one. */
   get tests(): readonly GateTest[] {
-    const { watches, activeVersion } = this.source;
-    // Before repairs are possible, nothing could end a refusal.
-    const recorded = activeVersion.has(TAG_REPAIRS) && !this.terms.allowUntagged ? watches.recorded : undefined;
+    const recorded = this.terms.allowUntagged ? undefined : this.source.watches.recorded;
     if (this.known !== undefined && this.known.recorded === recorded) return this.known.tests;
     const { derivedTags = [], checkedTemplates = [] } = this.terms;
     const tests = derivedTags.map((own) => this.testOf({ ...own, version: own.version || 1 }, own));
@@ -161,11 +154,7 @@ export class TagGate {
     const watch = this.source.watches.watchOf(template, name, version);
     const { rule } = watch;
     const { query } = this;
-    if (own?.version !== 0)
-      return { watch, rule, own, namespaces: query.namespaces, mayMatch: (event) => mayGain(query, event, version) };
-    // A client of 0.8.0 lists the tags of all its conditions in the first one.
-    const namespaces = compileNamespaces({ globs: this.terms.within });
-    return { watch, rule, own, namespaces, mayMatch: ({ namespace }) => namespaces.matches(namespace) };
+    return { watch, rule, own, namespaces: query.namespaces, mayMatch: (event) => mayGain(query, event, version) };
   }
 }
 

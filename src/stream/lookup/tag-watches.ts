@@ -2,7 +2,6 @@ import { Semaphore, type TimeSlices, type Waiter } from '../../async/index.ts';
 import { counter, ignoreFailure, LIMITS } from '../../base/index.ts';
 import { type BodyReader, batchesOf, type LogRecord, openStoredBatch, plainSizeOf } from '../../codecs/index.ts';
 import { type EventId, type MarkedFields, type Query, TagRule } from '../../event/index.ts';
-import { type ActiveVersion, TAG_REPAIRS } from '../../operations/index.ts';
 import { definitionsCommand } from '../../state-machines/stream/index.ts';
 import { firstOf, type StreamGroup } from '../base/stream-group.ts';
 import { type EventIndex, withLinkEntries } from '../event-index/index.ts';
@@ -65,15 +64,13 @@ export class TagWatches {
   private readonly group: StreamGroup;
   private readonly index: EventIndex;
   private readonly slices: TimeSlices;
-  private readonly activeVersion: ActiveVersion;
   private readonly watches = new Map<string, TagWatch>();
   private recordedTags = new RecordedTags([]);
 
-  constructor(group: StreamGroup, index: EventIndex, slices: TimeSlices, activeVersion: ActiveVersion) {
+  constructor(group: StreamGroup, index: EventIndex, slices: TimeSlices) {
     this.group = group;
     this.index = index;
     this.slices = slices;
-    this.activeVersion = activeVersion;
   }
 
   get recorded(): RecordedTags {
@@ -124,7 +121,7 @@ export class TagWatches {
     const { group } = this;
     const { rule, metThrough, migratedThrough, proposedThrough } = watch;
     if (metThrough < Math.max(migratedThrough, proposedThrough) + LIMITS.unrecordedTagEvents) return;
-    if (group.role !== 'leader' || !this.activeVersion.has(TAG_REPAIRS)) return;
+    if (group.role !== 'leader') return;
     // The search may have relied on a migration that has since started again.
     if (this.recorded.completeThrough(rule) < migratedThrough) return;
     const definition = this.recorded.metThrough(rule, metThrough);

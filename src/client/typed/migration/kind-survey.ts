@@ -187,8 +187,6 @@ export class KindSurvey {
     const through = this.untagged === 0 ? endId : taggedThrough;
     const tags = [...this.tags].map(([name, tag]) => {
       const { recorded, isKnown, isStale } = tag;
-      // Keep a hash that 0.8.0 has recorded, because its clients compare it with their own.
-      const derivation = (isStale ? '' : recorded?.derivation) || 'known';
       const before = completeThrough(tag);
       return {
         name,
@@ -197,7 +195,7 @@ export class KindSurvey {
         pending: through < endId && (recorded?.pending ?? this.recorded !== undefined),
         removed: false,
         addedThrough: tag.last,
-        derivation: isKnown ? derivation : '',
+        derivation: isKnown ? 'known' : '',
         version: this.kind.tagsVersion > 1 ? this.kind.tagsVersion : 0,
         revision: (recorded?.revision ?? 0) + Number(isStale),
       };

@@ -58,8 +58,6 @@ export async function listUntagged(
   });
   const request = { stream: context.stream, incarnation: context.incarnation.first, queries, recordedOnly };
   const response = await callWithRetry(context, proto.DefinitionServiceDefinition, 'sampleTags', request, { signal });
-  if (response.samples.some(({ isUnindexed }) => isUnindexed))
-    throw new FlotillaError('NOT_READY', "the stream's index is unavailable, so its tags cannot be checked; try again");
   context.incarnation.observe(response.incarnation);
   return response;
 }
@@ -76,17 +74,13 @@ export async function repairTag(context: ClientContext, tag: KindTag, terms: Rep
     const [sample] = response.samples;
     endId ??= response.endId;
     linkIndex = Math.max(linkIndex, response.linkIndex);
-    // A node of 0.8.0 also lists the events that a migration has covered, and sends the definition.
-    const migrated = sample?.definition?.tags.find(({ name }) => name === tag.name)?.completeThrough ?? '';
     const listed = sample?.events.map((event) => plainEvent(eventFromProto(event))) ?? [];
     const page = new RepairPage(context, tag);
-    for (const event of listed) if (event.id > migrated) page.add(event, sample?.mayRepair === true);
+    for (const event of listed) page.add(event, sample?.mayRepair === true);
     hasLinked = (await page.send(terms)) || hasLinked;
     gaps.push(...page.gaps);
     if (gaps.length > LIMITS.unrepairedEvents) throw refusalOf(tag, gaps[0] as Gap);
-    const lastId = listed.at(-1)?.id ?? endId;
-    after = lastId;
-    if (migrated > after) after = migrated;
+    after = listed.at(-1)?.id ?? endId;
     hasMore = sample?.hasMore === true && after < endId;
   }
   return { gaps, endId: endId ?? '', linkIndex, hasLinked };

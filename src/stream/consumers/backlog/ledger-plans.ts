@@ -7,7 +7,6 @@ import {
   patternsOf,
   patternsWithout,
 } from '../../../event/index.ts';
-import { type ActiveVersion, MATCHED_DOTS, WHOLE_FILTERS } from '../../../operations/index.ts';
 import {
   type ConsumerGroup,
   Cursors,
@@ -40,15 +39,13 @@ export class UnrecordedFilter extends FlotillaError {
   /** The counter of such an event, or the one at which the search ran out of time. */
   readonly counter: number;
 
-  constructor({ name, settings }: ConsumerGroup, filter: StoredFilter, { event, first }: Found, isFull: boolean) {
+  constructor({ name, settings }: ConsumerGroup, filter: StoredFilter, { event, first }: Found) {
     const what = event === undefined ? 'may have passed events' : `has passed event ${formatEventId(event.id)}`;
-    const remedy = isFull
-      ? 'it remembers too many earlier filters; nothing was changed: let it finish its oldest jobs, and replay or ' +
-        'drop its missed events'
-      : `cluster version ${WHOLE_FILTERS.version} is not active; nothing was changed: finish the upgrade`;
     super(
-      isFull ? 'LIMIT_REACHED' : 'UPGRADE_NEEDED',
-      `consumer group "${name}" ${what}, which only the new terms select, and cannot record this because ${remedy}`,
+      'LIMIT_REACHED',
+      `consumer group "${name}" ${what}, which only the new terms select, and cannot record this because it remembers ` +
+        'too many earlier filters; nothing was changed: let it finish its oldest jobs, and replay or drop its ' +
+        'missed events',
       { reason: includesFilter(filter, settings.filter) ? 'FILTER_NOT_WIDENED' : undefined },
     );
     this.counter = first;
@@ -58,11 +55,9 @@ export class UnrecordedFilter extends FlotillaError {
 /** Decides what new settings add to a consumer group's ledger. Its progress must be committed first. */
 export class LedgerPlans {
   private readonly passed: PassedEvents;
-  private readonly activeVersion: ActiveVersion;
 
-  constructor(passed: PassedEvents, activeVersion: ActiveVersion) {
+  constructor(passed: PassedEvents) {
     this.passed = passed;
-    this.activeVersion = activeVersion;
   }
 
   canReorder(group: ConsumerGroup, settings: GroupSettings): boolean {
@@ -90,19 +85,16 @@ export class LedgerPlans {
     const { filter } = settings;
     const [first, last] = this.passed.passedBy(group);
     const mustRewind = regroupsQueues(group, settings) || regroupsCursors(group, settings);
-    if (group.webhook !== undefined) {
-      const keep = this.hasWholeFilters ? wholeFilter(before) : patternsOf(before);
-      return mustRewind ? this.savingRoom(group, { keep, rewindTo: last }) : undefined;
+    if (group.webhook !== undefined)
+      return mustRewind ? this.savingRoom(group, { keep: wholeFilter(before), rewindTo: last }) : undefined;
+    if (this.isFull(group, filter)) {
+      const obstacle = (await this.findMissed(group, filter))?.found ?? (await this.findWronglyCovered(group, filter));
+      if (obstacle !== undefined) throw new UnrecordedFilter(group, filter, obstacle);
+      return undefined;
     }
-    const isFull = this.isFull(group, filter);
-    const changesTerms = !haveSameTerms(before, filter);
-    const canRecord = !isFull && (!changesTerms || this.hasWholeFilters);
-    const kinds = canRecord && patternsWithout(filter, before) ? newKinds : undefined;
-    const { found, span } = (await this.findMissed(group, filter, kinds)) ?? {};
-    const obstacle = canRecord ? undefined : (found ?? (await this.findWronglyCovered(group, filter)));
-    if (obstacle !== undefined) throw new UnrecordedFilter(group, filter, obstacle, isFull);
-    if (isFull) return undefined;
-    const isWhole = changesTerms && canRecord;
+    const kinds = patternsWithout(filter, before) ? newKinds : undefined;
+    const span = (await this.findMissed(group, filter, kinds))?.span;
+    const isWhole = !haveSameTerms(before, filter);
     // The search under looser terms has also found the events that got their tag too late for the old ones.
     const linkIndex = isWhole && hasLooserTerms(filter, before) ? this.passed.linkIndex : 0;
     const missed = span && { missed: span, ...(linkIndex > 0 && { linkIndex }) };
@@ -115,7 +107,7 @@ export class LedgerPlans {
 
   /** A webhook's filter applies from its position on, so it drops the events that a consumer group would miss. */
   dropsPassed(group: ConsumerGroup, after: GroupSettings): { dropsPassed: true; links?: SeenLinks } | undefined {
-    if (group.webhook === undefined || !this.hasWholeFilters || haveSameFilter(group.settings, after)) return undefined;
+    if (group.webhook === undefined || haveSameFilter(group.settings, after)) return undefined;
     return { dropsPassed: true, ...this.linksOf(group) };
   }
 
@@ -124,7 +116,7 @@ export class LedgerPlans {
     const starts = missedSpansOf(group.ledger).map(({ ranges }) => ranges[0]?.[0] ?? 1);
     if (starts.length === 0) return undefined;
     const rewindTo = Math.max(Math.min(...starts), this.passed.passedBy(group)[0]) - 1;
-    const keep = { ...this.storable(patternsOf(group.settings.filter)), ...this.linksOf(group) };
+    const keep = { ...patternsOf(group.settings.filter), ...this.linksOf(group) };
     return { keep, missed: 'reopen', rewindTo };
   }
 
@@ -147,7 +139,7 @@ export class LedgerPlans {
     const open = withOutcome(groupFilter(whole), earlier, 'open');
     const found = await this.passed.findFirst(open, range, LIMITS.backlogWaitMs);
     if (found.first > range[1]) return undefined;
-    const filters = { patterns: this.storable(isWhole ? whole : added), except: this.storable(except) };
+    const filters = { patterns: isWhole ? whole : added, except };
     return { found, span: { outcome: 'missed', ...filters, ranges: [[found.first, range[1]]] } };
   }
 
@@ -171,31 +163,18 @@ export class LedgerPlans {
     return undefined;
   }
 
-  private get hasWholeFilters(): boolean {
-    return this.activeVersion.has(WHOLE_FILTERS);
-  }
-
   private linksOf(group: ConsumerGroup): { links: SeenLinks } | undefined {
-    if (!this.hasWholeFilters || !hasTags(group.settings.filter)) return undefined;
+    if (!hasTags(group.settings.filter)) return undefined;
     return { links: linksSeenBy(group, this.passed.linkIndex) };
   }
 
   private savingRoom(group: ConsumerGroup, change: LedgerChange): LedgerChange {
-    const keep = change.keep && { keep: { ...this.storable(change.keep), ...this.linksOf(group) } };
-    return { ...change, ...keep, ...(this.hasWholeFilters && { savesRoom: true }) };
-  }
-
-  /**
-   * A replica of 0.8.0 would drop `matchDotted` when it compacts the ledger. While there can be one, the leader refuses
-   * the events for which the mark matters.
-   */
-  private storable(filter: SpanFilter): SpanFilter {
-    const { matchDotted: _, ...unmarked } = filter;
-    return this.activeVersion.has(MATCHED_DOTS) ? filter : unmarked;
+    const keep = change.keep && { keep: { ...change.keep, ...this.linksOf(group) } };
+    return { ...change, ...keep, savesRoom: true };
   }
 
   private isFull({ ledger, settings, webhook }: ConsumerGroup, filter: StoredFilter): boolean {
-    if (ledger === undefined || !this.hasWholeFilters) return isLedgerFull(ledger);
+    if (ledger === undefined) return false;
     const grows = webhook === undefined && !haveSameTerms(settings.filter, filter);
     return isLedgerFull(withRoom(grows ? withTerms(ledger, settings.filter) : ledger));
   }

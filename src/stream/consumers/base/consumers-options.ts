@@ -6,8 +6,7 @@ import type { TagSource } from '../../lookup/tag-gate.ts';
 import type { CommitMatcher } from '../../matching/commit-matcher.ts';
 
 /** What the consumer groups need of their stream. */
-export interface ConsumersOptions
-  extends Pick<StreamOptions, 'group' | 'clock' | 'random' | 'budget' | 'storeRun' | 'activeVersion'> {
+export interface ConsumersOptions extends Pick<StreamOptions, 'group' | 'clock' | 'random' | 'budget' | 'storeRun'> {
   readonly index: EventIndex;
   readonly events: EventLookup;
   readonly deferred: DeferredProgress;

@@ -2,7 +2,6 @@
 import { counter, LIMITS, type LogIndex, logIndex } from '../../../base/index.ts';
 import { type LogRecord, openBody, type PackedBody, partsOf } from '../../../codecs/index.ts';
 import { type EventId, KEY_FLAG, PROGRESS_FLAG } from '../../../event/index.ts';
-import { type ActiveVersion, LISTED_RESPONSES } from '../../../operations/index.ts';
 import {
   type ConsumerGroup,
   type CounterRange,
@@ -41,21 +40,21 @@ interface Acknowledgement {
 }
 
 /** The mark for the progress entry that acknowledges `jobs` together with `body`. */
-export function respondedTo(jobs: readonly number[], { body, count }: PackedBody, version: ActiveVersion): Responded {
+export function respondedTo(jobs: readonly number[], { body, count }: PackedBody): Responded {
   const reader = openBody(body);
   for (let at = 0; at < count; at++) if (jobs.includes(reader.parentOf(at)?.counter ?? 0)) return { jobs };
-  return unlinkedMark(jobs, version);
+  return unlinkedMark(jobs);
 }
 
-function unlinkedMark(jobs: readonly number[], version: ActiveVersion): Responded {
-  return { jobs, isUnlinked: true, ...(jobs.length > 0 && version.has(LISTED_RESPONSES) && { isListed: true }) };
+function unlinkedMark(jobs: readonly number[]): Responded {
+  return { jobs, isUnlinked: true, ...(jobs.length > 0 && { isListed: true }) };
 }
 
 /** For progress that is committed alone, because an earlier append with the same idempotency key has its events. */
-export function withEarlierResponse(progress: Progress, events: CounterRange, version: ActiveVersion): Progress {
+export function withEarlierResponse(progress: Progress, events: CounterRange): Progress {
   const decoded = decodeProgress(progress.payload);
   if (decoded.responded === undefined) return progress;
-  const responded = { ...unlinkedMark(decoded.responded.jobs, version), events };
+  const responded = { ...unlinkedMark(decoded.responded.jobs), events };
   return { ...progress, payload: encodeProgress({ ...decoded, responded }) };
 }
 

@@ -113,7 +113,7 @@ export class JobWaiters {
     return {
       markOf: (events, body) => {
         const jobs = events.map(({ jobCounter }) => jobCounter);
-        return body === undefined ? { jobs: [] } : respondedTo(jobs, body, this.context.activeVersion);
+        return body === undefined ? { jobs: [] } : respondedTo(jobs, body);
       },
       isAwaited: (events) => {
         const watches = this.groups.get(key)?.watches;

@@ -74,7 +74,6 @@ export interface RotateApiKeyResponse {
 
 export interface RevokeApiKeyRequest {
   name: string;
-  pauseWebhooks: boolean;
   keepWebhooks: boolean;
 }
 
@@ -151,7 +150,6 @@ export interface ChangePasswordResponse {
 
 export interface DeleteUserRequest {
   name: string;
-  pauseWebhooks: boolean;
   keepWebhooks: boolean;
 }
 
@@ -903,16 +901,13 @@ export const RotateApiKeyResponse: MessageFns<RotateApiKeyResponse> = {
 };
 
 function createBaseRevokeApiKeyRequest(): RevokeApiKeyRequest {
-  return { name: "", pauseWebhooks: false, keepWebhooks: false };
+  return { name: "", keepWebhooks: false };
 }
 
 export const RevokeApiKeyRequest: MessageFns<RevokeApiKeyRequest> = {
   encode(message: RevokeApiKeyRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
-    }
-    if (message.pauseWebhooks !== false) {
-      writer.uint32(16).bool(message.pauseWebhooks);
     }
     if (message.keepWebhooks !== false) {
       writer.uint32(24).bool(message.keepWebhooks);
@@ -939,14 +934,6 @@ export const RevokeApiKeyRequest: MessageFns<RevokeApiKeyRequest> = {
             }
 
             message.name = reader.string();
-            continue;
-          }
-          case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.pauseWebhooks = reader.bool();
             continue;
           }
           case 3: {
@@ -1780,16 +1767,13 @@ export const ChangePasswordResponse: MessageFns<ChangePasswordResponse> = {
 };
 
 function createBaseDeleteUserRequest(): DeleteUserRequest {
-  return { name: "", pauseWebhooks: false, keepWebhooks: false };
+  return { name: "", keepWebhooks: false };
 }
 
 export const DeleteUserRequest: MessageFns<DeleteUserRequest> = {
   encode(message: DeleteUserRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
     if (message.name !== "") {
       writer.uint32(10).string(message.name);
-    }
-    if (message.pauseWebhooks !== false) {
-      writer.uint32(16).bool(message.pauseWebhooks);
     }
     if (message.keepWebhooks !== false) {
       writer.uint32(24).bool(message.keepWebhooks);
@@ -1816,14 +1800,6 @@ export const DeleteUserRequest: MessageFns<DeleteUserRequest> = {
             }
 
             message.name = reader.string();
-            continue;
-          }
-          case 2: {
-            if (tag !== 16) {
-              break;
-            }
-
-            message.pauseWebhooks = reader.bool();
             continue;
           }
           case 3: {

@@ -50,8 +50,6 @@ export interface SampleTagsResponse {
 export interface TagSample {
   events: Event[];
   hasMore: boolean;
-  isUnindexed: boolean;
-  definition: Definition | undefined;
   mayRepair: boolean;
 }
 
@@ -515,7 +513,7 @@ export const SampleTagsResponse: MessageFns<SampleTagsResponse> = {
 };
 
 function createBaseTagSample(): TagSample {
-  return { events: [], hasMore: false, isUnindexed: false, definition: undefined, mayRepair: false };
+  return { events: [], hasMore: false, mayRepair: false };
 }
 
 export const TagSample: MessageFns<TagSample> = {
@@ -525,12 +523,6 @@ export const TagSample: MessageFns<TagSample> = {
     }
     if (message.hasMore !== false) {
       writer.uint32(16).bool(message.hasMore);
-    }
-    if (message.isUnindexed !== false) {
-      writer.uint32(24).bool(message.isUnindexed);
-    }
-    if (message.definition !== undefined) {
-      Definition.encode(message.definition, writer.uint32(34).fork()).join();
     }
     if (message.mayRepair !== false) {
       writer.uint32(40).bool(message.mayRepair);
@@ -565,22 +557,6 @@ export const TagSample: MessageFns<TagSample> = {
             }
 
             message.hasMore = reader.bool();
-            continue;
-          }
-          case 3: {
-            if (tag !== 24) {
-              break;
-            }
-
-            message.isUnindexed = reader.bool();
-            continue;
-          }
-          case 4: {
-            if (tag !== 34) {
-              break;
-            }
-
-            message.definition = Definition.decode(reader, reader.uint32());
             continue;
           }
           case 5: {

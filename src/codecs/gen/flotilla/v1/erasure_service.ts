@@ -18,7 +18,6 @@ export interface EraseRequest {
   reason: string;
   dryRun: boolean;
   limit: { $case: "maxEvents"; value: number } | undefined;
-  requireTags: boolean;
   allowUntagged: boolean;
   checkedTemplates: string[];
 }
@@ -65,7 +64,6 @@ export interface BackupPurge {
   url: string;
   hiddenThrough: number;
   purgedThrough: number;
-  holdsOlderEvents: boolean;
 }
 
 export interface ReplicaPurge {
@@ -102,7 +100,6 @@ function createBaseEraseRequest(): EraseRequest {
     reason: "",
     dryRun: false,
     limit: undefined,
-    requireTags: false,
     allowUntagged: false,
     checkedTemplates: [],
   };
@@ -132,9 +129,6 @@ export const EraseRequest: MessageFns<EraseRequest> = {
       case "maxEvents":
         writer.uint32(56).int64(message.limit.value);
         break;
-    }
-    if (message.requireTags !== false) {
-      writer.uint32(64).bool(message.requireTags);
     }
     if (message.allowUntagged !== false) {
       writer.uint32(72).bool(message.allowUntagged);
@@ -212,14 +206,6 @@ export const EraseRequest: MessageFns<EraseRequest> = {
             }
 
             message.limit = { $case: "maxEvents", value: longToNumber(reader.int64()) };
-            continue;
-          }
-          case 8: {
-            if (tag !== 64) {
-              break;
-            }
-
-            message.requireTags = reader.bool();
             continue;
           }
           case 9: {
@@ -682,7 +668,7 @@ export const GetPurgeProgressResponse: MessageFns<GetPurgeProgressResponse> = {
 };
 
 function createBaseBackupPurge(): BackupPurge {
-  return { url: "", hiddenThrough: 0, purgedThrough: 0, holdsOlderEvents: false };
+  return { url: "", hiddenThrough: 0, purgedThrough: 0 };
 }
 
 export const BackupPurge: MessageFns<BackupPurge> = {
@@ -695,9 +681,6 @@ export const BackupPurge: MessageFns<BackupPurge> = {
     }
     if (message.purgedThrough !== 0) {
       writer.uint32(24).int64(message.purgedThrough);
-    }
-    if (message.holdsOlderEvents !== false) {
-      writer.uint32(32).bool(message.holdsOlderEvents);
     }
     return writer;
   },
@@ -737,14 +720,6 @@ export const BackupPurge: MessageFns<BackupPurge> = {
             }
 
             message.purgedThrough = longToNumber(reader.int64());
-            continue;
-          }
-          case 4: {
-            if (tag !== 32) {
-              break;
-            }
-
-            message.holdsOlderEvents = reader.bool();
             continue;
           }
         }

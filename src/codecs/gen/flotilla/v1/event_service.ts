@@ -90,7 +90,6 @@ export interface ProduceRequest {
   conditions: AppendCondition[];
   idempotencyKey: string;
   contentDigest: ContentDigest | undefined;
-  requireVersion: boolean;
   versions: EventVersions | undefined;
   job: JobTerms | undefined;
 }
@@ -827,7 +826,6 @@ function createBaseProduceRequest(): ProduceRequest {
     conditions: [],
     idempotencyKey: "",
     contentDigest: undefined,
-    requireVersion: false,
     versions: undefined,
     job: undefined,
   };
@@ -858,9 +856,6 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
     }
     if (message.contentDigest !== undefined) {
       ContentDigest.encode(message.contentDigest, writer.uint32(322).fork()).join();
-    }
-    if (message.requireVersion !== false) {
-      writer.uint32(72).bool(message.requireVersion);
     }
     if (message.versions !== undefined) {
       EventVersions.encode(message.versions, writer.uint32(162).fork()).join();
@@ -946,14 +941,6 @@ export const ProduceRequest: MessageFns<ProduceRequest> = {
             }
 
             message.contentDigest = ContentDigest.decode(reader, reader.uint32());
-            continue;
-          }
-          case 9: {
-            if (tag !== 72) {
-              break;
-            }
-
-            message.requireVersion = reader.bool();
             continue;
           }
           case 20: {

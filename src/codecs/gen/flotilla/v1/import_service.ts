@@ -55,7 +55,6 @@ export interface AppendToImportRequest {
   packed: PackedBody | undefined;
   startChecksum: number;
   previousCursor: string;
-  requireVersion: boolean;
   versions: EventVersions | undefined;
 }
 
@@ -485,7 +484,6 @@ function createBaseAppendToImportRequest(): AppendToImportRequest {
     packed: undefined,
     startChecksum: 0,
     previousCursor: "",
-    requireVersion: false,
     versions: undefined,
   };
 }
@@ -521,9 +519,6 @@ export const AppendToImportRequest: MessageFns<AppendToImportRequest> = {
     }
     if (message.previousCursor !== "") {
       writer.uint32(82).string(message.previousCursor);
-    }
-    if (message.requireVersion !== false) {
-      writer.uint32(96).bool(message.requireVersion);
     }
     if (message.versions !== undefined) {
       EventVersions.encode(message.versions, writer.uint32(162).fork()).join();
@@ -622,14 +617,6 @@ export const AppendToImportRequest: MessageFns<AppendToImportRequest> = {
             }
 
             message.previousCursor = reader.string();
-            continue;
-          }
-          case 12: {
-            if (tag !== 96) {
-              break;
-            }
-
-            message.requireVersion = reader.bool();
             continue;
           }
           case 20: {

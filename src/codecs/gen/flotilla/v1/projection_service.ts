@@ -100,7 +100,6 @@ export interface AcquireProjectionRequest {
   leaseMs: number;
   growFilter: boolean;
   joinedGeneration: number;
-  usesStreamHistory: boolean;
   allowPartial: boolean;
   replays: ReplaySupport | undefined;
 }
@@ -1151,7 +1150,6 @@ function createBaseAcquireProjectionRequest(): AcquireProjectionRequest {
     leaseMs: 0,
     growFilter: false,
     joinedGeneration: 0,
-    usesStreamHistory: false,
     allowPartial: false,
     replays: undefined,
   };
@@ -1182,9 +1180,6 @@ export const AcquireProjectionRequest: MessageFns<AcquireProjectionRequest> = {
     }
     if (message.joinedGeneration !== 0) {
       writer.uint32(64).int64(message.joinedGeneration);
-    }
-    if (message.usesStreamHistory !== false) {
-      writer.uint32(72).bool(message.usesStreamHistory);
     }
     if (message.allowPartial !== false) {
       writer.uint32(80).bool(message.allowPartial);
@@ -1270,14 +1265,6 @@ export const AcquireProjectionRequest: MessageFns<AcquireProjectionRequest> = {
             }
 
             message.joinedGeneration = longToNumber(reader.int64());
-            continue;
-          }
-          case 9: {
-            if (tag !== 72) {
-              break;
-            }
-
-            message.usesStreamHistory = reader.bool();
             continue;
           }
           case 10: {

@@ -29,7 +29,6 @@ export interface SetRecurringRequest {
   timeZone: string;
   everyMs: number;
   event: NewEvent | undefined;
-  requireVersion: boolean;
   versions: EventVersions | undefined;
 }
 
@@ -45,7 +44,6 @@ export interface ChangeRecurringRequest {
   timeZone: string;
   everyMs: number;
   event: NewEvent | undefined;
-  requireVersion: boolean;
   versions: EventVersions | undefined;
 }
 
@@ -263,16 +261,7 @@ export const RecurringSchedule: MessageFns<RecurringSchedule> = {
 };
 
 function createBaseSetRecurringRequest(): SetRecurringRequest {
-  return {
-    stream: "",
-    name: "",
-    cron: "",
-    timeZone: "",
-    everyMs: 0,
-    event: undefined,
-    requireVersion: false,
-    versions: undefined,
-  };
+  return { stream: "", name: "", cron: "", timeZone: "", everyMs: 0, event: undefined, versions: undefined };
 }
 
 export const SetRecurringRequest: MessageFns<SetRecurringRequest> = {
@@ -294,9 +283,6 @@ export const SetRecurringRequest: MessageFns<SetRecurringRequest> = {
     }
     if (message.event !== undefined) {
       NewEvent.encode(message.event, writer.uint32(50).fork()).join();
-    }
-    if (message.requireVersion !== false) {
-      writer.uint32(56).bool(message.requireVersion);
     }
     if (message.versions !== undefined) {
       EventVersions.encode(message.versions, writer.uint32(162).fork()).join();
@@ -363,14 +349,6 @@ export const SetRecurringRequest: MessageFns<SetRecurringRequest> = {
             }
 
             message.event = NewEvent.decode(reader, reader.uint32());
-            continue;
-          }
-          case 7: {
-            if (tag !== 56) {
-              break;
-            }
-
-            message.requireVersion = reader.bool();
             continue;
           }
           case 20: {
@@ -452,16 +430,7 @@ export const SetRecurringResponse: MessageFns<SetRecurringResponse> = {
 };
 
 function createBaseChangeRecurringRequest(): ChangeRecurringRequest {
-  return {
-    stream: "",
-    name: "",
-    cron: "",
-    timeZone: "",
-    everyMs: 0,
-    event: undefined,
-    requireVersion: false,
-    versions: undefined,
-  };
+  return { stream: "", name: "", cron: "", timeZone: "", everyMs: 0, event: undefined, versions: undefined };
 }
 
 export const ChangeRecurringRequest: MessageFns<ChangeRecurringRequest> = {
@@ -483,9 +452,6 @@ export const ChangeRecurringRequest: MessageFns<ChangeRecurringRequest> = {
     }
     if (message.event !== undefined) {
       NewEvent.encode(message.event, writer.uint32(50).fork()).join();
-    }
-    if (message.requireVersion !== false) {
-      writer.uint32(56).bool(message.requireVersion);
     }
     if (message.versions !== undefined) {
       EventVersions.encode(message.versions, writer.uint32(162).fork()).join();
@@ -552,14 +518,6 @@ export const ChangeRecurringRequest: MessageFns<ChangeRecurringRequest> = {
             }
 
             message.event = NewEvent.decode(reader, reader.uint32());
-            continue;
-          }
-          case 7: {
-            if (tag !== 56) {
-              break;
-            }
-
-            message.requireVersion = reader.bool();
             continue;
           }
           case 20: {

@@ -83,7 +83,6 @@ export interface CreateWebhookRequest {
   settings: WebhookSettings | undefined;
   start: GroupStart | undefined;
   secret: string;
-  refuseBacklog: boolean;
   sendBacklog: boolean;
 }
 
@@ -627,15 +626,7 @@ export const Webhook: MessageFns<Webhook> = {
 };
 
 function createBaseCreateWebhookRequest(): CreateWebhookRequest {
-  return {
-    stream: "",
-    name: "",
-    settings: undefined,
-    start: undefined,
-    secret: "",
-    refuseBacklog: false,
-    sendBacklog: false,
-  };
+  return { stream: "", name: "", settings: undefined, start: undefined, secret: "", sendBacklog: false };
 }
 
 export const CreateWebhookRequest: MessageFns<CreateWebhookRequest> = {
@@ -654,9 +645,6 @@ export const CreateWebhookRequest: MessageFns<CreateWebhookRequest> = {
     }
     if (message.secret !== "") {
       writer.uint32(42).string(message.secret);
-    }
-    if (message.refuseBacklog !== false) {
-      writer.uint32(48).bool(message.refuseBacklog);
     }
     if (message.sendBacklog !== false) {
       writer.uint32(56).bool(message.sendBacklog);
@@ -715,14 +703,6 @@ export const CreateWebhookRequest: MessageFns<CreateWebhookRequest> = {
             }
 
             message.secret = reader.string();
-            continue;
-          }
-          case 6: {
-            if (tag !== 48) {
-              break;
-            }
-
-            message.refuseBacklog = reader.bool();
             continue;
           }
           case 7: {
