@@ -3,6 +3,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { answerJob, missEvent } from '../../test/cluster/compat/calls/consumers.ts';
+import { workflowOf } from '../../test/cluster/compat/calls/tasks.ts';
 import { Receiver } from '../../test/support/clients/receiver.ts';
 import type { Cluster } from '../../test/support/processes/cluster.ts';
 import { CommandProcess, commandOf } from '../../test/support/processes/command-process.ts';
@@ -103,11 +104,25 @@ const SEPARATE_LATER = [
   ),
 ];
 
+/** These run while a worker serves the task `t`. */
+const TASKS = [
+  [
+    'start t --id r -d 2',
+    'cancel t r',
+    'retry t r',
+    'signal t r add -d 10',
+    'wait t r',
+    'show t r',
+    'runs t',
+    'list',
+  ].map((words) => `task ${words} --json`),
+];
+
 /** Commands that print nothing until the webhook's first delivery has failed. */
 const EVENTUAL = /^(webhook attempts|group parked|\w+ jobs list)/;
 
 const SECURE = [
-  ['key create k --allow read --json', 'key show k --json', 'key list --json'],
+  ['key create k --allow read --json', 'key set k --allow append --json', 'key show k --json', 'key list --json'],
   [
     'user create u --allow read --password correct-horse-1',
     'user show u --json',
@@ -166,7 +181,7 @@ export class JsonKeys {
   /** Requires a new node that allows webhooks to loopback. Leaves a backup in `backup`, next to the data directory. */
   async online(cluster: Cluster): Promise<void> {
     const attributes = { type: 't', contentType: 'text/plain', metadata: { key: 'value' } };
-    const { FlotillaClient, defineEvents } = await importFrom<typeof import('../../src/client/index.ts')>(
+    const { FlotillaClient, defineEvents, defineTask } = await importFrom<typeof import('../../src/client/index.ts')>(
       this.root,
       'src/client/index.ts',
     );
@@ -188,6 +203,8 @@ export class JsonKeys {
       for (const name of ['replayed', 'dropped']) await missEvent(jobs, name);
       const answeredId = await answerJob(jobs, 'answered');
       await this.runAll(cluster, filledIn(SEPARATE_LATER, 'ANSWERED_ID', answeredId), inJobs);
+      const stop = workflowOf(jobs, defineTask, 't').work();
+      await this.runAll(cluster, TASKS, inJobs).finally(stop);
     } finally {
       await client.close();
       await receiver.stop();

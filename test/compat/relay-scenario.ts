@@ -421,8 +421,7 @@ async function administration(nodes: Nodes, node: Node): Promise<void> {
   // Any node may lead this stream, and only the others relay the call.
   const keep = async (keepUnfinished: boolean) => {
     const changes = { keepUnfinished, maxBytes: 2 ** 40 };
-    for (const each of nodes.all)
-      await each.service.streams.change(ADMIN, { stream: '', changes, acceptsLimits: true });
+    for (const each of nodes.all) await each.service.streams.change(ADMIN, { stream: '', changes });
   };
   if (service.groups.respond !== undefined) await keep(true);
   // A follower asks for the retention hold only after it has applied the setting.

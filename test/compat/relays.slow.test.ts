@@ -22,11 +22,8 @@ const ENUMERATIONS = /\.(kind|code|order|format|onUndeliverable|onViolation|cons
 /** Properties that are present only if a webhook happens to be running. `groups.show` covers the same type. */
 const TRANSIENT = /^webhooks\..*\.members\[\]/;
 
-/** Properties that nodes of the last release send, but never read. */
-const UNREAD = /^groups\.settle request\.returnsExpired/;
-
-/** Properties for which nodes of the last release have a default. They only decided whether to warn. */
-const DEFAULTED = /^backups\.uploaded request\.uploaded\.1\.(firstCounter|hasRelatives):/;
+/** Properties that nodes of the last release send only for, or read only from, nodes and clients of 0.8.0. */
+const UNREAD = /\.(acceptsLimits|holdsOlderEvents|isUnindexed|samples\[\]\.definition)\b/;
 
 function read(path: string): RecordedCall[] {
   return readFileSync(path, 'utf8')
@@ -71,8 +68,7 @@ function assertPreserved(calls: readonly RecordedCall[]): void {
 function missingFrom(calls: readonly RecordedCall[], expected: readonly RecordedCall[]): string[] {
   const found = propertiesOf(calls);
   return [...propertiesOf(expected)].filter(
-    (property) =>
-      !found.has(property) && !TRANSIENT.test(property) && !UNREAD.test(property) && !DEFAULTED.test(property),
+    (property) => !found.has(property) && !TRANSIENT.test(property) && !UNREAD.test(property),
   );
 }
 

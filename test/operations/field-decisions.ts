@@ -30,7 +30,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   ProduceRequest: {
     target: 'stream',
     checked: 'events packed producer conditions idempotency_key content_digest job',
-    narrows: 'require_version versions',
+    narrows: 'versions',
     transport: 'request_id',
   },
   PublishRequest: { target: 'stream', checked: 'events packed', narrows: 'versions' },
@@ -82,13 +82,13 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   SetRecurringRequest: {
     target: 'stream',
     checked: 'name event',
-    narrows: 'require_version versions',
+    narrows: 'versions',
     stored: 'cron time_zone every_ms',
   },
   ChangeRecurringRequest: {
     target: 'stream',
     checked: 'name event',
-    narrows: 'require_version versions',
+    narrows: 'versions',
     stored: 'cron time_zone every_ms',
   },
   ListRecurringRequest: { target: 'stream', narrows: 'limit after' },
@@ -161,7 +161,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
     target: 'stream',
     checked: 'name filter create instance grow_filter',
     stored: 'lease_ms replays',
-    position: 'joined_generation uses_stream_history allow_partial',
+    position: 'joined_generation allow_partial',
   },
   UpdateProjectionRequest: {
     target: 'stream',
@@ -199,7 +199,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   AppendToImportRequest: {
     target: 'stream',
     checked: 'name events packed',
-    narrows: 'expected_revision require_version versions',
+    narrows: 'expected_revision versions',
     stored: 'revision cursor previous_cursor start_checksum',
     position: 'incarnation',
   },
@@ -221,7 +221,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   GetChannelRequest: { target: 'stream', unrestricted: 'name' },
   ListChannelsRequest: { target: 'stream', narrows: 'limit after' },
   DeleteChannelRequest: { target: 'stream', unrestricted: 'name' },
-  CreateWebhookRequest: { target: 'stream', unrestricted: 'name settings start secret refuse_backlog send_backlog' },
+  CreateWebhookRequest: { target: 'stream', unrestricted: 'name settings start secret send_backlog' },
   WebhookSettings: {
     unrestricted: `url filter order format timeout_ms max_deliveries backoff_ms backoff_max_ms on_undeliverable
       max_redirects max_per_minute headers ids order_by priorities fairness`,
@@ -253,7 +253,7 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   EraseRequest: {
     target: 'stream',
     unrestricted: 'ids filter reason dry_run',
-    narrows: 'max_events require_tags allow_untagged checked_templates',
+    narrows: 'max_events allow_untagged checked_templates',
     position: 'incarnation',
   },
   RecordBackupRequest: { target: 'stream', unrestricted: 'incarnation last_index last_counter' },
@@ -289,12 +289,12 @@ export const MESSAGE_FIELDS: Readonly<Record<string, Decisions>> = {
   GetApiKeyRequest: { unrestricted: 'name' },
   SetApiKeyRequest: { unrestricted: 'name permissions rate_limits reset_rate_limits' },
   RotateApiKeyRequest: { unrestricted: 'name overlap_ms' },
-  RevokeApiKeyRequest: { unrestricted: 'name pause_webhooks keep_webhooks' },
+  RevokeApiKeyRequest: { unrestricted: 'name keep_webhooks' },
   CreateUserRequest: { unrestricted: 'name password permissions rate_limits' },
   ListUsersRequest: { narrows: 'limit after' },
   GetUserRequest: { unrestricted: 'name' },
   SetPasswordRequest: { unrestricted: 'name password' },
-  DeleteUserRequest: { unrestricted: 'name pause_webhooks keep_webhooks' },
+  DeleteUserRequest: { unrestricted: 'name keep_webhooks' },
 };
 
 /** By the route's `call`. Lists only the parameters for which that gRPC call has no field of the same name. */
@@ -347,4 +347,6 @@ export const HTTP_FIELDS: Readonly<Record<string, Decisions>> = {
   'ProjectionService/ResetProjection': { stored: 'history' },
   'RecurringService/SetRecurring': { checked: 'keepOwner', stored: 'dataBase64' },
   'ScheduleService/ListScheduled': { checked: 'glob', narrows: 'type tag' },
+  'AccessService/RevokeApiKey': { unrestricted: 'pauseWebhooks' },
+  'AccessService/DeleteUser': { unrestricted: 'pauseWebhooks' },
 };

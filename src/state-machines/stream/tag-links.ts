@@ -12,7 +12,7 @@ import type { Command, CommittedRecord } from '../state-machine.ts';
  * `readers` excludes consumer groups, and `listed` adds those in the header. With `nobody`, the link is quiet:
  * snapshots and cached histories stay valid. From cluster version 10, no link is written as `anybody`.
  */
-const PASSERS = ['anybody', 'readers', 'nobody', 'listed'] as const;
+export const PASSERS = ['anybody', 'readers', 'nobody', 'listed'] as const;
 
 export type PassedBy = (typeof PASSERS)[number];
 

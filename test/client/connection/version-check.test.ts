@@ -8,7 +8,7 @@ import { startFixture } from '../../grpc-transport/rpc-fixture.ts';
 import { clientOf, cluster, only } from '../../support/fakes/fake-cluster.ts';
 
 const EVENT = { namespace: '/a' };
-const REFUSED = { code: 'UPGRADE_NEEDED', message: /release before 0\.8\.0.*upgrade every node/ };
+const REFUSED = { code: 'UPGRADE_NEEDED', message: /release before 0\.9\.0.*upgrade every node/ };
 
 test('a node that is too old gets no request, and is used as soon as it is upgraded', async () => {
   const node = only((await cluster(1)).nodes);
@@ -26,7 +26,17 @@ test('a node that is too old gets no request, and is used as soon as it is upgra
   ];
   await Promise.all(calls.map((call) => assert.rejects(call, REFUSED)));
   assert.deepEqual([node.received, node.reads], [[], []]);
-  node.highestVersion = VERSION_10;
+  Object.assign(node, { highestVersion: VERSION_10, activeVersion: VERSION_10 });
+  await client.produce(EVENT);
+});
+
+test('a node of the last release gets no request while it serves beside an older member', async () => {
+  const node = Object.assign(only((await cluster(1)).nodes), { highestVersion: VERSION_10, activeVersion: VERSION_9 });
+  const client = clientOf([node]);
+  await assert.rejects(client.produce(EVENT), REFUSED);
+  await assert.rejects(client.read().next(), REFUSED);
+  assert.deepEqual([node.received, node.reads], [[], []]);
+  node.activeVersion = VERSION_10;
   await client.produce(EVENT);
 });
 

@@ -90,7 +90,17 @@ test('the last release and this one can take turns on a data directory without a
   await shared.run(CURRENT);
 });
 
-for (const commit of [LAST_RELEASE, 'ef64fd6', '5289e1b', '68dee4a', 'd3fca2f', '1e824f7', '9d5ed7a', 'ad8c9e0']) {
+for (const commit of [
+  LAST_RELEASE,
+  '38104ce',
+  'ef64fd6',
+  '5289e1b',
+  '68dee4a',
+  'd3fca2f',
+  '1e824f7',
+  '9d5ed7a',
+  'ad8c9e0',
+]) {
   test(`a stale file from ${commit} is detected if it is put back after this release has run`, async (t) => {
     const shared = new SharedDirectory(t, await scratchDirectory(t));
     await shared.run(await load(commit));

@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { after, test } from 'node:test';
 import * as v from 'valibot';
 import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.ts';
+import * as clientModule from '../../../src/client/index.ts';
 import { defineEvents, FlotillaClient } from '../../../src/client/index.ts';
 import { STARTS } from '../../features/consume/starting-workers.ts';
 import { Cluster } from '../../support/processes/cluster.ts';
@@ -45,8 +46,6 @@ async function keepsRule(client: FlotillaClient): Promise<void> {
 
   const metadata = { 'flotilla-version': '2' };
   await client.produce({ namespace: '/bookings/4/made', type: 'bookings.made', data: { room: 'a' }, metadata });
-  await assert.rejects(book(5), { code: 'MIGRATION_NEEDED' });
-  await typed.migrate();
   await book(5);
   assert.equal(await room.read(), 3);
   assert.equal((await typed.erase({ tags: ['room:a'] })).events, 3);
@@ -74,9 +73,9 @@ async function reportsStatus(client: FlotillaClient): Promise<void> {
     throw new Error('no database');
   };
   await assert.rejects(projection.run(fail, { onError: fail }), /no database/);
-  const { message, stack = '' } = (await projection.info()).failure ?? {};
+  const { message, stack } = (await projection.info()).failure ?? {};
   assert.equal(message, 'no database');
-  assert.match(stack, /^$|^ +at /);
+  assert.match(stack, /^ +at /);
   assert.equal((await client.stream()).replicas[0]?.unreachable, undefined);
 }
 
@@ -109,7 +108,7 @@ for (const [route, caller, leader] of [
 ] as const) {
   const uses: typeof STARTS = {
     'the features of a stream work': (client) =>
-      useStream(client, `http://127.0.0.1:${caller.port + 1000}/v1/streams/s${streamCount}`, defineEvents),
+      useStream(client, `http://127.0.0.1:${caller.port + 1000}/v1/streams/s${streamCount}`, clientModule),
     'a rule by an optional tag holds': keepsRule,
     'a job is retried with its error, and finished by an empty response': settlesJobs,
     'a new filter misses the events that were passed': changesFilter,
@@ -122,27 +121,6 @@ for (const [route, caller, leader] of [
       await use(client, captureCodedWarnings(context));
     });
 }
-
-test('during the upgrade, a current leader lets a starting worker replace the namespaces of its filter', async () => {
-  await using client = await clientOf(current, current);
-  await client.group('mail', { glob: '/mails/*' }).create();
-  await assert.rejects(client.group('mail').set({ types: ['mail'] }), { code: 'INVALID_ARGUMENT' });
-  assert.deepEqual((await client.group('mail', { types: ['mail'], applySettings: true }).create()).glob, ['/**/*']);
-});
-
-test('during the upgrade, a worker whose types add a passed event starts with the stored ones', async (context) => {
-  const warnings = captureCodedWarnings(context);
-  await using client = await clientOf(current, current);
-  await client.append(['fax', 'letter'].map((type) => ({ namespace: '/post', type })));
-  const group = (...types: string[]) => client.group('post', { glob: '/post', types, applySettings: true });
-  for await (const delivery of group('letter').deliveries()) {
-    await delivery.acknowledge();
-    break;
-  }
-  await assert.rejects(group('fax').create(), { code: 'UPGRADE_NEEDED' });
-  assert.deepEqual((await group('letter', 'fax').create()).types, ['letter']);
-  await until('it warns', () => warnings.some((text) => /stored filter stays.*finish the upgrade/.test(text)));
-});
 
 test('both releases give the records of both leaders the same meaning', async () => {
   for (const node of cluster.nodes) await node.kill('SIGTERM');

@@ -7,7 +7,7 @@ import { DEADLINE_MS } from '../../support/until.ts';
 import { releaseBuild } from './release-build.ts';
 
 /** The first has sessions, and the second has neither sessions nor versions in its member list. */
-const RELEASES = { '0.7.0': 'ef64fd6', '0.1.0b': 'ad8c9e0' };
+const RELEASES = { '0.8.0': '38104ce', '0.1.0b': 'ad8c9e0' };
 
 for (const [release, commit] of Object.entries(RELEASES))
   test(
@@ -24,7 +24,7 @@ for (const [release, commit] of Object.entries(RELEASES))
         outcomes.filter(([, outcome]) => outcome !== 'UPGRADE_NEEDED'),
         [],
       );
-      await assert.rejects(client.get('1.1'), { message: /before 0\.8\.0.*upgrade every node/ });
+      await assert.rejects(client.get('1.1'), { message: /before 0\.9\.0.*upgrade every node/ });
       assert.deepEqual(await node.dump(), []);
     }),
   );

@@ -11,10 +11,10 @@ import { Unpacked } from '../../upgrade/fixtures.ts';
 import { releaseBuild, releasedClient } from './release-build.ts';
 
 const EVENT = { namespace: '/a' };
-const ADVICE = /no longer serves clients of Flotilla 0\.[27]\.0; upgrade .* to 0\.8\.0 or later/;
+const ADVICE = /no longer serves clients of Flotilla 0\.[28]\.0; upgrade .* to 0\.9\.0 or later/;
 
 /** The first and the last of the releases that state their version and are refused. */
-const REFUSED = { '0.2.0': '9d5ed7a', '0.7.0': 'ef64fd6' };
+const REFUSED = { '0.2.0': '9d5ed7a', '0.8.0': '38104ce' };
 /** The releases that do not state their version. */
 const UNRECOGNIZED = { '0.1.0a': 'a8c31cb', '0.1.0b': 'ad8c9e0' };
 
@@ -74,16 +74,16 @@ for (const [release, commit] of Object.entries(REFUSED))
   );
 
 test(
-  'the restore command of 0.7.0 refuses a current backup',
+  'the restore command of 0.8.0 refuses a current backup',
   withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const client = cluster.client();
     await client.append([EVENT]);
     const directory = join(cluster.dataDir, '..', 'backup');
     await backUp({ client, stream: 'default', directory });
-    const program = commandOf(await releaseBuild(REFUSED['0.7.0']));
+    const program = commandOf(await releaseBuild(REFUSED['0.8.0']));
     const command = new CommandProcess(process.execPath, [program, 'restore', directory, '--verify-only']);
     const { code, stderr } = await command.result();
-    assert.match(stderr, /has format 8/);
+    assert.match(stderr, /has format 9/);
     assert.notEqual(code, 0);
   }),
 );
@@ -101,7 +101,7 @@ for (const [release, commit] of Object.entries(UNRECOGNIZED))
 
       await backUp({ client, stream: 'default', directory });
       const next = await runCommand(cluster.node(1).port, commit, 'backup', directory);
-      assert.match(next.stderr, /format 8/);
+      assert.match(next.stderr, /format 9/);
       assert.equal((await restoreInto({ client, backupDirectory: directory, stream: 'copy' })).lastCounter, 1);
     }),
   );

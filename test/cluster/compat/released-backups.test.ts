@@ -1,4 +1,4 @@
-/** Runs the backup job of the last release against a current node that only the same release's client has used. */
+/** Runs the backup job of the last release against a current node. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
@@ -15,12 +15,51 @@ import { withCluster } from '../../support/processes/cluster.ts';
 import { COMMAND, CommandProcess } from '../../support/processes/command-process.ts';
 import { until } from '../../support/until.ts';
 import { start, versionActive } from '../upgrade/releases.ts';
+import { EVERY_KIND, storedKinds, writeEveryRecord } from './every-record.ts';
 import { LAST_RELEASE, LAST_RELEASE_VERSION, releaseBuild, releasedClient } from './release-build.ts';
 
 const ARGS = [...LOOPBACK_WEBHOOKS, '--segment-bytes', '1MiB'];
 /** A limit that is never reached. */
 const MANY = { maxEvents: 1_000_000 };
 const STREAMS = ['whole', 'trimmed'];
+
+/** Add a new kind here only if the job cannot meet it. Otherwise, write it in every-record.ts. */
+const UNWRITTEN = [];
+
+test(
+  'the last release backs up every kind of record that a current node writes',
+  withCluster({ nodes: 1, args: ARGS }, async (cluster) => {
+    const node = cluster.node(1);
+    const cwd = dirname(cluster.dataDir);
+    const program = join(await releaseBuild(LAST_RELEASE), 'cli/flotilla.cjs');
+    await start(cluster, 'current');
+    await versionActive(node, SUPPORTED_VERSIONS.highest);
+    const client = cluster.client();
+    await writeEveryRecord(client, `http://127.0.0.1:${node.port + 1000}/v1/streams/default`);
+
+    const copied = new Set<string>();
+    const backUpAndRestore = async (name: string): Promise<void> => {
+      await node.kill('SIGTERM');
+      for (const kind of await storedKinds(cluster.dataDir, node.actor)) copied.add(kind);
+      await start(cluster, 'current');
+      const args = [program, 'backup', '--all', name, '-H', node.address];
+      const { code, stdout, stderr } = await new CommandProcess(process.execPath, args, { cwd }).result();
+      assert.equal(code, 0, stdout + stderr);
+      const folder = `default@${(await client.stream()).incarnation.slice(0, 8)}`;
+      await restoreInto({ client, backupDirectory: join(cwd, name, folder), stream: name });
+      assert.deepEqual(await contentsOf(client.forStream(name)), await contentsOf(client));
+    };
+    await backUpAndRestore('records');
+    // This backup gets the same state in a checkpoint, and includes the stream that was just restored.
+    await client.setStream({ keepUnfinished: false });
+    await trim(client);
+    await backUpAndRestore('checkpoint');
+    assert.deepEqual(
+      EVERY_KIND.filter((kind) => !copied.has(kind)),
+      UNWRITTEN,
+    );
+  }),
+);
 
 for (const isSecure of [false, true])
   test(
@@ -104,7 +143,7 @@ for (const isSecure of [false, true])
       const { code, stdout, stderr } = await backUp(COMMAND);
       assert.equal(code, 0, stdout + stderr);
       const refused = await backUp();
-      assert.match(refused.stderr, /has format 8; this version reads formats 1 to 7/);
+      assert.match(refused.stderr, /has format 9; this version reads formats 1 to 8/);
       assert.equal(refused.code, 1);
     }),
   );

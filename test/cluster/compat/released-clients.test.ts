@@ -40,7 +40,6 @@ test(
   withReadyCluster({ nodes: 1, args: LOOPBACK_WEBHOOKS }, async (cluster) => {
     await using client = new (await releasedClient(LAST_RELEASE))({ hosts: cluster.node(1).address });
     await client.group('mail', { glob: '/mails/*' }).create();
-    // Such a worker replaces the filter with the call that group.set() makes.
     assert.deepEqual([...(await client.group('mail', { types: ['mail'], applySettings: true }).create()).glob], []);
     const ids = (await client.append([EVENT, EVENT])).ids();
     assert.deepEqual(
@@ -92,7 +91,7 @@ test(
       stream: 'features',
     });
     const api = `http://127.0.0.1:${cluster.node(1).port + 1000}/v1`;
-    await useStream(features, `${api}/streams/features`, (await releasedClientModule(LAST_RELEASE)).defineEvents);
+    await useStream(features, `${api}/streams/features`, await releasedClientModule(LAST_RELEASE));
     await assertCommandsWork(cluster, 'features');
   }),
 );

@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { test } from 'node:test';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { LOOPBACK_WEBHOOKS } from '../../../scripts/compat/node-surface.ts';
-import type { FlotillaClient } from '../../../src/client/index.ts';
+import { defineTask, type FlotillaClient } from '../../../src/client/index.ts';
 import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
 import { listBackupHistories, verifyBackupHistory } from '../../../src/offline/index.ts';
 import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
@@ -14,6 +14,7 @@ import type { ClusterNode } from '../../support/processes/cluster-node.ts';
 import { ROOT } from '../../support/processes/command-process.ts';
 import { until } from '../../support/until.ts';
 import { relayEveryCall } from './calls/cluster.ts';
+import { workflowOf } from './calls/tasks.ts';
 import { pinnedClient } from './pinned-client.ts';
 import { LAST_RELEASE, LAST_RELEASE_VERSION, releaseBuild, releasedClientModule } from './release-build.ts';
 
@@ -39,12 +40,43 @@ async function checkDiskOf(peer: ClusterNode, caller: ClusterNode): Promise<void
   await until('the peer reports a healthy disk', () => traced(caller, 'healthy').includes(String(peer.actor)));
 }
 
+/** Keeps workers running, and runs open, so that each restart of a node falls between two steps of those runs. */
+class OpenRuns {
+  private readonly tasks;
+  private readonly stops;
+  private open = [];
+  private count = 0;
+
+  constructor(workflows: ReturnType<typeof workflowOf>[]) {
+    this.tasks = workflows.map(({ task }) => task);
+    this.stops = workflows.map(({ work }) => work());
+  }
+
+  /** Lets the open runs finish, and starts the next ones. */
+  async progress(): Promise<void> {
+    for (const [run, input] of this.open) {
+      assert.equal(await run.send('add', 10), true);
+      assert.equal(await run.result(), 2 * input + 11);
+    }
+    this.open = [];
+    for (const task of [...this.tasks, ...this.tasks]) {
+      const input = ++this.count;
+      this.open.push([await task.start(input), input]);
+    }
+  }
+
+  async stop(): Promise<void> {
+    await Promise.all(this.stops.map((stop) => stop()));
+  }
+}
+
 test(
   'a cluster of the last release is upgraded node by node under load, and rolled back',
   withCluster({ args: ARGS }, async (cluster, context) => {
     const version = LAST_RELEASE_VERSION;
     const released = await releaseBuild(LAST_RELEASE);
-    const { FlotillaClient: ReleasedClient, defineEvents } = await releasedClientModule(LAST_RELEASE);
+    const release = await releasedClientModule(LAST_RELEASE);
+    const { FlotillaClient: ReleasedClient } = release;
     const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
     const hosts = [first, second, third].map(({ address }) => address);
     // Only the first node uploads, so it must relay the uploader's calls, and both builds continue one history.
@@ -57,7 +89,13 @@ test(
     const loads = Object.entries({ old: oldClient, new: cluster.client() }).map(
       ([name, client]) => new RecordedProducers((event) => client.produce(event), { workers: 4, name, isPaced: true }),
     );
-    const progress = () => Promise.all(loads.map((load) => load.progress(20)));
+    await oldClient.createStream('runs');
+    const workflows = new OpenRuns([
+      workflowOf(oldClient.forStream('runs'), release.defineTask, 'old'),
+      workflowOf(oldClient.forStream('runs'), release.defineTask, 'shared'),
+      workflowOf(cluster.client({ stream: 'runs' }), defineTask, 'shared'),
+    ]);
+    const progress = () => Promise.all([...loads.map((load) => load.progress(20)), workflows.progress()]);
     const activeVersions = () =>
       Promise.all(cluster.running.map(async (node) => (await node.clusterStatus()).activeVersion));
     const isActive = async (wanted: number) => (await activeVersions()).every((active) => active === wanted);
@@ -75,7 +113,7 @@ test(
     /** Returns the calls that the first and the second node have answered for each other. */
     const relay = async (): Promise<[byFirst: string[], bySecond: string[]]> => {
       const connect = (stream: string): FlotillaClient => pinnedClient(ReleasedClient, first, stream);
-      await relayEveryCall({ caller: first, leader: second, bystander: third, connect, defineEvents });
+      await relayEveryCall({ caller: first, leader: second, bystander: third, connect, release });
       await checkDiskOf(second, first);
       return [traced(first, second.actor), traced(second, first.actor)];
     };
@@ -105,7 +143,7 @@ test(
       await until('the highest version is active', () => isActive(SUPPORTED_VERSIONS.highest));
       await progress();
     } finally {
-      await Promise.all(loads.map((load) => load.stop()));
+      await Promise.all([...loads.map((load) => load.stop()), workflows.stop()]);
     }
     const events = await cluster.equalDumps();
     context.diagnostic(`${events.length} events were appended during the upgrade`);

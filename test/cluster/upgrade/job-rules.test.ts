@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { readdirSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { test } from 'node:test';
-import { VERSION_8, VERSION_9, VERSION_10 } from '../../../src/base/index.ts';
+import { VERSION_8, VERSION_10, VERSION_11 } from '../../../src/base/index.ts';
 import type { FlotillaClient } from '../../../src/client/index.ts';
 import { restoreInto } from '../../../src/offline/index.ts';
 import { type Cluster, withCluster } from '../../support/processes/cluster.ts';
@@ -63,7 +63,7 @@ for (const [route, releases] of [
       for (const release of releases) {
         await killAll(cluster);
         await start(cluster, release);
-        for (const node of cluster.nodes) await versionActive(node, release === 'current' ? VERSION_10 : VERSION_9);
+        for (const node of cluster.nodes) await versionActive(node, release === 'current' ? VERSION_11 : VERSION_10);
       }
       const client = cluster.client();
       assert.deepEqual(await reported(client), [null, null, true, null]);
@@ -88,7 +88,7 @@ test(
     const { code, stderr } = await flotilla(['restore', backup, '-d', cluster.dataDir, '-A', '1']);
     assert.equal(code, 0, stderr);
     await start(cluster, 'current');
-    await versionActive(node, VERSION_10);
+    await versionActive(node, VERSION_11);
 
     const client = cluster.client();
     for (const name of [...Object.keys(STREAMS), 'free']) {

@@ -7,14 +7,14 @@ import { until } from '../../support/until.ts';
 import { LAST_RELEASE, LAST_RELEASE_VERSION, releasedClient } from '../compat/release-build.ts';
 import { assertRefused, killAll, launch, type Release, start, versionActive } from './releases.ts';
 
-/** Release 0.7.0, the newest one that is refused. */
-const OLDER = 'ef64fd6';
-const WAY_FORWARD = /upgrade every node to 0\.8\.0 first, or stop all nodes and then start each with the new release/;
+/** Release 0.8.0, the newest one that is refused. */
+const OLDER = '38104ce';
+const WAY_FORWARD = /upgrade every node to 0\.9\.0 first, or stop all nodes and then start each with the new release/;
 
 for (const [release, commit, isSecure] of [
-  ['0.7.0', OLDER, false],
-  ['0.7.0', OLDER, true],
-  ['0.6.0', '5289e1b', false],
+  ['0.8.0', OLDER, false],
+  ['0.8.0', OLDER, true],
+  ['0.7.0', 'ef64fd6', false],
 ] as const)
   test(
     `beside a running node of ${release}, a new node exits and changes nothing${isSecure ? ', with TLS' : ''}`,
@@ -27,7 +27,7 @@ for (const [release, commit, isSecure] of [
   );
 
 test(
-  'a cluster of 0.7.0 is upgraded node by node once every node runs the last release',
+  'a cluster of 0.8.0 is upgraded node by node once every node runs the last release',
   withCluster({}, async (cluster) => {
     const [one, two, three] = cluster.nodes;
     const replace = async (node: ClusterNode, release: Release): Promise<void> => {
@@ -44,6 +44,11 @@ test(
     await assertRefused(cluster, 'current', one, WAY_FORWARD);
 
     await start(cluster, LAST_RELEASE, [one]);
+    // This node would relay a request to the old one, which ignores some of its fields.
+    await assert.rejects(cluster.client({ hosts: one.address }).produce({ namespace: '/refused' }), {
+      code: 'UPGRADE_NEEDED',
+      message: /release before 0\.9\.0.*upgrade every node first/,
+    });
     await replace(three, LAST_RELEASE);
     for (const node of cluster.nodes) await versionActive(node, LAST_RELEASE_VERSION);
     const client = cluster.client();
@@ -59,7 +64,7 @@ test(
 );
 
 test(
-  'a node of 0.7.0 is refused, and the others do no work for streams until it is upgraded',
+  'a node of 0.8.0 is refused, and the others do no work for streams until it is upgraded',
   withCluster({}, async (cluster) => {
     const [one, two, old] = cluster.nodes;
     await start(cluster, OLDER);

@@ -62,8 +62,8 @@ test(
     const command = [commandOf(await releaseBuild(LAST_RELEASE)), 'restore', directory, '--verify-only'];
     const refused = await new CommandProcess(process.execPath, command).result();
     assert.notEqual(refused.code, 0);
-    assert.match(refused.stderr, /has format 8/);
-    await assertRefused(cluster, LAST_RELEASE, cluster.node(1), /identity has format 8/);
+    assert.match(refused.stderr, /has format 9/);
+    await assertRefused(cluster, LAST_RELEASE, cluster.node(1), /identity has format 9/);
 
     await start(cluster, 'current');
     assert.equal((await client.group('answered').waitFor(id))[0]?.text(), 'result');

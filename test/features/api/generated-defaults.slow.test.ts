@@ -16,16 +16,13 @@ await cluster.start();
 const { ca, identity } = cluster.key;
 const admin = cluster.client({ ca, identity });
 const security = channelSecurity({ authorities: [ca], identity });
-const current = generatedClient(cluster.node(1).address, { security });
-const released = generatedClient(cluster.node(1).address, { security, release: '0.8.0' });
+const call = generatedClient(cluster.node(1).address, { security });
 
 test('removing an account pauses its webhooks, unless they are kept', async () => {
   let count = 0;
-  for (const [call, fields, paused] of [
-    [current, {}, true],
-    [current, { keepWebhooks: true }, false],
-    [released, {}, false],
-    [released, { pauseWebhooks: true }, true],
+  for (const [fields, paused] of [
+    [{}, true],
+    [{ keepWebhooks: true }, false],
   ])
     for (const method of ['revokeApiKey', 'deleteUser']) {
       const name = `account${count++}`;
@@ -49,40 +46,42 @@ test('a new webhook sends old events only on request, and has unique ids', async
   const settings = { ...proto.WebhookSettings.decode(new Uint8Array(0)), url: TARGET };
   await admin.createStream('orders');
   const orders = cluster.client({ ca, identity, stream: 'orders' });
-  const create = async (call, name, fields = {}) => {
+  const create = async (name, fields = {}) => {
     await call(proto.WebhookServiceDefinition, 'createWebhook', { stream: 'orders', name, settings, ...fields });
     const { lag, uniqueIds } = await orders.webhook(name).info();
     return { sendsOld: lag > 0, uniqueIds };
   };
-  assert.deepEqual(await create(current, 'first'), { sendsOld: false, uniqueIds: true });
+  assert.deepEqual(await create('first'), { sendsOld: false, uniqueIds: true });
   await orders.produce({ namespace: '/orders/1' });
   const refusal = { code: 'INVALID_ARGUMENT', message: /start: is required.*send_backlog/ };
-  await assert.rejects(create(current, 'a'), refusal);
-  await assert.rejects(create(current, 'a', { start: { start: undefined, incarnation: '' } }), refusal);
-  await assert.rejects(create(released, 'a', { refuseBacklog: true }), refusal);
+  await assert.rejects(create('a'), refusal);
+  await assert.rejects(create('a', { start: { start: undefined, incarnation: '' } }), refusal);
   const start = { start: { $case: 'end', value: true }, incarnation: '' };
-  assert.deepEqual(await create(current, 'b', { start }), { sendsOld: false, uniqueIds: true });
-  assert.deepEqual(await create(current, 'c', { sendBacklog: true }), { sendsOld: true, uniqueIds: true });
-  assert.deepEqual(await create(released, 'd'), { sendsOld: true, uniqueIds: false });
+  assert.deepEqual(await create('b', { start }), { sendsOld: false, uniqueIds: true });
+  assert.deepEqual(await create('c', { sendBacklog: true }), { sendsOld: true, uniqueIds: true });
   assert.ok((await orders.webhook('e').create({ url: TARGET, start: 'beginning' })).lag > 0);
 });
 
 test('a claim or a new projection is refused once retention has removed events, unless it allows that', async () => {
   await admin.createStream('users');
   const users = cluster.client({ ca, identity, stream: 'users' });
-  const claim = (call, namespace, fields = {}) =>
+  const claim = (namespace, fields = {}) =>
     call(EVENTS, 'append', {
       stream: 'users',
       events: [eventMessage({ namespace })],
       conditions: [conditionMessage({ globs: [namespace], ...fields })],
     });
-  const project = (call, name, fields = {}) =>
+  const project = (name, fields = {}) =>
     call(proto.ProjectionServiceDefinition, 'acquireProjection', {
-      ...{ stream: 'users', name, create: true, instance: 'a', leaseMs: 1000 },
+      stream: 'users',
+      name,
+      create: true,
+      instance: 'a',
+      leaseMs: 1000,
       ...fields,
     });
-  await claim(current, '/users/ann');
-  await assert.rejects(claim(current, '/users/ann'), { code: 'CONDITION_FAILED' });
+  await claim('/users/ann');
+  await assert.rejects(claim('/users/ann'), { code: 'CONDITION_FAILED' });
   const { id } = await users.produce({ namespace: '/other' });
   await users.setStream({ maxEvents: 1, history: 'complete' });
   await until('the claim is removed', async () => (await users.stream()).firstId === id);
@@ -90,14 +89,12 @@ test('a claim or a new projection is refused once retention has removed events, 
   const removed = { code: 'POSITION_REMOVED' };
   for (const use of [claim, project]) {
     const named = (name) => (use === claim ? `/users/${name}` : name);
-    await assert.rejects(use(current, named('ann')), removed);
-    await assert.rejects(use(released, named('ann'), { usesStreamHistory: true }), removed);
-    await use(current, named('bob'), { allowPartial: true });
-    await use(released, named('cy'));
+    await assert.rejects(use(named('ann')), removed);
+    await use(named('bob'), { allowPartial: true });
   }
-  await claim(current, '/users/di', { after: id });
+  await claim('/users/di', { after: id });
   await users.produce({ namespace: '/users/ed' }, { expectNone: '/users/ed', history: 'partial' });
   await users.setStream({ history: 'partial' });
-  await claim(current, '/users/ann');
-  await project(current, 'ann');
+  await claim('/users/ann');
+  await project('ann');
 });

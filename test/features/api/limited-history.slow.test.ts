@@ -30,11 +30,11 @@ const added = () => ({ namespace: `/carts/${++carts}/added` });
 let carts = 0;
 const cart = (client, history) => client.aggregate('/carts/0', 0, (items) => items + 1, { history });
 
-function claim({ stream, node }, fields, release = '') {
+function claim({ stream, node }, fields) {
   const { namespace } = added();
   const conditions = [conditionMessage({ globs: [namespace], ...fields })];
   const request = { stream, events: [eventMessage({ namespace })], conditions };
-  return generatedClient(node.address, { release })(proto.EventServiceDefinition, 'append', request);
+  return generatedClient(node.address)(proto.EventServiceDefinition, 'append', request);
 }
 
 async function http({ stream, node }, method, path, body, headers = {}) {
@@ -131,20 +131,15 @@ test('a new stream whose history is null has not chosen one', async () => {
   await assert.rejects(USES.command(await newStream({ ...WEEK, history: null })), REFUSED);
 });
 
-test('a client of 0.8.0 is served until an event is removed, and its conditions count for a first limit', async () => {
-  const [limited, unlimited] = [await newStream(WEEK), await newStream()];
-  for (const target of [limited, unlimited]) await claim(target, { usesStreamHistory: true }, '0.8.0');
-  await assert.rejects(USES.condition(limited), REFUSED);
-  await assert.rejects(unlimited.client.setStream(WEEK), UNCHOSEN);
+test('the conditions of a generated client count for its first limit', async () => {
+  const target = await newStream();
+  await claim(target, {});
   const settings = { ...proto.StreamSettings.decode(new Uint8Array(0)), ...WEEK };
-  const setLimit = (release) =>
-    generatedClient(unlimited.node.address, { release })(proto.StreamServiceDefinition, 'setStream', {
-      stream: unlimited.stream,
-      settings,
-    });
-  await assert.rejects(setLimit(''), UNCHOSEN);
-  await setLimit('0.8.0');
-  await USES.command(unlimited);
+  const request = { stream: target.stream, settings };
+  await assert.rejects(
+    generatedClient(target.node.address)(proto.StreamServiceDefinition, 'setStream', request),
+    UNCHOSEN,
+  );
 });
 
 test('the default stream refuses the calls once it has a limit', async () => {

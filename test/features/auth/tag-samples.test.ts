@@ -14,19 +14,18 @@ async function sample(client: FlotillaClient, fields: object = {}) {
   const request = { stream: context.stream, incarnation: '', queries, recordedOnly: false };
   const [first] = (await callWithRetry(context, proto.DefinitionServiceDefinition, 'sampleTags', request)).samples;
   assert.ok(first);
-  const { events, definition } = first;
-  return [events.map(({ namespace }) => namespace), definition?.sampleIds.length];
+  return first.events.map(({ namespace }) => namespace);
 }
 
 test(
-  'a listing of untagged events has only the events and definitions that the caller may read',
+  'a listing of untagged events has only the events that the caller may read',
   withStream(async ({ client, connectWith }) => {
     await importUsers(client, 'ann', 'bob');
     await client.typed(UNTAGGED).migrate();
     const reader = (glob: string) => connectWith({ actions: ['read'], namespaces: [glob] });
-    assert.deepEqual(await sample(client), [['/users/0/registered', '/users/1/registered'], 2]);
-    assert.deepEqual(await sample(await reader('/users/1/**')), [['/users/1/registered'], 0]);
-    assert.deepEqual(await sample(await reader('/orders/**')), [[], undefined]);
+    assert.deepEqual(await sample(client), ['/users/0/registered', '/users/1/registered']);
+    assert.deepEqual(await sample(await reader('/users/1/**')), ['/users/1/registered']);
+    assert.deepEqual(await sample(await reader('/orders/**')), []);
     await assert.rejects(sample(await connectWith({ actions: ['append', 'consume'] })), { code: 'PERMISSION_DENIED' });
     for (const fields of [{ glob: '' }, { tagName: '' }, { tagName: 'a:b' }, { start: { $case: 'after', value: 'x' } }])
       await assert.rejects(sample(client, fields), { code: 'INVALID_ARGUMENT' });

@@ -1,10 +1,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { HistoryReader } from '../../../src/backup/bucket/history-reader.ts';
-import { NodeBackup } from '../../../src/node/backup/node-backup.ts';
 import { Uploader } from '../../../src/node/backup/uploader.ts';
 import { listBackupHistories, restoreFrom } from '../../../src/offline/index.ts';
-import { ErasureUseCases } from '../../../src/service/erasure/erasures.ts';
 import { FIRST_ACTOR } from '../../support/ids.ts';
 import { until } from '../../support/until.ts';
 import { captureWarnings } from '../../support/warnings.ts';
@@ -102,35 +100,6 @@ test('an erasure spares the events that arrive before the backup is searched', a
   });
   await client.erase(ANN);
   assert.deepEqual(await restored(), ['other', 'later']);
-});
-
-/** Makes the leader answer like one of 0.8.0, which leaves the backup to the next upload. */
-function answerLikeLastRelease(context, holdsOlderEvents: boolean): void {
-  const { erase } = ErasureUseCases.prototype;
-  context.mock.method(NodeBackup.prototype, 'findEraser', async () => undefined);
-  context.mock.method(ErasureUseCases.prototype, 'erase', async function (caller, request) {
-    const response = await erase.call(this, caller, request);
-    return { ...response, backup: { ...(await this.report(caller, request)).backup, holdsOlderEvents } };
-  });
-}
-
-test('purged() rejects if a leader of 0.8.0 has left older events in the backup', async (context) => {
-  const { client } = await setUp(context);
-  answerLikeLastRelease(context, true);
-  await assert.rejects((await client.erase(ANN)).purged(), { code: 'UPGRADE_NEEDED', message: /erase --backup file:/ });
-});
-
-test('purged() waits until an erasure by a leader of 0.8.0 is uploaded', async (context) => {
-  const { client, restored, setReachable } = await setUp(context);
-  answerLikeLastRelease(context, false);
-  setReachable(false);
-  let purgedPolls = 0;
-  await (await client.erase(ANN)).purged({
-    onProgress: ([{ state }]) => {
-      if (state === 'purged' && ++purgedPolls === 2) setReachable(true);
-    },
-  });
-  assert.deepEqual([purgedPolls >= 2, (await restored()).includes('new')], [true, false]);
 });
 
 test('a backup that was turned off does not hold up an erasure', async (context) => {

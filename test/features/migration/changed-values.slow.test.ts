@@ -61,7 +61,7 @@ test('migrate() adds the tag that a new upcast derives for a rare event', async 
   assert.deepEqual(summaryOf(await store.migrate({ onProgress: () => assert.fail('it scanned') })), []);
 });
 
-test('a definition that 0.8.0 has recorded keeps its accepted events, its progress and its hash', async () => {
+test('a definition that 0.8.0 has recorded keeps its accepted events and its progress', async () => {
   await using cluster = await startTestCluster();
   const { client } = cluster;
   const invalidId = await importUsers(client, { email: 7 });
@@ -77,5 +77,5 @@ test('a definition that 0.8.0 has recorded keeps its accepted events, its progre
   assert.deepEqual(summaryOf(await withCoupon.migrate({ dryRun: true })), ['TAG_ADDED coupon 0', 'INVALID_EVENTS 1']);
   assert.deepEqual(summaryOf(await store.migrate()), []);
   const [recorded] = (await definitionsByGlob(context)).values();
-  assert.deepEqual([recorded?.tags[0]?.derivation, recorded?.tags[0]?.revision], ['hash of 0.8.0', 0]);
+  assert.deepEqual([recorded?.invalidIds, recorded?.tags[0]?.revision], [[invalidId], 0]);
 });

@@ -1,8 +1,8 @@
 /** A job matches its consumer group's filter only through a tag that was added later. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ActiveVersion, TAG_REPAIRS } from '../../../src/operations/index.ts';
 import { RaftGroup } from '../../../src/raft-group/index.ts';
+import { Tagger } from '../../../src/stream/added-tags/tagger.ts';
 import { gate, reaches, startWorker } from '../../cluster/workers/jobs.ts';
 import { startTestCluster } from '../../support/in-memory.ts';
 import { until } from '../../support/until.ts';
@@ -168,12 +168,9 @@ test('a replayed job with an added tag keeps running through a failover', async 
   assert.deepEqual([interrupted, signals.length], [[false], 1]);
 });
 
-/** Writes the link as it is written before cluster version 10. */
+/** Writes the link as it was written before cluster version 10. */
 async function addOldLink(context, client, id) {
-  const { has } = ActiveVersion.prototype;
-  const old = context.mock.method(ActiveVersion.prototype, 'has', function (feature) {
-    return feature !== TAG_REPAIRS && has.call(this, feature);
-  });
+  const old = context.mock.method(Tagger.prototype, 'passersOf', () => ['anybody', []]);
   await client.addTags([{ id, ...ATTIC }]);
   old.mock.restore();
 }

@@ -59,7 +59,7 @@ for (const node of [1, 2]) {
     assert.deepEqual(await centsIn(client), new Array(15).fill(500));
   });
 
-  test(`a generated client must state the version on node ${node}, and a client of 0.8.0 need not`, async () => {
+  test(`a generated client must state the version on node ${node}`, async () => {
     const stream = `grpc${node}`;
     await migrated(stream, node);
     const { address } = cluster.node(node);
@@ -75,12 +75,10 @@ for (const node of [1, 2]) {
         (name) => ({ name, revision: 'a', cursor: '1', events: [event] }),
       ],
     ]) {
-      const send = (name, release, more = {}) =>
-        generatedClient(address, { security, release })(service, method, { stream, ...fieldsOf(name), ...more });
-      await assert.rejects(send('a', ''), REFUSAL, method);
-      await send('a', '', { versions });
-      await send('b', '0.8.0');
-      if (/Recurring|Import/.test(method)) await assert.rejects(send('c', '0.8.0', { requireVersion: true }), REFUSAL);
+      const send = (name, more = {}) =>
+        generatedClient(address, { security })(service, method, { stream, ...fieldsOf(name), ...more });
+      await assert.rejects(send('a'), REFUSAL, method);
+      await send('a', { versions });
     }
   });
 

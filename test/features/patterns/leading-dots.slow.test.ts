@@ -2,7 +2,6 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defineEvents, type FlotillaClient } from '../../../src/client/index.ts';
-import { ActiveVersion, MATCHED_DOTS } from '../../../src/operations/index.ts';
 import { DotGuard } from '../../../src/stream/append/dot-guard.ts';
 import { withTestCluster } from '../../support/in-memory.ts';
 import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
@@ -113,26 +112,6 @@ test(
     await client.produce({ namespace: '/notes/.a' });
     assert.deepEqual(await handledBy(client.group('mails')), [BOB.namespace]);
     assert.equal((await client.group('notes').info()).backlog, 1);
-  }),
-);
-
-test(
-  'while a node of 0.8.0 may lead, whichever comes second waits for the upgrade: the event or the glob',
-  withTestCluster({}, async ({ client }, context) => {
-    const { has } = ActiveVersion.prototype;
-    const upgrading = context.mock.method(ActiveVersion.prototype, 'has', function (feature) {
-      return feature !== MATCHED_DOTS && has.call(this, feature);
-    });
-    await client.produce({ namespace: '/notes/.a' });
-    await assert.rejects(client.channel('notes').create({ glob: '/notes/*' }), { code: 'UPGRADE_NEEDED' });
-    await client.channel('typed').create({ glob, types: ['paid'] });
-    await client.channel('all').create({ subtree: '/mails' });
-    await client.produce({ namespace: '/mails/.x/y' });
-    await client.group('g', { glob }).create();
-    await assert.rejects(client.produce(ANN), { code: 'UPGRADE_NEEDED', message: /consumer group "g"/ });
-    upgrading.mock.restore();
-    await client.append([ANN, BOB]);
-    assert.deepEqual(await handledBy(client.group('g')), BOTH);
   }),
 );
 

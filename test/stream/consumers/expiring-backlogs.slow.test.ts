@@ -32,17 +32,15 @@ async function assertSkipped(group: TestGroup, expected: number): Promise<void> 
   assert.equal((await group.stats()).skipped, expected);
 }
 
-for (const version of [9, 10])
-  test(`a new leader counts an expired backlog once, under cluster version ${version}`, async () => {
-    const group = await stuck();
-    group.activate(version);
-    await group.retain(21);
-    await assertSkipped(group, 20);
-    await group.retain(11);
-    await assertSkipped(group, 30);
-    assert.equal((await group.work(await group.join())).length, 10);
-    await assertSkipped(group, 30);
-  });
+test('a new leader counts an expired backlog once', async () => {
+  const group = await stuck();
+  await group.retain(21);
+  await assertSkipped(group, 20);
+  await group.retain(11);
+  await assertSkipped(group, 30);
+  assert.equal((await group.work(await group.join())).length, 10);
+  await assertSkipped(group, 30);
+});
 
 test('a backlog counts if it cannot be read before it expires', async (context) => {
   const group = await stuck();
@@ -53,7 +51,7 @@ test('a backlog counts if it cannot be read before it expires', async (context) 
   await assertSkipped(group, 30);
 });
 
-test('a removal of the last release that nobody has counted is counted once', async () => {
+test('a removal of 0.8.0 that nobody has counted is counted once', async () => {
   const group = await stuck();
   await group.append(['/a', '/b', '/c']);
   const { stream } = group;
@@ -108,18 +106,16 @@ test('a job that is counted as lost does not start before its removal', async (c
   await assertSkipped(group, 2);
 });
 
-for (const version of [9, 10])
-  test(`counting losses at max-bytes removes no further events, under cluster version ${version}`, async () => {
-    const group = await TestGroup.create();
-    group.activate(version);
-    for (let at = 0; at < 40; at++) await group.append(['/a']);
-    await group.run(group.stream.changeSettings({ keepUnfinished: false, maxBytes: 2000 }));
-    await group.cluster.advance(3000);
-    const { firstCounter } = group.stream.first;
-    await group.cluster.advance(30_000);
-    assert.ok(firstCounter > 1 && firstCounter < 40);
-    assert.deepEqual([group.stream.first.firstCounter, group.state.skipped], [firstCounter, firstCounter - 1]);
-  });
+test('counting losses at max-bytes removes no further events', async () => {
+  const group = await TestGroup.create();
+  for (let at = 0; at < 40; at++) await group.append(['/a']);
+  await group.run(group.stream.changeSettings({ keepUnfinished: false, maxBytes: 2000 }));
+  await group.cluster.advance(3000);
+  const { firstCounter } = group.stream.first;
+  await group.cluster.advance(30_000);
+  assert.ok(firstCounter > 1 && firstCounter < 40);
+  assert.deepEqual([group.stream.first.firstCounter, group.state.skipped], [firstCounter, firstCounter - 1]);
+});
 
 for (const isReadAgain of [true, false])
   test(`an expired job that is carried counts once if it is ${isReadAgain ? '' : 'not '}read again`, async () => {

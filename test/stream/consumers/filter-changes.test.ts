@@ -102,41 +102,13 @@ test('dropping missed events does not cancel those of types that are added later
   assert.deepEqual(await statesOf(group, 2, 3), ['cancelled', 'missed']);
 });
 
-test('before cluster version 10, other terms change only if they add no passed event', async () => {
-  const group = await TestGroup.create();
-  group.activate(9);
-  await append(group, 'invoice', 'mail');
-  await group.update(filterOf({ types: ['mail'] }));
-  await group.work(await group.join());
-  await group.update(filterOf({ types: ['mail', 'fax'] }));
-  await assert.rejects(group.update(filterOf({})), { code: 'UPGRADE_NEEDED', message: /has passed event 0+1\d{5},/ });
-  assert.deepEqual([group.state.settings.filter.types, group.state.ledger], [['mail', 'fax'], undefined]);
-  group.activate(10);
-  await group.update(filterOf({}));
-  assert.deepEqual(await statesOf(group, 1, 2), ['missed', 'finished']);
-});
-
-test('before cluster version 10, new terms do not extend the progress of a removed namespace', async () => {
+test('in a full ledger, new terms do not extend the progress of a removed namespace', async (context) => {
   const group = await TestGroup.create(filterOf({ globs: ['/mail', '/invoice'], types: ['mail'] }));
-  group.activate(9);
   await append(group, 'invoice', 'mail');
   await group.work(await group.join());
-  const allTypes = filterOf({ globs: ['/mail'] });
-  await assert.rejects(group.update(allTypes), { code: 'UPGRADE_NEEDED' });
   await group.update(filterOf({ globs: ['/mail'], types: ['mail'] }));
-  await assert.rejects(group.update(allTypes), { code: 'UPGRADE_NEEDED' });
-});
-
-test('before cluster version 10, the ledger gets no mark for leading dots, which 0.8.0 would drop', async () => {
-  const group = await TestGroup.create(filterOf({ globs: ['/m*'], guardsDots: true }));
-  group.activate(9);
-  await append(group, 'invoice', 'mail');
-  await group.work(await group.join());
-  await group.update(filterOf({ globs: ['/i*'], guardsDots: true }));
-  assert.deepEqual(await statesOf(group, 1), ['missed']);
-  assert.doesNotMatch(JSON.stringify(group.state.ledger), /matchDotted/);
-  await resolveMissed(group, true);
-  assert.doesNotMatch(JSON.stringify(group.state.ledger), /matchDotted/);
+  limit(context, { ledgerEntries: 0 });
+  await assert.rejects(group.update(filterOf({ globs: ['/mail'] })), { code: 'LIMIT_REACHED' });
 });
 
 test('a full ledger refuses a filter that adds a passed event, until the oldest job has ended', async (context) => {

@@ -21,8 +21,8 @@ const NACKS: readonly Omit<Nack, 'id'>[] = [
 
 /**
  * `limits` adds rate limits, held keys, replays and cancellations. `retention` also keeps the stream at its max-bytes,
- * deletes consumer groups and repeats elections. `filters` changes every term of the filter instead, starting under
- * cluster version 9 for some seeds. With `hasQueues`, priorities and fairness change too.
+ * deletes consumer groups and repeats elections. `filters` changes every term of the filter instead. With
+ * `hasQueues`, priorities and fairness change too.
  */
 export type Mix = 'plain' | 'limits' | 'retention' | 'filters';
 
@@ -92,7 +92,6 @@ export async function randomDeliveries(
   const { cluster } = group;
   const members: TestConsumer[] = [];
   let hasFaults = true;
-  if (mix === 'filters' && seed % 4 === 0) group.activate(9);
   const start = (action: Promise<unknown>): void => void action.catch(ignoreRefusal);
   const injectFaults = (): void => {
     const { consumers } = group.stream;
@@ -258,7 +257,6 @@ export async function randomDeliveries(
   injectFaults();
   for (let step = 0; step < 200; step++) {
     if (step === 120) await failOver();
-    if (step === 120 && mix === 'filters') group.activate(10);
     await pick(actions)();
     for (let turns = pick([0, 1, 3, 12]); turns > 0; turns--) await cluster.turn();
     afterStep(group);

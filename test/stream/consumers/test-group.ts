@@ -60,12 +60,6 @@ export class TestGroup {
     return (await Promise.all([action, this.cluster.propagateCommit()]))[0];
   }
 
-  /** Sets the cluster version that the streams of the running nodes see. */
-  activate(version: number): void {
-    for (const actor of this.cluster.nodes.keys())
-      Reflect.set(this.cluster.stream(actor)['options'].activeVersion, 'version', version);
-  }
-
   async append(namespaces: readonly string[], bytes = 0): Promise<void> {
     const data = new Uint8Array(bytes);
     await this.run(this.stream.submit(packBody(namespaces.map((namespace) => ({ namespace, data })))));

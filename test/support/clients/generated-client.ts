@@ -2,12 +2,12 @@ import { proto } from '../../../src/codecs/index.ts';
 import { RpcClient, type RpcService } from '../../../src/grpc-transport/index.ts';
 
 /** Makes unary calls like a generated client: fields that it is not given are absent, and so is its release. */
-export function generatedClient(address: string, { release = '', ...options }: { readonly release?: string } = {}) {
+export function generatedClient(address: string, options = {}) {
   return async (service: RpcService, method: string, fields: object) => {
     const client = new RpcClient(service, address, options);
     const request = { ...service.methods[method].requestType.decode(new Uint8Array(0)), ...fields };
     try {
-      return await client.unary(method, request, { metadata: { 'flotilla-client-version': release } });
+      return await client.unary(method, request, { metadata: { 'flotilla-client-version': '' } });
     } finally {
       client.close();
     }

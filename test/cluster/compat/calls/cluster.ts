@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
-import type { defineEvents, FlotillaClient } from '../../../../src/client/index.ts';
+import type * as current from '../../../../src/client/index.ts';
+import type { FlotillaClient } from '../../../../src/client/index.ts';
 import { parseEventId } from '../../../../src/event/index.ts';
 import type { ClusterNode } from '../../../support/processes/cluster-node.ts';
 import { until } from '../../../support/until.ts';
@@ -14,8 +15,8 @@ export interface Roles {
   readonly bystander: ClusterNode;
   /** Returns a client that only talks to `caller`. */
   readonly connect: (stream: string) => FlotillaClient;
-  /** From the same release as that client. */
-  readonly defineEvents: typeof defineEvents;
+  /** The module of that client. */
+  readonly release: typeof current;
 }
 
 /** Triggers every relayed call between two of three nodes. Most go from `caller` to `leader`, a few the other way. */
@@ -34,7 +35,7 @@ export async function relayEveryCall(roles: Roles): Promise<void> {
 
   await using relayed = connect('remote');
   const api = `http://127.0.0.1:${caller.port + 1000}/v1`;
-  await useStream(relayed, `${api}/streams/remote`, roles.defineEvents);
+  await useStream(relayed, `${api}/streams/remote`, roles.release);
   await useBackupStatus(relayed, 'remote');
   await useRetentionHold(client, leader);
   await until('every member reports its activity', async () => {
@@ -94,6 +95,9 @@ async function useAccounts({ access }: FlotillaClient): Promise<void> {
   const { secret, permissions } = await access.createKey('k', grants);
   assert.deepEqual(permissions, grants);
   assert.notEqual(await access.rotateKey('k'), secret);
+  assert.deepEqual((await access.setKey('k', { permissions: [{ actions: ['append'] }] })).permissions, [
+    { actions: ['append'] },
+  ]);
   await access.revokeKey('k');
   const worker = await access.createKey('worker', [{ actions: ['consume'], groups: ['held'] }]);
   assert.deepEqual(worker.permissions[0]?.groups, ['held']);

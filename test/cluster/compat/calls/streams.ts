@@ -1,27 +1,30 @@
 /** Uses every feature of a stream. If the client's node has no replica of it, the node relays each call. */
 import assert from 'node:assert/strict';
-import type { defineEvents, FlotillaClient } from '../../../../src/client/index.ts';
+import type * as current from '../../../../src/client/index.ts';
+import type { FlotillaClient } from '../../../../src/client/index.ts';
 import { Receiver } from '../../../support/clients/receiver.ts';
 import { until } from '../../../support/until.ts';
 import { useConsumers } from './consumers.ts';
 import { useEventFeatures } from './events.ts';
 import { post } from './http.ts';
 import { useSchedules } from './schedules.ts';
+import { useTasks } from './tasks.ts';
 
 const ATTRIBUTES = { type: 'paid', contentType: 'text/plain', metadata: { key: 'value' } };
 
 /**
- * `url` is the stream's address in the HTTP API of the same node, and `define` is from the same release as the client.
+ * `url` is the stream's address in the HTTP API of the same node, and `release` is the module of the client.
  * The stream must be empty.
  */
-export async function useStream(client: FlotillaClient, url: string, define: typeof defineEvents): Promise<void> {
+export async function useStream(client: FlotillaClient, url: string, release: typeof current): Promise<void> {
   const ids = await useEvents(client, url);
   await useChannels(client, ids);
   await useGroups(client, url, ids);
   await useWebhooks(client, ids);
-  await useEventFeatures(client, define);
+  await useEventFeatures(client, release.defineEvents);
   await useConsumers(client, url);
   await useSchedules(client);
+  await useTasks(client, release.defineTask);
   await useBackups(client);
 }
 
