@@ -29,7 +29,7 @@ export interface NamespaceTerms extends NamespaceSelectors {
   readonly ignoreCase?: boolean | undefined;
   /** Wildcards also match a dot at the start of a component. Test it with {@link matchesDotted}. */
   readonly matchDotted?: boolean | undefined;
-  /** The stored name of `matchDotted`. Release 0.8.0 refuses the events on which the two meanings differ. */
+  /** The stored name of `matchDotted`. */
   readonly guardsDots?: boolean | undefined;
 }
 

@@ -11,7 +11,7 @@ export interface RetentionSettings {
   readonly maxAgeMs?: number;
   /** Absent for the default, which waits for the consumer groups that exist. */
   readonly keepUnfinished?: boolean;
-  /** Unless it is 9, a leader of 0.8.0 lets the limits delete unfinished jobs. See {@link lacksJobRules}. */
+  /** The cluster version under which the limits were last set or marked, up to 9. See {@link lacksJobRules}. */
   readonly jobRules?: number;
 }
 
