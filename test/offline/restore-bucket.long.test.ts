@@ -58,7 +58,7 @@ test("restores follow a successor and apply its erasures, but not a fork's", asy
   assert.deepEqual(await restored('earlier', { point }), ['b', 'c']);
 
   const fork = await start('fork');
-  await fork.client().erase({ tags: ['text:b'] });
+  await assert.rejects(fork.client().erase({ tags: ['text:b'] }), { code: 'OUTCOME_UNKNOWN' });
   await untilUploaded(fork.client(), { url });
   assert.match(await outputOf(['restore', url, '--dry-run'], 1), new RegExp(`--history.*${clusterId}`, 's'));
   assert.deepEqual(await restored('chosen', { history: original.slice(0, 8) }), ['b', 'c']);

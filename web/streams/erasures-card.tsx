@@ -79,7 +79,14 @@ function Progress({ erasure, replicas }: { erasure: Erasure; replicas: readonly 
   );
 }
 
-function BackupProgress({ erasure: { lastIndex }, backup }: { erasure: Erasure; backup: BackupPurge }): VNode {
+function BackupProgress({
+  erasure: { lastIndex, complete },
+  backup,
+}: {
+  erasure: Erasure;
+  backup: BackupPurge;
+}): VNode {
+  if (!complete) return <Badge tone="info">Backup: pending</Badge>;
   if (backup.purgedThrough >= lastIndex) return <Badge tone="good">Backup: purged</Badge>;
   return <Badge tone="info">Backup: {backup.hiddenThrough >= lastIndex ? 'hidden' : 'pending'}</Badge>;
 }

@@ -20,11 +20,12 @@ import {
 import { damagesOf, type HistoryView, isSweptBefore, loadView } from './history-view.ts';
 import { HistoryWriter, type UploadResult } from './history-writer.ts';
 import {
+  areRelated,
   erasuresWithin,
   historyIdsIn,
   inheritedErasures,
   isKeyMismatch,
-  replacementsOf,
+  readableViewsOf,
   siblingsOf,
 } from './lineage.ts';
 import { Maintenance, type MaintenanceOptions, NO_REMOVALS, type Removals } from './maintenance.ts';
@@ -92,6 +93,8 @@ export class ContinuousBackup {
   private siblings: readonly string[] = [];
   /** The histories that replace this one, although its cluster is running. */
   private replacements: readonly string[] = [];
+  /** The remaining histories that share events with this one, such as the original of a fork. */
+  private relatives: readonly string[] = [];
   private surveyedMs = Number.NEGATIVE_INFINITY;
 
   constructor(options: ContinuousBackupOptions) {
@@ -179,6 +182,17 @@ export class ContinuousBackup {
   }
 
   get warnings(): BackupWarning[] {
+    const relatives = this.relatives.map((id) => ({
+      key: `history-${id}`,
+      message:
+        `${this.urlOf(id)} shares events with this cluster, but erasures do not reach it and cannot complete while ` +
+        'it holds their events. If you meant to take its place, restore with --replace, or else delete that folder. ' +
+        'If both clusters are in use, give the copy another --backup-url',
+    }));
+    return [...this.missedUploadWarnings(), ...relatives];
+  }
+
+  private missedUploadWarnings(): BackupWarning[] {
     const [parent] = this.ancestors;
     const missed = parent === undefined ? [] : missedUploads(parent.view, this.writer.view);
     if (parent === undefined || missed.length === 0) return [];
@@ -266,7 +280,7 @@ export class ContinuousBackup {
   }
 
   /** Finds the related histories. */
-  private async survey({ origin }: HistoryView, nowMs: number): Promise<void> {
+  private async survey({ origin, state }: HistoryView, nowMs: number): Promise<void> {
     const { options } = this;
     const all = await historyIdsIn(options.store);
     this.siblings = siblingsOf(this.id, all);
@@ -285,8 +299,13 @@ export class ContinuousBackup {
       this.unreadableAncestor = id;
     }
     this.ancestors = [...found.values()];
-    const others = all.filter((each) => each !== this.id && !found.has(each));
-    this.replacements = await replacementsOf(options.store, this.id, others);
+    const otherIds = all.filter((each) => each !== this.id && !found.has(each));
+    const others = [...(await readableViewsOf(options.store, otherIds))];
+    this.replacements = others.filter(([, view]) => view.origin?.replaces === this.id).map(([other]) => other);
+    this.relatives = others
+      .filter(([, view]) => areRelated(state, view.state))
+      .map(([other]) => other)
+      .filter((other) => !this.siblings.includes(other) && !this.replacements.includes(other));
     this.surveyedMs = nowMs;
   }
 }

@@ -12,6 +12,7 @@ import type { StreamState } from './history-state.ts';
 import { damagesOf, isSweptBefore, loadView } from './history-view.ts';
 import { pendingErasures } from './lineage.ts';
 import { Maintenance, NO_REMOVALS } from './maintenance.ts';
+import { requireNoOtherHolder } from './other-histories.ts';
 
 export interface HistorySearch {
   readonly stream: string;
@@ -38,7 +39,10 @@ interface BucketErasure {
 /** A running cluster's merge can win against the purge, which is then repeated. */
 const PURGE_ATTEMPTS = 5;
 
-/** Erases from every stream of a name, deleted or not, in a history and in those that it replaces. */
+/**
+ * Erases from every stream of a name, deleted or not, in a history and in those that it replaces. The erasure of a
+ * running stream then rejects if any other history can still restore its events.
+ */
 export async function eraseInHistories(
   store: ObjectStore,
   histories: readonly History[],
@@ -58,15 +62,21 @@ export async function eraseInHistories(
   const retained = new Removal(allFrom(live?.firstCounter ?? 1), allFrom(1));
   const search = new ErasureSearch(selector);
   const removals = new Map<string, Map<string, Removal>>();
-  for (const { id, stream } of current === undefined ? named : new Set([current, ...named])) {
+  const searched = current === undefined ? named : [...new Set([current, ...named])];
+  for (const { id, stream } of searched) {
     const shared = current && sharedRemoval(stream, current.stream, retained);
     const removal = await search.through(stream, shared, current && Removal.listedBy(stream.erasures).counters);
     // Even without matches, a purge completes one that was interrupted before it deleted the replaced objects.
     if (!removal.isEmpty || purges) removals.getOrInsert(id, new Map()).set(stream.incarnation, removal);
   }
   requireAtMost(maxEvents, search.counts.events);
-  for (const [history, streams] of dryRun ? [] : removals)
+  if (dryRun) return search.counts;
+  for (const [history, streams] of removals)
     await eraseInHistory(store, { history, streams, purges, utcMs, partOf: live?.id });
+  if (live !== undefined) {
+    const ids = histories.map(({ summary }) => summary.id);
+    await requireNoOtherHolder(store, { histories: ids, streams: searched.map(({ stream }) => stream), selector });
+  }
   return search.counts;
 }
 

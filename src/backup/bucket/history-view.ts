@@ -141,12 +141,6 @@ export function unmergedDeltasOf({ deltas, held, state }: HistoryView): ObjectNa
   return deltas.filter(({ name }) => !held.has(name) || !stillHeld.has(name));
 }
 
-/** Reads only the object that starts a history. */
-export async function loadOrigin(objects: HistoryObjects): Promise<HistoryView['origin']> {
-  const names = (await objects.list('log')).filter(({ kind }) => kind === 'history');
-  return await readOrigin(objects, names);
-}
-
 export async function readOrigin(
   objects: HistoryObjects,
   names: readonly ObjectName[],

@@ -49,6 +49,8 @@ export interface BucketStream extends BackedUpStream<BucketRun> {
   readonly gaps: readonly BackupGap[];
   /** The erasures of this history and its successors that a restore must still apply. Several can share an id. */
   readonly erasures: readonly BackedUpErasure[];
+  /** The purged events that an ancestor also has, or that a successor erased. */
+  readonly purged: CounterSet;
 }
 
 interface BackedUpErasure {
@@ -101,6 +103,8 @@ export class History {
   readonly startedMs: number;
   /** The same as `damages`, with the streams that each affects. */
   readonly scopedDamages: readonly Damage[];
+  /** Nothing was uploaded yet, or the server keeps listing a folder whose objects were deleted. */
+  readonly isEmpty: boolean;
   private readonly objects: HistoryObjects;
   private readonly state: HistoryState;
   private readonly reader: HistoryReader;
@@ -114,6 +118,7 @@ export class History {
     const { id } = objects;
     const { state, origin } = view;
     this.state = state;
+    this.isEmpty = keyError === undefined && view.manifests.length + view.deltas.length === 0;
     this.missedStreams = missedStreams;
     this.startedMs = state.catalogues[0]?.takenMs ?? 0;
     this.reader = new HistoryReader(objects, view);
@@ -266,6 +271,7 @@ export class History {
       isStale: deletedMs === undefined ? incarnation in this.state.behind : stream.isTruncated === true,
       deletedMs,
       ancestry: new Ancestry(stream.forks),
+      purged: CounterSet.ofRanges(stream.purged),
       runs: stream.runs.map((run) => this.runOf(stream, run)),
       gaps: gapsOfStream(stream, stream.blanks),
       erasures: [

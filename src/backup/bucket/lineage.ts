@@ -5,7 +5,7 @@ import type { StreamIdentity } from '../model/backed-up-stream.ts';
 import { sharedRemoval } from '../model/lineage.ts';
 import { HistoryObjects } from './history-objects.ts';
 import { type HistoryState, type StoredErasure, type StreamState, tailOfStream } from './history-state.ts';
-import { loadOrigin } from './history-view.ts';
+import { type HistoryView, loadView } from './history-view.ts';
 import { clusterOfHistory, isHistoryId } from './object-names.ts';
 
 export async function historyIdsIn(store: ObjectStore): Promise<string[]> {
@@ -17,17 +17,24 @@ export function siblingsOf(id: string, all: readonly string[]): string[] {
   return all.filter((each) => each !== id && clusterOfHistory(each) === clusterOfHistory(id));
 }
 
-/** Returns the histories among `others` that replace this one. It skips those that this node cannot decode. */
-export async function replacementsOf(store: ObjectStore, id: string, others: readonly string[]): Promise<string[]> {
-  const found: string[] = [];
-  for (const other of others)
+/** Loads histories by id. It skips those that this node cannot decode. */
+export async function readableViewsOf(store: ObjectStore, ids: readonly string[]): Promise<Map<string, HistoryView>> {
+  const views = new Map<string, HistoryView>();
+  for (const id of ids)
     try {
-      if ((await loadOrigin(new HistoryObjects({ store }, other)))?.replaces === id) found.push(other);
+      views.set(id, await loadView(new HistoryObjects({ store }, id)));
     } catch (error) {
       const isNewer = error instanceof FlotillaError && error.code === 'UPGRADE_NEEDED';
       if (!isNewer && !isKeyMismatch(error)) throw error;
     }
-  return found;
+  return views;
+}
+
+/** Whether two histories have streams with a common ancestor. */
+export function areRelated(one: HistoryState, other: HistoryState): boolean {
+  const incarnationsIn = ({ streams }: HistoryState): Set<string> =>
+    new Set(streams.flatMap(({ incarnation, forks }) => [incarnation, ...forks.flatMap(({ parents }) => parents)]));
+  return !incarnationsIn(one).isDisjointFrom(incarnationsIn(other));
 }
 
 /** The histories under one URL can have different keys. */

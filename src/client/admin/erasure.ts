@@ -64,7 +64,10 @@ export interface ReplicaPurge {
 /** The progress of an erasure in the continuous backup. */
 export interface BackupPurge {
   readonly url: string;
-  /** A `pending` erasure is not uploaded yet. Restores apply a `hidden` one, but the bytes are still in the bucket. */
+  /**
+   * A `pending` erasure is incomplete or not uploaded yet. Restores apply a `hidden` one, but the bytes are still in the
+   * bucket.
+   */
   readonly state: 'pending' | 'hidden' | 'purged';
 }
 
@@ -140,6 +143,8 @@ export class Erasure {
   backupIn({ backup }: proto.GetPurgeProgressResponse): BackupPurge | undefined {
     if (backup === undefined) return undefined;
     const { url, hiddenThrough, purgedThrough } = backup;
+    // An incomplete erasure may have left events in the backup, however far its own records are purged.
+    if (!this.complete) return { url, state: 'pending' };
     const unpurged = hiddenThrough >= this.#lastIndex ? 'hidden' : 'pending';
     return { url, state: purgedThrough >= this.#lastIndex ? 'purged' : unpurged };
   }

@@ -53,7 +53,7 @@ export function* clusterSteps(plan: RestorePlan, node: NewCluster): Generator<st
   if (plan.history === undefined)
     yield 'Point scheduled backups at a new, empty directory, or start the nodes with --backup-url.';
   else if (!node.isSuccessor)
-    yield 'Start the nodes with --backup-url if this fork needs backups. It gets a separate history.\n' +
+    yield 'If this fork needs backups, start the nodes with another --backup-url.\n' +
       'If it takes the place of the original, restore with --replace instead.';
   yield 'Restart the applications. Consumer groups and projections continue from their restored positions.';
 }

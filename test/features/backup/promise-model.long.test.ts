@@ -164,8 +164,13 @@ class World {
     const { streams } = await this.client.backupStatus();
     for (const each of this.live) {
       const erasures: string[] = [];
-      for await (const erasure of this.client.forStream(each.name).erasures())
-        if (((await erasure.backupProgress())?.state ?? 'pending') !== 'pending') erasures.push(String(erasure.id));
+      for await (const erasure of this.client.forStream(each.name).erasures()) {
+        // An interrupted erasure stays pending, although restores apply its uploaded record.
+        const isApplied = erasure.complete
+          ? ((await erasure.backupProgress())?.state ?? 'pending') !== 'pending'
+          : ((await erasure.poll()).backup?.hiddenThrough ?? 0) >= erasure.id;
+        if (isApplied) erasures.push(String(erasure.id));
+      }
       each.reported = { lastCounter: streams.find(({ stream }) => stream === each.name)?.lastCounter ?? 0, erasures };
     }
   }
