@@ -1,4 +1,27 @@
-/** Decides which filters and conditions a caller may use if it is restricted to some namespaces. */
+/**
+ * Decides which filters and conditions a caller may use if it is restricted to some namespaces, its *scope*.
+ *
+ * A verdict comes from the text of the filter, never from the stored events, because it must also hold for future
+ * ones. If that text does not prove that the filter stays within the scope, the answer is no. With the scope `/a/**`:
+ *
+ * | Filter                    | selectsWithin | asksWithin | narrowedToScope    | Reason                           |
+ * |---------------------------|---------------|------------|--------------------|----------------------------------|
+ * | glob /a/1                 | yes           | yes        | unchanged          | The scope matches this name      |
+ * | glob or template /a/*     | yes           | yes        | unchanged          | It starts with the granted path  |
+ * | globs /a/1 and /b/1       | no            | no         | unchanged          | Every glob must be within        |
+ * | glob /a/.x                | no            | no         | unchanged          | The scope's ** skips such a name |
+ * | glob /a/1 with ignoreCase | no            | no         | unchanged          | It also selects /A/1             |
+ * | subtree /a/1              | no            | yes        | globs /a/1 /a/1/** | It also selects /a/1/.x          |
+ * | subtree /a                | no            | no         | globs /a /a/**     | The scope lacks /a itself        |
+ * | only a type               | no            | no         | adds glob /a/**    | It selects every namespace       |
+ * | anyOf /a/1 or /a/2        | yes           | yes        | unchanged          | Every item is within             |
+ * | anyOf /a/1 or a type      | no            | no         | adds glob /a/**    | One item selects every namespace |
+ * | anyOf /a/1 or /b/1        | no            | no         | unchanged          | One item names another namespace |
+ * | glob /a/* and anyOf /b/1  | yes           | yes        | unchanged          | The glob restricts every item    |
+ *
+ * A consumer group or projection is accepted if its narrowed filter passes `selectsWithin`. A condition is accepted if
+ * it passes either test, and a snapshot if it passes `asksWithin`.
+ */
 import { FlotillaError } from '../../base/index.ts';
 import type { FilterTerms } from '../../codecs/index.ts';
 import {
@@ -64,11 +87,13 @@ function isConfined(terms: QueryTerms, test: (selectors: NamespaceSelectors) => 
   return test(terms) || (anyOf.length > 0 && anyOf.every(test));
 }
 
+/** Whether the selectors name some namespaces, and each of them is within the scope. */
 function areWithin(selectors: NamespaceSelectors, scope: Scope): boolean {
   const { globs = [], subtrees = [], templates = [] } = selectors;
   // Unlike `isCoveredBy`, this compiles nothing, because there may be hundreds of templates.
   const isTemplateWithin = (template: string): boolean =>
     isLiteralGlob(template) ? scope.matches(template) : scope.globs.some((granted) => isCovered(template, granted));
+  // A subtree includes names with a leading dot at any depth, so only a permission for everything covers it.
   const isSubtreeWithin = (root: string): boolean =>
     !isSystemNamespace(root) &&
     scope.globs.some((granted) => granted.endsWith('**/*') && compileGlob(granted).everything);
