@@ -47,7 +47,13 @@ export class DeliveryDispatcher {
   constructor(context: RunnerContext) {
     this.context = context;
     this.settings = context.group.settings;
-    this.rates = new Rates(context, this);
+    this.rates = new Rates(context, {
+      hasJobs: (hash) => this.turns?.tenants.byHash.has(hash) === true,
+      onTenantRoom: (hash) => {
+        const tenant = this.turns?.tenants.byHash.get(hash);
+        if (tenant !== undefined) this.turns?.release(tenant);
+      },
+    });
     this.rates.update(context.group);
     this.lanes = this.newLanes(context.group);
   }

@@ -2,39 +2,44 @@ import type { GroupRateLimit } from '../../../base/index.ts';
 import { type ConsumerGroup, rateLimitOf } from '../../../state-machines/stream/index.ts';
 import type { ConsumerState } from '../base/consumer.ts';
 import type { OpenEvent } from '../base/open-event.ts';
-import type { Tenant } from './queue.ts';
 import { RateLimiter } from './rate-limiter.ts';
 import type { RateWindow } from './rate-window.ts';
 import type { RunnerContext } from './runner-context.ts';
-import type { Tenants } from './tenants.ts';
 
-/** The `DeliveryDispatcher`, which cannot be imported here. Its `turns` are replaced when the queues change. */
-interface RatesOwner {
-  readonly turns: { readonly tenants: Tenants; release(tenant: Tenant): void } | undefined;
+interface RatesOptions {
+  /** Whether the tenant with this hash has jobs, and so may be holding its limiter. */
+  readonly hasJobs: (hash: string) => boolean;
+  /** Called when a slot of that tenant may be free. */
+  readonly onTenantRoom: (hash: string) => void;
 }
 
-/** Unused limiters and windows are dropped in bulk. That visits every window, so it waits for enough new limiters. */
-const SPARE_LIMITERS = 64;
-const WINDOWS_PER_SPARE_LIMITER = 8;
-const PRUNE_PAUSE_MS = 1000;
-const NEVER_PRUNED = { size: 0, atMs: Number.NEGATIVE_INFINITY };
+/** `forgetUnused` visits every window, so it runs after one new limiter for this number of windows. */
+const WINDOWS_PER_NEW_LIMITER = 8;
 
-/** Limits the rates of a consumer group and of each tenant. It outlives a change of the queues, as deliveries do. */
+/**
+ * Limits the rates of a consumer group and of each tenant. It outlives a change of the queues, as deliveries do.
+ *
+ * A tenant has a `RateWindow`, which remembers its starts of the last period, and a `RateLimiter`, which tracks its
+ * deliveries and reservations. Both must outlast the tenant's last job: the limiter until those have ended, and the
+ * window until it is empty, or the next job would get a full allowance. `forgetUnused` drops them after that. Only new
+ * limiters add to the memory, so they also trigger it, and each one pays for a constant share of the work.
+ */
 export class Rates {
   /** That of the whole consumer group. */
   limiter: RateLimiter | undefined = undefined;
   tenantLimit: GroupRateLimit | undefined = undefined;
   private readonly context: RunnerContext;
-  private readonly owner: RatesOwner;
+  private readonly options: RatesOptions;
   /** By the tenant's hash. */
   private readonly limiters = new Map<string, RateLimiter>();
   /** The tenant's limiter for each delivery whose start is not certain yet. */
   private readonly sentBy = new Map<OpenEvent, RateLimiter>();
-  private pruned = NEVER_PRUNED;
+  /** The number of limiters that were created since the last `forgetUnused`. */
+  private newLimiters = 0;
 
-  constructor(context: RunnerContext, owner: RatesOwner) {
+  constructor(context: RunnerContext, options: RatesOptions) {
     this.context = context;
-    this.owner = owner;
+    this.options = options;
   }
 
   /** The number of rate-limited tenants whose starts are remembered. */
@@ -59,18 +64,28 @@ export class Rates {
     else this.limiter = this.newLimiter(limit, rateWindows.ofGroup(group));
   }
 
-  /** Call repeatedly while there is no room for another tenant. */
+  /** Drops the idle limiters and empty windows of the tenants without jobs. */
   forgetUnused(): void {
-    const { tenantLimit, pruned, context } = this;
-    if (tenantLimit !== undefined && context.clock.nowMs() - pruned.atMs >= PRUNE_PAUSE_MS) this.prune(tenantLimit);
+    const { tenantLimit, limiters } = this;
+    if (tenantLimit === undefined) return;
+    const { rateWindows, clock } = this.context;
+    const nowMs = clock.nowMs();
+    for (const [hash, window] of rateWindows.tenants) {
+      const limiter = limiters.get(hash);
+      if (this.options.hasJobs(hash) || limiter?.isIdle === false) continue;
+      limiter?.stop();
+      limiters.delete(hash);
+      if (window.isUnused(tenantLimit, nowMs)) rateWindows.tenants.delete(hash);
+    }
+    this.newLimiters = 0;
   }
 
   /** The result is valid for as long as the tenant has jobs. */
   limiterOf(hash: string): RateLimiter | undefined {
     const { tenantLimit, limiters } = this;
     if (tenantLimit === undefined || limiters.has(hash)) return limiters.get(hash);
-    if (limiters.size > 2 * this.pruned.size + SPARE_LIMITERS + this.tenantCount / WINDOWS_PER_SPARE_LIMITER)
-      this.prune(tenantLimit);
+    this.newLimiters++;
+    if (this.newLimiters * WINDOWS_PER_NEW_LIMITER > this.tenantCount) this.forgetUnused();
     return limiters.getOrInsert(hash, this.newLimiter(tenantLimit, this.context.rateWindows.ofTenant(hash), hash));
   }
 
@@ -101,14 +116,12 @@ export class Rates {
     for (const limiter of this.limiters.values()) limiter.stop();
     this.limiters.clear();
     this.sentBy.clear();
-    this.pruned = NEVER_PRUNED;
   }
 
   private newLimiter(limit: GroupRateLimit, window: RateWindow, hash?: string): RateLimiter {
     const { clock, progress, runner, memory } = this.context;
     const onRoom = (): void => {
-      const tenant = hash === undefined ? undefined : this.owner.turns?.tenants.byHash.get(hash);
-      if (tenant !== undefined) this.owner.turns?.release(tenant);
+      if (hash !== undefined) this.options.onTenantRoom(hash);
       runner.plan();
     };
     return new RateLimiter(limit, { clock, progress, runner, memory, window, tenant: hash, onRoom });
@@ -118,18 +131,5 @@ export class Rates {
     const limiter = this.sentBy.get(open);
     this.sentBy.delete(open);
     return limiter;
-  }
-
-  private prune(limit: GroupRateLimit): void {
-    const { rateWindows, clock } = this.context;
-    const atMs = clock.nowMs();
-    for (const [hash, window] of rateWindows.tenants) {
-      const limiter = this.limiters.get(hash);
-      if (this.owner.turns?.tenants.byHash.get(hash) !== undefined || limiter?.isIdle === false) continue;
-      limiter?.stop();
-      this.limiters.delete(hash);
-      if (window.isUnused(limit, atMs)) rateWindows.tenants.delete(hash);
-    }
-    this.pruned = { size: this.limiters.size, atMs };
   }
 }

@@ -47,6 +47,8 @@ export class DeferredQueues {
   private readonly refused = new Set<Queue>();
   private trimmedMs = Number.NEGATIVE_INFINITY;
   private timer: Timer | undefined;
+  /** The earliest time to search the rate windows for room again. That visits all of them. */
+  private forgetsRatesMs = Number.NEGATIVE_INFINITY;
   private wakeMs = 0;
 
   constructor(options: DeferredQueuesOptions) {
@@ -80,8 +82,11 @@ export class DeferredQueues {
 
   letsFeedRead(): boolean {
     if (!this.hasTooManyTenants) return true;
-    const { dispatcher } = this.options;
-    dispatcher.rates.forgetUnused();
+    const { dispatcher, clock } = this.options;
+    if (clock.nowMs() >= this.forgetsRatesMs) {
+      this.forgetsRatesMs = clock.nowMs() + RECHECK_MS;
+      dispatcher.rates.forgetUnused();
+    }
     const spare = dispatcher.isStarved ? 0 : RESUMING_QUEUES;
     if (this.hasRoomForQueue(spare) && this.hasRoomForJob(spare, this.windows())) return true;
     this.wakeAfter(RECHECK_MS);
