@@ -63,9 +63,12 @@ export class Removals {
     const losing = group.state.machine.groups.all().filter((state) => this.mayLose(state, begin));
     const untilMs = clock.nowMs() + LIMITS.skipCountMs;
     const hasTime = (): boolean => clock.nowMs() < untilMs;
-    const locals = losing.map((state) => groups.of(state));
+    using pauses = new DisposableStack();
     try {
-      for (const state of losing) await this.planLoss(state, begin.firstCounter, hasTime);
+      for (const state of losing) {
+        const running = groups.of(state).beginRemoval(state, begin.firstCounter, pauses);
+        await this.planLoss(state.name, begin.firstCounter, running, hasTime);
+      }
       // The losses are counted, so the record settles all removed events.
       const settling = { ...begin, finishedBefore: begin.firstCounter };
       const removal = group.execute(logBeginCommand(group.self, settling, basis));
@@ -73,7 +76,6 @@ export class Removals {
       await removal;
     } finally {
       this.committing = undefined;
-      for (const local of locals) local.endRemoval();
     }
   }
 
@@ -87,13 +89,12 @@ export class Removals {
   }
 
   /** Commits a loss that takes effect with the removal, so that it counts once even if the leader changes meanwhile. */
-  private async planLoss(before: ConsumerGroup, firstKept: number, hasTime: () => boolean): Promise<void> {
-    const { log, clock, groups } = this.context;
+  private async planLoss(name: string, firstKept: number, running: number[], hasTime: () => boolean): Promise<void> {
+    const { log, clock } = this.context;
     const { group } = log;
-    const running = groups.of(before).beginRemoval(before, firstKept);
     // A job leaves the runner when its outcome is committed, so the state must include that commit.
     await group.state.reached(group.commitIndex);
-    const state = group.state.machine.groups.get(before.name);
+    const state = group.state.machine.groups.get(name);
     if (state === undefined) return;
     const { skipped, parked, keys } = await countLoss(log, state, firstKept, new Set(running), hasTime);
     const jobs = skipped + running.length > 0 && { skipped, running };

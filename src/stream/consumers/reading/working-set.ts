@@ -93,7 +93,7 @@ export class WorkingSet implements EventOwner {
 
   /** Whether events that a removal counts as lost may still be queued. */
   get awaitsRemoval(): boolean {
-    return this.readAhead.firstCounter < this.context.expiring.pausesBefore;
+    return this.context.expiring.pauses(this.readAhead.firstCounter);
   }
 
   get state(): ConsumerGroup {
@@ -113,7 +113,7 @@ export class WorkingSet implements EventOwner {
   countEarlierLosses(): void {
     const { log, group, clock, expiring } = this.context;
     const { unsettled, expired } = uncountedLosses(log, group);
-    expiring.restart(expired);
+    expiring.loseLeases(expired);
     if (unsettled === 0) return;
     const { firstCounter } = firstOf(log.group);
     const passed = (group.deferred ?? []).filter(([, next]) => next < firstCounter);
@@ -251,7 +251,7 @@ export class WorkingSet implements EventOwner {
       open.moveTo('closed');
       return;
     }
-    if (this.context.expiring.end(open, false)) this.commitExpired();
+    if (this.context.expiring.leaseEnded(open, false)) this.commitExpired();
     if (open.history !== undefined) open.history.retryAtMs = this.context.clock.nowMs() + delayMs;
     if (open.isCarried) {
       open.moveTo('closed');
@@ -288,7 +288,7 @@ export class WorkingSet implements EventOwner {
     const hasCarried = this.carried.inFlight.size > 0;
     let hasExpired = false;
     for (const open of settled) {
-      if (this.context.expiring.end(open, true)) hasExpired = true;
+      if (this.context.expiring.leaseEnded(open, true)) hasExpired = true;
       this.forget(open);
       if (open.isCarried) this.endCarried(open, true);
       else this.advanceLane(open);
@@ -492,8 +492,8 @@ export class WorkingSet implements EventOwner {
 
   /** Commits the ends of the jobs that were running when retention removed them. */
   private commitExpired(): void {
-    const { log, clock, expiring } = this.context;
-    const ended = expiring.takeEnded(firstOf(log.group).firstCounter);
+    const { clock, expiring } = this.context;
+    const ended = expiring.takeEnded();
     if (ended.expired.length === 0) return;
     this.progress.note({ ...ended, skippedMs: clock.utcMs() });
     this.progress.flush().catch(ignoreFailure);

@@ -97,19 +97,19 @@ export class LocalGroup {
     return waitReasonOf(this.runner?.parts ?? { log: this.options.log, workers: this.workers }, group, job);
   }
 
-  /** Pauses deliveries if a job before `firstKept` could start, and returns the keys of those that are running. */
-  beginRemoval(state: ConsumerGroup, firstKept: number): number[] {
+  /**
+   * Pauses deliveries if a job before `firstKept` could start, until `pauses` is disposed of. Returns the keys of the
+   * jobs that are running.
+   */
+  beginRemoval(state: ConsumerGroup, firstKept: number, pauses: DisposableStack): number[] {
     const { firstCounter } = firstOf(this.options.group);
     const inFlight = this.runner?.leases.inFlight() ?? [];
     const running = inFlight.map(({ key }) => key).filter((key) => key >= firstCounter && key < firstKept);
     const hasJobs = settledThrough(state) < firstKept - 1 || (state.replays[0]?.[0] ?? firstKept) < firstKept;
-    this.countsOf(state).expiring.beginRemoval(hasJobs ? firstKept : 0, running);
+    // Disposal is in reverse order, so the runner plans after the pause has ended.
+    pauses.defer(() => this.runner?.plan());
+    pauses.use(this.countsOf(state).expiring.beginRemoval(hasJobs ? firstKept : 0, running));
     return running;
-  }
-
-  endRemoval(): void {
-    this.counts?.expiring.endRemoval(firstOf(this.options.group).firstCounter);
-    this.runner?.plan();
   }
 
   backlogOf(state: ConsumerGroup): Backlog {
@@ -273,7 +273,7 @@ export class LocalGroup {
   private countsOf({ generation }: ConsumerGroup): Counts {
     const { group } = this.options;
     if (this.counts?.generation !== generation || this.counts.term !== group.term)
-      this.counts = { generation, term: group.term, expiring: new ExpiringJobs() };
+      this.counts = { generation, term: group.term, expiring: new ExpiringJobs(() => firstOf(group).firstCounter) };
     return this.counts;
   }
 
