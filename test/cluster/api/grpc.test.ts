@@ -7,15 +7,16 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { Client, credentials } from '@grpc/grpc-js';
 import * as v from 'valibot';
-import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 import type { ClusterNode } from '../../support/processes/cluster-node.ts';
 import { CommandProcess, type CommandResult, ROOT } from '../../support/processes/command-process.ts';
 
+const pristine = 'an id must name the node that received the event';
 const BUF = join(ROOT, 'node_modules', '.bin', 'buf');
 
 test(
   'buf curl appends and reads through reflection on any node',
-  withReadyCluster({}, async (cluster, context) => {
+  withEmbeddedCluster({ pristine }, async (cluster, context) => {
     const [first, second, third] = [cluster.node(1), cluster.node(2), cluster.node(3)];
 
     await context.test('Append returns a receipt', async () => {

@@ -6,7 +6,8 @@ import { test } from 'node:test';
 import { promisify } from 'node:util';
 import * as v from 'valibot';
 import { type Block, blocksOf } from '../../support/docs.ts';
-import { Cluster, TURN_MAX_MS, withReadyCluster } from '../../support/processes/cluster.ts';
+import { idAt } from '../../support/ids.ts';
+import { Cluster, TURN_MAX_MS, withEmbeddedCluster, withReadyCluster } from '../../support/processes/cluster.ts';
 import type { ClusterNode } from '../../support/processes/cluster-node.ts';
 
 /** The expected output of each shell block in the guides. */
@@ -54,7 +55,7 @@ async function run({ text }: Block): Promise<string> {
 
 test(
   'the curl commands in Getting started append, read, follow, trace and consume',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
+  withEmbeddedCluster({ nodes: 1, pristine: 'the guide traces an event by a literal id' }, async (cluster) => {
     const block = blocksOf('getting-started.md', cluster.node(1)).find(({ text }) => text.startsWith('url='));
     assert.ok(block !== undefined);
     assert.match(await run(block), /"firstId".*"events":.*"soup".*^data: .*"soup".*"depth":0/ms);
@@ -64,7 +65,7 @@ test(
 
 test(
   'the commands in the HTTP guides print the expected output',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
+  withEmbeddedCluster({ nodes: 1, pristine: 'the guides use literal ids' }, async (cluster) => {
     const node = cluster.node(1);
     const blocks = ['http-appending.md', 'http-reading.md', 'http.md#administration']
       .flatMap((page) => blocksOf(`guides/${page}`, node))
@@ -81,11 +82,11 @@ test(
 
 test(
   'requests that offer an upgrade to HTTP/2 are served over HTTP/1.1',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const url = eventsOf(cluster.node(1));
     const { stdout } = await promisify(execFile)('curl', ['-sS', '--http2', url, url, '--json', '{"namespace":"/a"}']);
     assert.equal(stdout.match(/"count":1/g)?.length, 2);
-    assert.equal((await cluster.client().get('0000000000000000000200001')).namespace, '/a');
+    assert.equal((await cluster.client().get(await idAt(cluster.client(), 2))).namespace, '/a');
   }),
 );
 
@@ -111,7 +112,12 @@ test(
 );
 
 test('a secured cluster enforces API keys and their permissions over HTTP', async (context) => {
-  const cluster = await Cluster.plan({ nodes: 1, isSecure: true, args: ['--cors-origin', 'https://a.example'] });
+  const cluster = await Cluster.plan({
+    nodes: 1,
+    isEmbedded: true,
+    isSecure: true,
+    args: ['--cors-origin', 'https://a.example'],
+  });
   context.after(() => cluster.close());
   await cluster.start();
   const { ca, identity } = cluster.key;
@@ -141,7 +147,7 @@ test('a secured cluster enforces API keys and their permissions over HTTP', asyn
 
 test(
   'the next link of a recreated stream is rejected even if the new stream has an event with that id',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const get = async (path: string) => JSON.parse((await cluster.node(1).http(path))?.text ?? '');
     const make = async (): Promise<void> => {
       await cluster.client().createStream('twice');

@@ -12,7 +12,7 @@ import { freePort } from '../../support/processes/free-ports.ts';
 import { startNginx } from '../../support/processes/nginx.ts';
 import { until } from '../../support/until.ts';
 
-const cluster = await Cluster.plan({ nodes: 1, isSecure: true });
+const cluster = await Cluster.plan({ nodes: 1, isEmbedded: true, isSecure: true });
 const node = cluster.node(1);
 const folder = dirname(cluster.dataDir);
 const host = `127.0.0.1:${await freePort()}`;

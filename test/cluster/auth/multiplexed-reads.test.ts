@@ -4,14 +4,14 @@ import { test } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { Permission } from '../../../src/client/index.ts';
-import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 import { until } from '../../support/until.ts';
 
 const CLIENT_BUNDLE = fileURLToPath(new URL('../../../dist/client.cjs', import.meta.url));
 
 test(
   'reads that share a gRPC stream are treated as separate calls',
-  withReadyCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
+  withEmbeddedCluster({ nodes: 1, isSecure: true }, async (cluster, context) => {
     const { ca, identity } = cluster.key;
     const admin = cluster.client({ ca, identity });
     const { firstId, lastId } = await admin.append([{ namespace: '/public' }, { namespace: '/private' }]);

@@ -8,10 +8,17 @@ import { Receiver, verified } from '../../support/clients/receiver.ts';
 import { getOverTls } from '../../support/processes/secure-cluster.ts';
 import { until } from '../../support/until.ts';
 
+const pristine = 'the tests find events on the page by their short ids';
 const PASSWORD = `long ${MARKUP}`;
 
 describe('the console on a secured cluster', () => {
-  const { cluster, open } = consoleFixture({ nodes: 1, isSecure: true, args: ['--webhook-allow', '127.0.0.0/8'] });
+  const { cluster, open } = consoleFixture({
+    nodes: 1,
+    isEmbedded: true,
+    pristine,
+    isSecure: true,
+    args: ['--webhook-allow', '127.0.0.0/8'],
+  });
   const clientOf = (stream = 'default'): FlotillaClient =>
     cluster().client({ ca: cluster().key.ca, identity: cluster().key.identity, stream });
   let admin: Promise<unknown> | undefined;

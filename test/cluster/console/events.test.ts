@@ -11,12 +11,13 @@ import { consoleUrl, MARKUP } from '../../support/browser/tab.ts';
 import { isRemoved } from '../../support/clients/removed-event.ts';
 import { until } from '../../support/until.ts';
 
+const pristine = 'the tests find events on the page by their short ids';
 const shell = async (command: string): Promise<string> => (await promisify(exec)(command)).stdout;
 const orders = (newest: number, count: number): string[] =>
   Array.from({ length: count }, (_, at) => `/orders/${newest - at}`);
 
 describe('events in the console', () => {
-  const { cluster, open } = consoleFixture({ nodes: 1 });
+  const { cluster, open } = consoleFixture({ nodes: 1, isEmbedded: true, pristine });
   const newStream = async (stream: string) => {
     const client = cluster().client({ stream });
     await client.createStream(stream);

@@ -5,12 +5,19 @@ import { consoleFixture } from '../../support/browser/console-fixture.ts';
 import type { Tab } from '../../support/browser/tab.ts';
 import { until } from '../../support/until.ts';
 
+const pristine = 'the tests find events on the page by their short ids';
 const PASSWORD = ' a long password ';
 const DAY_MS = 86_400_000;
 const UNREACHABLE = 'http://127.0.0.1:1';
 
 describe('the forms of the console', () => {
-  const { cluster, open } = consoleFixture({ nodes: 1, isSecure: true, args: ['--webhook-allow', '127.0.0.0/8'] });
+  const { cluster, open } = consoleFixture({
+    nodes: 1,
+    isEmbedded: true,
+    pristine,
+    isSecure: true,
+    args: ['--webhook-allow', '127.0.0.0/8'],
+  });
   const clientOf = (stream = 'default'): FlotillaClient =>
     cluster().client({ ca: cluster().key.ca, identity: cluster().key.identity, stream });
   const users = new Map<string, Promise<unknown>>();

@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { FlotillaError } from '../../../src/base/index.ts';
 import { proto } from '../../../src/codecs/index.ts';
 import { RpcClient } from '../../../src/grpc-transport/index.ts';
-import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 import { type ClusterNode, newEvent } from '../../support/processes/cluster-node.ts';
 
 type Answers = readonly proto.Answer['outcome'][];
@@ -91,7 +91,7 @@ function appendTo(stream: string): proto.AppendRequest {
 
 test(
   'a consumer gets the outcome of every settlement despite invalid messages, on any node',
-  withReadyCluster({}, async (cluster) => {
+  withEmbeddedCluster({}, async (cluster) => {
     const client = cluster.client();
     await client.produce({ namespace: '/order' });
     const wrong: proto.ConsumeRequest = { request: undefined, credit: 5000 };

@@ -1,13 +1,14 @@
-/** Tests that parked events on real nodes are replayed exactly once despite leader failures. */
+/** Tests that parked events are replayed exactly once despite leader failures. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setImmediate } from 'node:timers/promises';
 import { FlotillaError } from '../../../src/base/index.ts';
 import { withTestCluster } from '../../support/in-memory.ts';
-import { withReadyCluster } from '../../support/processes/cluster.ts';
-import { flotilla } from '../../support/processes/command-process.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
+import { callCli } from '../../support/processes/in-process-cli.ts';
 import { until } from '../../support/until.ts';
 
+const pristine = 'the commands take and print literal ids';
 const EVENTS = 400;
 
 test(
@@ -69,7 +70,7 @@ test(
 
 test(
   'the CLI lists, replays and drops parked events, changes a group and shows its consumers',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
+  withEmbeddedCluster({ nodes: 1, pristine }, async (cluster) => {
     const client = cluster.client();
     await client.append([
       { namespace: '/orders/1', data: 'one' },
@@ -77,7 +78,7 @@ test(
       { namespace: '/orders/2', data: 'three' },
     ]);
     const run = async (...args: string[]) => {
-      const result = await flotilla(['-H', cluster.node(1).address, ...args]);
+      const result = await callCli(['-H', cluster.node(1).address, ...args]);
       assert.equal(result.code, 0, result.stderr);
       return result.stdout;
     };

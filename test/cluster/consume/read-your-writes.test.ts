@@ -2,15 +2,16 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { proto } from '../../../src/codecs/index.ts';
 import { RecordedProducers } from '../../support/clients/recorded-producers.ts';
-import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 import { append, newEvent, readThrough } from '../../support/processes/cluster-node.ts';
 import { scaled } from '../../support/scale.ts';
 
+const pristine = 'the test checks that the counters have no gap';
 const ROUNDS = scaled(10, 100);
 
 test(
   'a write through any node is immediately visible on all nodes, and to a local read on that node',
-  withReadyCluster({}, async (cluster, context) => {
+  withEmbeddedCluster({ pristine }, async (cluster, context) => {
     const clients = cluster.nodes.map((node) => node.connect());
     // Concurrent writes make the followers' commit indexes lag behind the leader's by varying amounts.
     const library = cluster.client();

@@ -2,11 +2,11 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { outputOf } from '../../support/docs.ts';
-import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 
 test(
   "the TypeScript guide's examples round-trip a value and pay a typed order once",
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
     assert.equal(
       await outputOf('guides/typescript.md', 'client.get(id)', node),
@@ -21,7 +21,7 @@ test(
 
 test(
   'the programs in the README and the aggregates guide run as documented',
-  withReadyCluster({ nodes: 1 }, async (cluster) => {
+  withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
     const node = cluster.node(1);
     assert.equal(await outputOf('../README.md', 'defineEvents', node), 'pack 1 teapot\n');
     assert.equal(await outputOf('guides/aggregates.md', 'stock.change(', node), '0\n');

@@ -15,7 +15,10 @@ const BACON = '\nEventId: 0000000000000000000200001\nNamespace: /food/breakfast/
 const SALAD = '\nEventId: 0000000000000000000300001\nNamespace: /food/lunch/salad\n';
 const BEER = "\nEventId: 0000000000000000000400001\nNamespace: /drinks/beer\nwow, I'm such a great dancer\n";
 
-test('the cluster walk-through prints the documented output', withCluster({ spell }, walkThrough));
+test(
+  'the cluster walk-through prints the documented output',
+  withCluster({ spell, isEmbedded: true, pristine: 'the walk-through prints literal ids' }, walkThrough),
+);
 
 async function walkThrough(cluster: Cluster): Promise<void> {
   await startOneByOne(cluster, [3, 1, 2]);

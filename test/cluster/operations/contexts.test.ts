@@ -4,10 +4,10 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { ACTIONS } from '../../../src/base/index.ts';
 import { Cluster } from '../../support/processes/cluster.ts';
-import { flotilla } from '../../support/processes/command-process.ts';
+import { callCli } from '../../support/processes/in-process-cli.ts';
 
 test('a contexts file selects the cluster that commands connect to', async (context) => {
-  const cluster = await Cluster.plan({ nodes: 1, isSecure: true });
+  const cluster = await Cluster.plan({ nodes: 1, isEmbedded: true, isSecure: true });
   context.after(() => cluster.close());
   await cluster.start();
   const { ca, identity, path: clusterKey } = cluster.key;
@@ -33,7 +33,7 @@ contexts:
   write(contexts);
   /** Returns the exit code and output, and asserts that they do not contain the secret. */
   const run = async (line: string, env: Readonly<Record<string, string>> = {}): Promise<string> => {
-    const { code, stdout, stderr } = await flotilla(line.split(' '), { env: { XDG_CONFIG_HOME: home, ...env } });
+    const { code, stdout, stderr } = await callCli(line.split(' '), { env: { XDG_CONFIG_HOME: home, ...env } });
     assert.doesNotMatch(stdout + stderr, new RegExp(secret));
     return `${code} ${stdout}${stderr}`;
   };

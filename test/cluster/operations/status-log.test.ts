@@ -5,7 +5,7 @@ import { getOverTls } from '../../support/processes/secure-cluster.ts';
 import { until } from '../../support/until.ts';
 
 test('the status log records client and node activity, but no secrets', async (context) => {
-  const cluster = await Cluster.plan({ isSecure: true, args: ['--status-log', 'status'] });
+  const cluster = await Cluster.plan({ isEmbedded: true, isSecure: true, args: ['--status-log', 'status'] });
   context.after(() => cluster.close());
   await cluster.start();
   const { ca, identity } = cluster.key;
@@ -33,7 +33,8 @@ test('the status log records client and node activity, but no secrets', async (c
   await events.return();
   const [follower] = await cluster.followers();
   await admin.transferLeadership(follower?.actor);
-  await admin.removeMember(3);
+  const { actor } = cluster.node(3);
+  await admin.removeMember(actor);
 
   const told: string[] = [];
   const log = cluster.client({ ca, identity, stream: 'status' });
@@ -48,9 +49,9 @@ test('the status log records client and node activity, but no secrets', async (c
     /^\/\$status\/subscriptions begun .*"principal":"API key part","address":"127[^}]*"stream":"default"/m,
     /^\/\$status\/subscriptions ended .*"principal":"API key part"/m,
     /^\/\$status\/leadership elected .*"stream":"default"/m,
-    /^\/\$status\/membership left .*"member":3/m,
+    new RegExp(`^/\\$status/membership left .*"member":${actor}`, 'm'),
     /^\/\$status\/administration CreateApiKey .*"principal":"the holder of the cluster key".*"name":"part"/m,
-    /^\/\$status\/administration RemoveMember .*"actorId":3/m,
+    new RegExp(`^/\\$status/administration RemoveMember .*"actorId":${actor}`, 'm'),
   ];
   await until('all entries are logged', async () => {
     told.length = 0;

@@ -11,7 +11,7 @@ import { Cluster } from '../../support/processes/cluster.ts';
 import { flotilla } from '../../support/processes/command-process.ts';
 import { until } from '../../support/until.ts';
 
-const cluster = await Cluster.plan({ args: ['--webhook-allow', '127.0.0.1/32'] });
+const cluster = await Cluster.plan({ isEmbedded: true, args: ['--webhook-allow', '127.0.0.1/32'] });
 const CALL = { timeoutMs: 20_000 };
 
 /** Half of the events share a namespace and are read from the log. The index copies the others. */
@@ -167,9 +167,11 @@ test('backup, restore, dump and salvage keep compressed events', async () => {
   }
   assert.deepEqual(await areCompressed('restored'), [true]);
   assert.deepEqual(await textsOf(cluster.client({ stream: 'restored' }).read()), ALL);
-  await cluster.node(3).kill('SIGTERM');
+  const node = cluster.node(3);
+  await node.kill('SIGTERM');
+  const source = ['-d', cluster.dataDir, '-A', String(node.actor), '--stream', 'default'];
   for (const command of ['dump', 'salvage']) {
-    const { code, stdout, stderr } = await flotilla([command, '-d', cluster.dataDir, '-A', '3', '--stream', 'default']);
+    const { code, stdout, stderr } = await flotilla([command, ...source]);
     assert.equal(code, 0, stderr);
     assert.deepEqual(dataOfDump(stdout), ALL);
   }

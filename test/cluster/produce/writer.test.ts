@@ -1,7 +1,7 @@
 /** Tests a stream with an exclusive writer on real nodes. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 import { until } from '../../support/until.ts';
 
 const DENIED = {
@@ -11,7 +11,7 @@ const DENIED = {
 
 test(
   'only the latest instance of the exclusive writer can append to its stream',
-  withReadyCluster({}, async (cluster) => {
+  withEmbeddedCluster({}, async (cluster) => {
     const run = (...args: string[]) => cluster.command(cluster.node(2), ['stream', ...args]);
     assert.equal((await run('create', 'ledger', '--writer', 'books')).code, 0);
     const client = cluster.client({ stream: 'ledger' });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import { test } from 'node:test';
 import { WebSocket } from 'ws';
-import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 import { until } from '../../support/until.ts';
 import { appendJobs, parkedReasons, reaches } from './jobs.ts';
 
@@ -21,7 +21,7 @@ function settlementsFor({ deliveries = [] }: Message): object {
 
 test(
   'each settlement over HTTP and WebSockets has its own result, even through a follower',
-  withReadyCluster({}, async (cluster, context) => {
+  withEmbeddedCluster({}, async (cluster, context) => {
     const client = cluster.client();
     await appendJobs(client, 3);
     const groups = ['http', 'socket'].map((name) => client.group(name, { maxDeliveries: 1 }));
