@@ -266,26 +266,14 @@ export const IMPORTS = object({
 const DELIVERING = { filter: FILTER, order: ORDER, ...mapSettings(SHARED_SETTING_NAMES, () => COUNT) };
 const ORDER_RULE = object({}, { namespace: text('a template'), tag: text('a tag prefix') });
 const RATE_LIMIT = object({ max: COUNT, perMs: COUNT });
-export const QUEUES = object(
-  {},
-  {
-    priorities: listOf(object({}, FILTER.properties)),
-    fairness: object({ by: ORDER_RULE }, { maxInFlight: COUNT, rateLimit: RATE_LIMIT }),
-  },
-);
-const ORDERING = { orderBy: listOf(ORDER_RULE), ...QUEUES.properties } as const;
+const ORDERING = {
+  orderBy: listOf(ORDER_RULE),
+  priorities: listOf(object({}, FILTER.properties)),
+  fairness: object({ by: ORDER_RULE }, { maxInFlight: COUNT, rateLimit: RATE_LIMIT }),
+} as const;
 const TENANT = object(
   { tenant: text('a namespace or a tag; empty for the jobs without a tenant'), backlog: COUNT, inFlight: COUNT },
   { limitedBy: { type: 'string', enum: TENANT_LIMITS } },
-);
-export const QUEUE_BACKLOG = object(
-  {},
-  {
-    backlogByPriority: listOf(count('the backlog of each priority, and then that of all other jobs')),
-    tenants: { ...listOf(TENANT), description: 'the 20 largest, if the caller may read or consume their jobs' },
-    tenantCount: count('tenants with a backlog'),
-    hasTooManyTenants: { ...FLAG, description: 'further tenants get no turns, because too many have a backlog' },
-  },
 );
 const PROGRESS = {
   lag: count('events after the position, matching or not'),
@@ -304,7 +292,10 @@ const PROGRESS = {
 
 const WAITS = {
   blockedReason: text('why deliveries wait for disk space, an absent worker or a missing tag'),
-  ...QUEUE_BACKLOG.properties,
+  backlogByPriority: listOf(count('the backlog of each priority, and then that of all other jobs')),
+  tenants: { ...listOf(TENANT), description: 'the 20 largest, if the caller may read or consume their jobs' },
+  tenantCount: count('tenants with a backlog'),
+  hasTooManyTenants: { ...FLAG, description: 'further tenants get no turns, because too many have a backlog' },
 } as const;
 
 export const GROUP = object(
@@ -399,7 +390,7 @@ export const WEBHOOK = object(WEBHOOK_KEYS, { ...ORDERING, ...CREATOR, ...WAITS 
 export const WEBHOOK_WITH_SECRET = object({ ...WEBHOOK_KEYS, secret: SECRET }, { ...ORDERING, ...CREATOR, ...WAITS });
 export const WEBHOOKS = page('webhooks', WEBHOOK);
 
-export const ACCOUNT_WEBHOOK = object({ stream: TEXT, name: TEXT, url: TEXT, paused: FLAG });
+const ACCOUNT_WEBHOOK = object({ stream: TEXT, name: TEXT, url: TEXT, paused: FLAG });
 
 export const REVOCATION = object(
   {},
@@ -537,7 +528,7 @@ export const ERASED = {
 export const ERASURE = object({ ...ERASURE_FIELDS, ...ERASED_COUNTS });
 export const ERASURES = page('erasures', ERASURE);
 
-export const REPLICA_PURGE = object(
+const REPLICA_PURGE = object(
   {
     actorId: COUNT,
     reachable: FLAG,

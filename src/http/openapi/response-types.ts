@@ -1,4 +1,4 @@
-/** Checks at compile time that a response has the fields of its schema, and no others. */
+/** Ensures that a response has the fields of its schema, and no others. */
 import type { RequiredOf, Schema, ValueOf } from './schema.ts';
 
 /**
@@ -51,7 +51,7 @@ declare class Checked<S> {
   protected readonly checkedAgainst: S;
 }
 
-/** The return type of a mapping. Only {@link jsonOf} creates one, so the annotation cannot hide a field. */
+/** The return type of a mapping. Only the functions below create one, so the annotation cannot hide a field. */
 export type Json<S> = ShapeOf<S> & Checked<S>;
 
 /** Returns the value unchanged. The call compiles only if the value matches the schema exactly. */
@@ -60,4 +60,17 @@ export function jsonOf<S extends Schema, const Value extends ShapeOf<S>>(
   value: Value & NoInfer<OnlyDeclared<S, Value>>,
 ): Json<S> {
   return value as unknown as Json<S>;
+}
+
+/** Copies the fields that the schema declares, at any depth, from an object that may have others. */
+export function declaredFields<S extends Schema>(schema: S, value: NoInfer<ShapeOf<S>>): Json<S> {
+  return copyDeclared(schema, value) as Json<S>;
+}
+
+function copyDeclared({ items, properties }: Schema, value: unknown): unknown {
+  if (items !== undefined && Array.isArray(value)) return value.map((item) => copyDeclared(items, item));
+  if (properties === undefined || typeof value !== 'object' || value === null) return value;
+  return Object.fromEntries(
+    Object.entries(properties).map(([name, field]) => [name, copyDeclared(field, Reflect.get(value, name))]),
+  );
 }

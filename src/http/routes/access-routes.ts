@@ -5,7 +5,7 @@ import type { Revocation, Service } from '../../service/index.ts';
 import type { ApiKey, User } from '../../state-machines/cluster/index.ts';
 import { JSON_TYPE } from '../events/json-texts.ts';
 import * as responses from '../openapi/response-schemas.ts';
-import { type Json, jsonOf } from '../openapi/response-types.ts';
+import { declaredFields, type Json, jsonOf } from '../openapi/response-types.ts';
 import type { Schema } from '../openapi/schema.ts';
 import { forwardedHost } from '../server/headers.ts';
 import { apiRoute } from './api-route.ts';
@@ -141,7 +141,22 @@ export function keyRoutes({ access, clientEndpoint }: Service): Route[] {
         return { secret: await access.rotateApiKey(caller, { name: names.name, overlapMs }) };
       },
     ),
-    keyChangeRoute(access),
+    apiRoute(
+      'PATCH',
+      '/v1/keys/{name}',
+      OPERATIONS.setApiKey,
+      {
+        summary: "Replace an API key's permissions or rate limits",
+        response: responses.CHANGED_KEY,
+        body: { [JSON_TYPE]: KEY_CHANGES },
+      },
+      async ({ caller, names, body }) => {
+        const { permissions, rateLimits } = await body.json(KEY_CHANGES);
+        const changes = { name: names.name, permissions: permissions && grantsFrom(permissions), rateLimits };
+        const { apiKey, pausedWebhooks } = await access.setApiKey(caller, changes);
+        return declaredFields(responses.CHANGED_KEY, { ...accountToJson(apiKey), pausedWebhooks });
+      },
+    ),
     removalRoute(access, 'key'),
   ];
 }
@@ -244,31 +259,6 @@ function accountToJson({
   });
 }
 
-function keyChangeRoute(access: Service['access']): Route {
-  return apiRoute(
-    'PATCH',
-    '/v1/keys/{name}',
-    OPERATIONS.setApiKey,
-    {
-      summary: "Replace an API key's permissions or rate limits",
-      response: responses.CHANGED_KEY,
-      body: { [JSON_TYPE]: KEY_CHANGES },
-    },
-    async ({ caller, names, body }) => {
-      const { permissions, rateLimits } = await body.json(KEY_CHANGES);
-      const changes = { name: names.name, permissions: permissions && grantsFrom(permissions), rateLimits };
-      const { apiKey, pausedWebhooks } = await access.setApiKey(caller, changes);
-      return { ...accountToJson(apiKey), pausedWebhooks: webhooksToJson(pausedWebhooks) };
-    },
-  );
-}
-
-function webhooksToJson(webhooks: Revocation['webhooks']): Json<typeof responses.ACCOUNT_WEBHOOK>[] {
-  return webhooks.map(({ stream, name, url, paused }) =>
-    jsonOf(responses.ACCOUNT_WEBHOOK, { stream, name, url, paused }),
-  );
-}
-
 function removalRoute(access: Service['access'], kind: 'key' | 'user'): Route {
   const [entry, summary] =
     kind === 'key' ? [OPERATIONS.revokeApiKey, 'Revoke an API key'] : [OPERATIONS.deleteUser, 'Delete a user'];
@@ -284,10 +274,8 @@ function removalRoute(access: Service['access'], kind: 'key' | 'user'): Route {
   );
 }
 
-function revocationToJson(revocation: Revocation): Json<typeof responses.REVOCATION> {
-  const { schedules, uncheckedStreams } = revocation;
-  const webhooks = webhooksToJson(revocation.webhooks);
-  return jsonOf(responses.REVOCATION, {
+function revocationToJson({ webhooks, schedules, uncheckedStreams }: Revocation): Json<typeof responses.REVOCATION> {
+  return declaredFields(responses.REVOCATION, {
     ...(webhooks.length > 0 && { webhooks }),
     ...(schedules.length > 0 && { schedules }),
     ...(uncheckedStreams.length > 0 && { uncheckedStreams }),

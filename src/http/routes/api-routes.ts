@@ -13,7 +13,7 @@ import { eventRoutes } from './event-routes.ts';
 import { channelRoutes, groupRoutes } from './group-routes.ts';
 import { identityRoutes } from './identity-routes.ts';
 import { importRoutes } from './import-routes.ts';
-import { jobRoutes, singleJobRoutes } from './job-routes.ts';
+import { jobRoutes } from './job-routes.ts';
 import { namespaceTreeRoutes } from './namespace-tree-routes.ts';
 import { projectionRoutes } from './projection-routes.ts';
 import { recurringRoutes } from './recurring-routes.ts';
@@ -33,7 +33,6 @@ const ROUTES = [
   channelRoutes,
   groupRoutes,
   jobRoutes,
-  singleJobRoutes,
   webhookRoutes,
   projectionRoutes,
   scheduleRoutes,

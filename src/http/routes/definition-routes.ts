@@ -1,6 +1,7 @@
 import { OPERATIONS } from '../../operations/index.ts';
 import type { Service } from '../../service/index.ts';
 import * as responses from '../openapi/response-schemas.ts';
+import { declaredFields } from '../openapi/response-types.ts';
 import { apiRoute } from './api-route.ts';
 import type { Route } from './route.ts';
 
@@ -11,21 +12,8 @@ export function definitionRoutes({ definitions }: Service): Route[] {
       '/v1/streams/{stream}/definitions',
       OPERATIONS.listDefinitions,
       { summary: 'List the event definitions that migrate() has recorded', response: responses.DEFINITIONS },
-      async ({ caller, names: { stream } }) => ({
-        definitions: (await definitions.list(caller, { stream })).map((each) => ({
-          template: each.template,
-          version: each.version,
-          compatibleSince: each.compatibleSince,
-          type: each.type,
-          orderBy: each.orderBy,
-          tags: each.tags.map(({ name, completeThrough, pending, removed }) => ({
-            name,
-            completeThrough,
-            pending,
-            removed,
-          })),
-        })),
-      }),
+      async ({ caller, names }) =>
+        declaredFields(responses.DEFINITIONS, { definitions: await definitions.list(caller, names) }),
     ),
   ];
 }

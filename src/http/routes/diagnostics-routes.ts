@@ -1,7 +1,6 @@
-import type { Finding } from '../../base/index.ts';
 import { OPERATIONS } from '../../operations/index.ts';
 import type { Service } from '../../service/index.ts';
-import { type Json, jsonOf } from '../openapi/response-types.ts';
+import { declaredFields } from '../openapi/response-types.ts';
 import type { Schema } from '../openapi/schema.ts';
 import { apiRoute } from './api-route.ts';
 import type { Route } from './route.ts';
@@ -36,12 +35,10 @@ export function diagnosticsRoutes({ diagnostics }: Service): Route[] {
         },
       },
       async ({ caller }, query) => ({
-        findings: (await diagnostics.diagnose(caller, query)).findings.map(findingToJson),
+        findings: (await diagnostics.diagnose(caller, query)).findings.map((finding) =>
+          declaredFields(FINDING, finding),
+        ),
       }),
     ),
   ];
-}
-
-function findingToJson({ check, severity, node, stream, evidence, command }: Finding): Json<typeof FINDING> {
-  return jsonOf(FINDING, { check, severity, node, stream, evidence, command });
 }

@@ -4,7 +4,7 @@ import { OPERATIONS } from '../../operations/index.ts';
 import type { Service } from '../../service/index.ts';
 import { JSON_TYPE } from '../events/json-texts.ts';
 import * as responses from '../openapi/response-schemas.ts';
-import { type Json, jsonOf } from '../openapi/response-types.ts';
+import { declaredFields, type Json } from '../openapi/response-types.ts';
 import type { Schema } from '../openapi/schema.ts';
 import { apiRoute } from './api-route.ts';
 import { FILTER } from './group-routes.ts';
@@ -63,10 +63,8 @@ export function erasureRoutes({ erasures }: Service): Route[] {
       `${ERASURES}/progress`,
       OPERATIONS.getPurgeProgress,
       { summary: 'Get how far each replica has purged', response: responses.PURGE_PROGRESS },
-      async ({ caller, names: { stream }, signal }) => {
-        const { replicas, backup } = await erasures.report(caller, { stream }, signal);
-        return { replicas: replicas.map(purgeToJson), backup };
-      },
+      async ({ caller, names: { stream }, signal }) =>
+        declaredFields(responses.PURGE_PROGRESS, await erasures.report(caller, { stream }, signal)),
     ),
     apiRoute(
       'GET',
@@ -93,23 +91,6 @@ export function erasureRoutes({ erasures }: Service): Route[] {
   ];
 }
 
-function erasureToJson(erasure: proto.Erasure): Json<typeof responses.ERASURE> {
-  const { complete, id, lastIndex, events, copies, account, reason } = erasure;
-  const time = new Date(erasure.timeMs).toISOString();
-  return jsonOf(responses.ERASURE, { complete, id, lastIndex, events, copies, account, reason, time });
-}
-
-function purgeToJson(
-  purge: Omit<proto.ReplicaPurge, 'startsInMs'> & { startsInMs?: number },
-): Json<typeof responses.REPLICA_PURGE> {
-  const { actorId, reachable, hiddenThrough, purgedThrough, processedBytes, problem, startsInMs } = purge;
-  return jsonOf(responses.REPLICA_PURGE, {
-    actorId,
-    reachable,
-    hiddenThrough,
-    purgedThrough,
-    processedBytes,
-    problem,
-    startsInMs,
-  });
+function erasureToJson({ timeMs, ...erasure }: proto.Erasure): Json<typeof responses.ERASURE> {
+  return declaredFields(responses.ERASURE, { ...erasure, time: new Date(timeMs).toISOString() });
 }

@@ -1,21 +1,19 @@
 import { GROUP_ORDERS, GROUP_SETTING_NAMES, invalidArgument, LIMITS, mapSettings } from '../../base/index.ts';
-import { decodeHeader, eventToJson } from '../../codecs/index.ts';
+import { decodeHeader, eventToJson, withoutEmptyLists } from '../../codecs/index.ts';
 import type { ParkedEvent } from '../../event/index.ts';
 import { formatEventId, parkedPosition, parseEventId } from '../../event/index.ts';
 import { OPERATIONS } from '../../operations/index.ts';
-import type { JobResponse } from '../../service/index.ts';
-import { backlogOf, type GroupInfo, type GroupStart, type Service } from '../../service/index.ts';
+import type { GroupInfo, GroupStart, JobResponse, Service } from '../../service/index.ts';
 import type { Channel, StoredFilter } from '../../state-machines/stream/index.ts';
 import { receiptToJson } from '../events/append.ts';
 import { JSON_TYPE } from '../events/json-texts.ts';
 import { timeOf } from '../events/read.ts';
 import { ANY_OF, checkSelecting, SUBTREES, TAGS, TEMPLATES } from '../openapi/query-schemas.ts';
 import * as responses from '../openapi/response-schemas.ts';
-import { type Json, jsonOf } from '../openapi/response-types.ts';
+import { declaredFields, type Json, jsonOf } from '../openapi/response-types.ts';
 import type { QueryOf, Schema, ValueOf } from '../openapi/schema.ts';
-import { apiRoute } from './api-route.ts';
+import { apiRoute, emptyRoute, pathRouteFor } from './api-route.ts';
 import { ANSWERS, answersIn, deliveryToJson, responseOf, settlementOf } from './deliveries.ts';
-import { queueBacklogToJson, queueSettingsToJson } from './queue-json.ts';
 import type { Request, Route } from './route.ts';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.ts';
 import { created, streamedList } from './typed-response.ts';
@@ -139,8 +137,16 @@ const UNPARK_QUERY = {
   dryRun: { type: 'boolean', description: 'count the events without changing anything' },
 } as const;
 
+export const RELEASE_QUERY = {
+  dropUnfinished: { type: 'boolean', description: "confirm the loss of unfinished jobs past the stream's limits" },
+} as const;
+
+const PULLED_EVENTS = 100;
+
 const CHANNELS = '/v1/streams/{stream}/channels';
 const GROUPS = '/v1/streams/{stream}/groups';
+
+const groupRoute = pathRouteFor(responses.GROUP, groupToJson);
 
 export function channelRoutes({ channels }: Service): Route[] {
   return [
@@ -171,16 +177,7 @@ export function channelRoutes({ channels }: Service): Route[] {
       { summary: 'Get a channel', response: responses.CHANNEL },
       async ({ caller, names, signal }) => channelToJson(await channels.show(caller, names, signal)),
     ),
-    apiRoute(
-      'DELETE',
-      `${CHANNELS}/{name}`,
-      OPERATIONS.deleteChannel,
-      { summary: 'Delete a channel' },
-      async ({ caller, names }) => {
-        await channels.delete(caller, names);
-        return {};
-      },
-    ),
+    emptyRoute('DELETE', `${CHANNELS}/{name}`, OPERATIONS.deleteChannel, 'Delete a channel', channels.delete),
   ];
 }
 
@@ -210,12 +207,12 @@ export function groupRoutes({ groups }: Service): Route[] {
         return created(groupToJson(group));
       },
     ),
-    apiRoute(
+    groupRoute(
       'GET',
       `${GROUPS}/{name}`,
       OPERATIONS.getGroup,
-      { summary: "Get a consumer group's progress and consumers", response: responses.GROUP },
-      async ({ caller, names }) => groupToJson(await groups.show(caller, names)),
+      "Get a consumer group's progress and consumers",
+      groups.show,
     ),
     apiRoute(
       'PATCH',
@@ -243,57 +240,24 @@ export function groupRoutes({ groups }: Service): Route[] {
         return {};
       },
     ),
-    resetRoute(groups),
-    ...pauseRoutes(groups),
-    ...consumerRoutes(groups),
-    ...parkedRoutes(groups),
-  ];
-}
-
-function pauseRoutes(groups: Service['groups']): Route[] {
-  return [
     apiRoute(
       'POST',
-      `${GROUPS}/{name}/pause`,
-      OPERATIONS.pauseGroup,
-      { summary: 'Pause a consumer group', response: responses.GROUP },
-      async ({ caller, names }) => groupToJson(await groups.pause(caller, names)),
+      `${GROUPS}/{name}/reset`,
+      OPERATIONS.resetGroup,
+      {
+        summary: "Reset a consumer group's position",
+        response: responses.GROUP,
+        body: { [JSON_TYPE]: RESET },
+        query: RELEASE_QUERY,
+      },
+      async ({ caller, names, body }, query) => {
+        const start = startOf(await body.json(RESET));
+        return groupToJson(await groups.reset(caller, { ...names, ...query, start }));
+      },
     ),
-    apiRoute(
-      'POST',
-      `${GROUPS}/{name}/resume`,
-      OPERATIONS.resumeGroup,
-      { summary: 'Resume a consumer group', response: responses.GROUP },
-      async ({ caller, names }) => groupToJson(await groups.resume(caller, names)),
-    ),
-  ];
-}
-
-export const RELEASE_QUERY = {
-  dropUnfinished: { type: 'boolean', description: "confirm the loss of unfinished jobs past the stream's limits" },
-} as const;
-
-function resetRoute(groups: Service['groups']): Route {
-  return apiRoute(
-    'POST',
-    `${GROUPS}/{name}/reset`,
-    OPERATIONS.resetGroup,
-    {
-      summary: "Reset a consumer group's position",
-      response: responses.GROUP,
-      body: { [JSON_TYPE]: RESET },
-      query: RELEASE_QUERY,
-    },
-    async ({ caller, names, body }, query) => {
-      const start = startOf(await body.json(RESET));
-      return groupToJson(await groups.reset(caller, { ...names, ...query, start }));
-    },
-  );
-}
-
-/** Routes for consumers that cannot keep a stream open. They pull in one request and acknowledge in another. */
-function consumerRoutes(groups: Service['groups']): Route[] {
-  return [
+    groupRoute('POST', `${GROUPS}/{name}/pause`, OPERATIONS.pauseGroup, 'Pause a consumer group', groups.pause),
+    groupRoute('POST', `${GROUPS}/{name}/resume`, OPERATIONS.resumeGroup, 'Resume a consumer group', groups.resume),
+    // Consumers that cannot keep a stream open pull in one request and acknowledge in another.
     apiRoute(
       'POST',
       `${GROUPS}/{name}/pull`,
@@ -335,22 +299,6 @@ function consumerRoutes(groups: Service['groups']): Route[] {
         return receiptToJson(receipt);
       },
     ),
-  ];
-}
-
-/** A caller that knows the route for appends may send its header, which must not be ignored. */
-function withKeyHeader(response: JobResponse, headers: Request['headers']): JobResponse {
-  const key = headers['idempotency-key'];
-  if (key === undefined) return response;
-  if (response.idempotencyKey !== undefined)
-    throw invalidArgument('idempotencyKey: is also in the header Idempotency-Key; specify it once');
-  return { ...response, idempotencyKey: decodeHeader(String(key)) };
-}
-
-const PULLED_EVENTS = 100;
-
-function parkedRoutes(groups: Service['groups']): Route[] {
-  return [
     apiRoute(
       'GET',
       `${GROUPS}/{name}/parked`,
@@ -393,6 +341,15 @@ function parkedRoutes(groups: Service['groups']): Route[] {
   ];
 }
 
+/** A caller that knows the route for appends may send its header, which must not be ignored. */
+function withKeyHeader(response: JobResponse, headers: Request['headers']): JobResponse {
+  const key = headers['idempotency-key'];
+  if (key === undefined) return response;
+  if (response.idempotencyKey !== undefined)
+    throw invalidArgument('idempotencyKey: is also in the header Idempotency-Key; specify it once');
+  return { ...response, idempotencyKey: decodeHeader(String(key)) };
+}
+
 function unparkingOf(
   names: Request<'stream' | 'name'>['names'],
   { glob: globs, copyId: copyIds, ...terms }: QueryOf<typeof UNPARK_QUERY>,
@@ -410,47 +367,17 @@ export function startOf({ startAfter, since, fromNow = false }: ValueOf<typeof R
   return fromNow ? 'end' : 'beginning';
 }
 
-export function filterToJson({ guardsDots: _, ...filter }: StoredFilter): Omit<StoredFilter, 'guardsDots'> {
-  return filter;
+function groupToJson(info: GroupInfo): Json<typeof responses.GROUP> {
+  const settings = { ...info.settings, priorities: prioritiesToJson(info.settings) };
+  return declaredFields(responses.GROUP, { ...info, settings });
 }
 
-function groupToJson(info: GroupInfo): Json<typeof responses.GROUP> {
-  const { filter, order, orderBy, derivedOrder, rateLimit, holdOnPark } = info.settings;
-  const numbers = mapSettings(GROUP_SETTING_NAMES, (setting) => info.settings[setting]);
-  return jsonOf(responses.GROUP, {
-    name: info.name,
-    settings: {
-      filter: filterToJson(filter),
-      order,
-      ...numbers,
-      orderBy,
-      derivedOrder,
-      rateLimit,
-      holdOnPark,
-      ...queueSettingsToJson(info.settings),
-    },
-    generation: info.generation,
-    acknowledged: info.acknowledged,
-    redelivered: info.redelivered,
-    paused: info.paused,
-    blockedReason: info.blockedReason,
-    inFlight: info.inFlight,
-    members: info.members.map(({ address, name, inFlight }) => ({ address, name, inFlight })),
-    skipped: info.skipped,
-    lag: info.lag,
-    parked: info.parked,
-    ...backlogOf(info),
-    ...queueBacklogToJson(info),
-    parkedLost: info.parkedLost,
-    releasedKeys: info.releasedKeys,
-    failing: info.failing,
-    declined: info.declined,
-    throttled: info.throttled,
-    postponed: info.postponed,
-    heldKeys: info.heldKeys,
-    missed: info.missed,
-    missedGlobs: info.missedGlobs,
-  });
+/** A filter has no empty lists here, so that it can be sent back. */
+export function prioritiesToJson({ priorities }: GroupInfo['settings']): Partial<StoredFilter>[] | undefined {
+  return priorities?.map(({ ignoreCase, guardsDots: _, skipDotted: __, ...lists }) => ({
+    ...withoutEmptyLists(lists),
+    ...(ignoreCase && { ignoreCase }),
+  }));
 }
 
 function parkedToJson({ event, copyId, parkedMs, attempts, reason }: ParkedEvent): Json<typeof responses.PARKED_EVENT> {
@@ -463,6 +390,6 @@ function parkedToJson({ event, copyId, parkedMs, attempts, reason }: ParkedEvent
   });
 }
 
-function channelToJson({ name, filter, madeAt }: Channel): Json<typeof responses.CHANNEL> {
-  return jsonOf(responses.CHANNEL, { name, filter: filterToJson(filter), madeAt });
+function channelToJson(channel: Channel): Json<typeof responses.CHANNEL> {
+  return declaredFields(responses.CHANNEL, channel);
 }

@@ -1,7 +1,7 @@
 import { OPERATIONS } from '../../operations/index.ts';
 import type { Service } from '../../service/index.ts';
 import * as responses from '../openapi/response-schemas.ts';
-import { apiRoute } from './api-route.ts';
+import { apiRoute, emptyRoute } from './api-route.ts';
 import type { Route } from './route.ts';
 
 const IMPORTS = '/v1/streams/{stream}/imports';
@@ -25,15 +25,12 @@ export function importRoutes({ imports }: Service): Route[] {
         };
       },
     ),
-    apiRoute(
+    emptyRoute(
       'DELETE',
       `${IMPORTS}/{name}`,
       OPERATIONS.deleteImport,
-      { summary: "Delete an import's cursor and keep its events" },
-      async ({ caller, names }) => {
-        await imports.delete(caller, names);
-        return {};
-      },
+      "Delete an import's cursor and keep its events",
+      imports.delete,
     ),
   ];
 }

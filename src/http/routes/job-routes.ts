@@ -4,7 +4,7 @@ import { OPERATIONS } from '../../operations/index.ts';
 import type { Service } from '../../service/index.ts';
 import type { Job, JobDetails, JobInfo } from '../../stream/index.ts';
 import * as responses from '../openapi/response-schemas.ts';
-import { type Json, jsonOf } from '../openapi/response-types.ts';
+import { declaredFields, type Json, jsonOf } from '../openapi/response-types.ts';
 import { apiRoute } from './api-route.ts';
 import type { Route } from './route.ts';
 import { streamedList } from './typed-response.ts';
@@ -15,8 +15,16 @@ const IDS = { type: 'array', items: { type: 'string' } } as const;
 const LIMIT = {
   limit: { type: 'integer', minimum: 1, maximum: LIMITS.listedJobs, description: 'maximum number of jobs' },
 } as const;
+const WAIT = {
+  waitMs: {
+    type: 'integer',
+    minimum: 0,
+    maximum: LIMITS.httpPullMs,
+    description: 'time to wait for the outcome; afterwards, the result has the state and no events (default: 0)',
+  },
+} as const;
 
-export function jobRoutes({ groups: { jobs, replayMissed, dropMissed } }: Service): Route[] {
+export function jobRoutes({ groups: { jobs, waits, replayMissed, dropMissed } }: Service): Route[] {
   return [
     apiRoute(
       'GET',
@@ -71,12 +79,6 @@ export function jobRoutes({ groups: { jobs, replayMissed, dropMissed } }: Servic
       },
       async ({ caller, names }) => ({ count: await dropMissed(caller, names) }),
     ),
-  ];
-}
-
-/** The console's two routes have no gRPC method, so they are recorded as the calls that they resemble. */
-export function singleJobRoutes({ groups: { jobs, waits } }: Service): Route[] {
-  return [
     apiRoute(
       'GET',
       `${JOBS}/{id}`,
@@ -84,7 +86,27 @@ export function singleJobRoutes({ groups: { jobs, waits } }: Service): Route[] {
       { summary: "Get the state and the failures of any job by its event's id", response: responses.SINGLE_JOB },
       async ({ caller, names }) => detailsToJson(await jobs.get(caller, names)),
     ),
-    resultRoute(waits),
+    apiRoute(
+      'GET',
+      `${JOBS}/{id}/result`,
+      OPERATIONS.waitForJobs,
+      {
+        id: 'waitForJob',
+        countsAs: 'sse_connections',
+        summary: "Wait until a job has finished, and get its response's events",
+        response: responses.JOB_RESULT,
+        query: WAIT,
+      },
+      async ({ caller, names, signal }, { waitMs = 0 }) => {
+        const { state, events, isLarge } = await waits.result(caller, { ...names, waitMs, acceptsLarge: true }, signal);
+        if (!isLarge)
+          return jsonOf(responses.JOB_RESULT, { state, events: events?.map((event) => eventToJson(event)) });
+        return streamedList('events', eventToJson, async ({ add, whenOpen }) => {
+          await waits.sendResponse(caller, names, { send: add, whenOpen }, signal);
+          return { state };
+        });
+      },
+    ),
     apiRoute(
       'POST',
       `${JOBS}/{id}/cancel`,
@@ -92,6 +114,7 @@ export function singleJobRoutes({ groups: { jobs, waits } }: Service): Route[] {
       { summary: 'Cancel a job, unless it is finished', response: responses.CANCELLATION },
       async ({ caller, names }) => ({ state: await jobs.cancel(caller, names) }),
     ),
+    // The console's two routes have no gRPC method, so they are recorded as the calls that they resemble.
     apiRoute(
       'GET',
       '/v1/streams/{stream}/groups/{name}/waiting',
@@ -118,51 +141,16 @@ export function singleJobRoutes({ groups: { jobs, waits } }: Service): Route[] {
   ];
 }
 
-function resultRoute(waits: Service['groups']['waits']): Route {
-  const description = 'time to wait for the outcome; afterwards, the result has the state and no events (default: 0)';
-  return apiRoute(
-    'GET',
-    `${JOBS}/{id}/result`,
-    OPERATIONS.waitForJobs,
-    {
-      id: 'waitForJob',
-      countsAs: 'sse_connections',
-      summary: "Wait until a job has finished, and get its response's events",
-      response: responses.JOB_RESULT,
-      query: { waitMs: { type: 'integer', minimum: 0, maximum: LIMITS.httpPullMs, description } },
-    },
-    async ({ caller, names, signal }, { waitMs = 0 }) => {
-      const { state, events, isLarge } = await waits.result(caller, { ...names, waitMs, acceptsLarge: true }, signal);
-      if (!isLarge) return jsonOf(responses.JOB_RESULT, { state, events: events?.map((event) => eventToJson(event)) });
-      return streamedList('events', eventToJson, async ({ add, whenOpen }) => {
-        await waits.sendResponse(caller, names, { send: add, whenOpen }, signal);
-        return { state };
-      });
-    },
-  );
-}
-
-function infoToJson(job: JobInfo): Json<typeof responses.JOB_INFO> {
-  const { id, namespace, type, state, attempt, lastError, consumer, nextTryMs, reason, priority, tenant, copyId } = job;
+function infoToJson({ nextTryMs, ...job }: JobInfo): Json<typeof responses.JOB_INFO> {
   const nextTry = nextTryMs > 0 ? new Date(nextTryMs).toISOString() : undefined;
-  const details = { nextTry, reason, priority, tenant, copyId };
-  return jsonOf(responses.JOB_INFO, { id, namespace, type, state, attempt, lastError, consumer, ...details });
+  return declaredFields(responses.JOB_INFO, { ...job, nextTry });
 }
 
-function detailsToJson({ failures, ...job }: JobDetails): Json<typeof responses.SINGLE_JOB> {
-  return jsonOf(responses.SINGLE_JOB, {
-    ...infoToJson(job),
-    failures: failures.map(({ attempt, atMs, consumer, error }) => ({
-      attempt,
-      at: new Date(atMs).toISOString(),
-      consumer,
-      error,
-    })),
-  });
+function detailsToJson(job: JobDetails): Json<typeof responses.SINGLE_JOB> {
+  const failures = job.failures.map(({ atMs, ...failure }) => ({ ...failure, at: new Date(atMs).toISOString() }));
+  return declaredFields(responses.SINGLE_JOB, { ...infoToJson(job), failures });
 }
 
 function jobToJson(job: Job): Json<typeof responses.JOB> {
-  const { state, key, behind, behindComplete } = job;
-  const { copyId: _, ...info } = infoToJson(job);
-  return jsonOf(responses.JOB, { ...info, state, key, behind, behindComplete });
+  return declaredFields(responses.JOB, { ...infoToJson(job), ...job });
 }

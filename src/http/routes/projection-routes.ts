@@ -5,10 +5,10 @@ import { OPERATIONS } from '../../operations/index.ts';
 import type { ProjectionStatus, Service } from '../../service/index.ts';
 import { JSON_TYPE } from '../events/json-texts.ts';
 import * as responses from '../openapi/response-schemas.ts';
-import { type Json, jsonOf } from '../openapi/response-types.ts';
+import { declaredFields, type Json } from '../openapi/response-types.ts';
 import type { Schema, ValueOf } from '../openapi/schema.ts';
-import { apiRoute } from './api-route.ts';
-import { FILTER, filterToJson } from './group-routes.ts';
+import { apiRoute, emptyRoute } from './api-route.ts';
+import { FILTER } from './group-routes.ts';
 import type { Request, Route } from './route.ts';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.ts';
 
@@ -40,6 +40,20 @@ const SKIP = {
 } as const satisfies Schema;
 
 export function projectionRoutes({ projections }: Service): Route[] {
+  const reset = async (
+    { caller, names }: Request<'stream' | 'name'>,
+    terms: Partial<ValueOf<typeof REBUILD> & ValueOf<typeof SEEK>>,
+  ) => {
+    const { startAfter = '', history, filter } = terms;
+    const start = {
+      startAfter,
+      allowPartial: history === 'partial',
+      ...(history === undefined && { usesStreamHistory: true }),
+      growFilter: false,
+    };
+    await projections.reset(caller, { ...names, ...start, filter: filter && filterToProto(filter) });
+    return {};
+  };
   return [
     apiRoute(
       'GET',
@@ -60,36 +74,13 @@ export function projectionRoutes({ projections }: Service): Route[] {
       { summary: "Get a projection's state, lag and last failure", response: responses.PROJECTION },
       async ({ caller, names }) => projectionToJson(await projections.show(caller, { ...names, waitFor: '' })),
     ),
-    apiRoute(
+    emptyRoute(
       'DELETE',
       `${PROJECTIONS}/{name}`,
       OPERATIONS.deleteProjection,
-      { summary: 'Delete a projection and end its instances' },
-      async ({ caller, names }) => {
-        await projections.delete(caller, names);
-        return {};
-      },
+      'Delete a projection and end its instances',
+      projections.delete,
     ),
-    ...repairRoutes(projections),
-  ];
-}
-
-function repairRoutes(projections: Service['projections']): Route[] {
-  const reset = async (
-    { caller, names }: Request<'stream' | 'name'>,
-    terms: Partial<ValueOf<typeof REBUILD> & ValueOf<typeof SEEK>>,
-  ) => {
-    const { startAfter = '', history, filter } = terms;
-    const start = {
-      startAfter,
-      allowPartial: history === 'partial',
-      ...(history === undefined && { usesStreamHistory: true }),
-      growFilter: false,
-    };
-    await projections.reset(caller, { ...names, ...start, filter: filter && filterToProto(filter) });
-    return {};
-  };
-  return [
     apiRoute(
       'POST',
       `${PROJECTIONS}/{name}/rebuild`,
@@ -132,25 +123,19 @@ function repairRoutes(projections: Service['projections']): Route[] {
         return { eventId: await projections.skip(caller, { ...names, eventId: eventId ?? '' }) };
       },
     ),
-    ...missedRoutes(projections),
-  ];
-}
-
-function missedRoutes(projections: Service['projections']): Route[] {
-  return [
-    apiRoute(
+    emptyRoute(
       'POST',
       `${PROJECTIONS}/{name}/missed/replay`,
       OPERATIONS.replayProjectionMissed,
-      { summary: 'Make a projection handle the events that were passed before the filter matched them' },
-      ({ caller, names }) => projections.replayMissed(caller, names).then(() => ({})),
+      'Make a projection handle the events that were passed before the filter matched them',
+      projections.replayMissed,
     ),
-    apiRoute(
+    emptyRoute(
       'POST',
       `${PROJECTIONS}/{name}/missed/drop`,
       OPERATIONS.dropProjectionMissed,
-      { summary: 'Let a projection do without the events that were passed before the filter matched them' },
-      ({ caller, names }) => projections.dropMissed(caller, names).then(() => ({})),
+      'Let a projection do without the events that were passed before the filter matched them',
+      projections.dropMissed,
     ),
   ];
 }
@@ -158,14 +143,9 @@ function missedRoutes(projections: Service['projections']): Route[] {
 function projectionToJson(status: ProjectionStatus): Json<typeof responses.PROJECTION> {
   const { name, filter, checkpoint, instance } = status;
   const { failure, skipped, missedEvent } = status.details;
-  const { state, lag, stalledMs, rebuild, batch } = present(status.health, 'the status lacks its health');
-  return jsonOf(responses.PROJECTION, {
+  return declaredFields(responses.PROJECTION, {
+    ...present(status.health, 'the status lacks its health'),
     name,
-    state,
-    lag,
-    stalledMs,
-    rebuild: rebuild && { done: rebuild.done, total: rebuild.total },
-    batch: batch && { firstId: batch.firstId, events: batch.events, runningMs: batch.runningMs },
     checkpoint: checkpoint || undefined,
     instance: instance || undefined,
     failure: failure && {
@@ -179,6 +159,6 @@ function projectionToJson(status: ProjectionStatus): Json<typeof responses.PROJE
     },
     skipped,
     missedEvent: missedEvent || undefined,
-    filter: filterToJson(filter),
+    filter,
   });
 }

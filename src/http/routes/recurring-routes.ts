@@ -6,14 +6,15 @@ import { receiptToJson } from '../events/append.ts';
 import { JSON_TYPE } from '../events/json-texts.ts';
 import { NEW_UNTIMED_EVENT } from '../openapi/event-json-schema.ts';
 import * as responses from '../openapi/response-schemas.ts';
-import { type Json, jsonOf } from '../openapi/response-types.ts';
+import { declaredFields, type Json } from '../openapi/response-types.ts';
 import type { Schema } from '../openapi/schema.ts';
-import { apiRoute } from './api-route.ts';
+import { apiRoute, emptyRoute, pathRouteFor } from './api-route.ts';
 import type { Route } from './route.ts';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.ts';
 import { created } from './typed-response.ts';
 
 const RECURRING = '/v1/streams/{stream}/recurring';
+const NAMED = `${RECURRING}/{name}`;
 
 const SCHEDULE = {
   type: 'object',
@@ -36,6 +37,8 @@ const LOCKED_OUT =
   'the previous owner can no longer change the schedule; to hand it back, delete it and let that owner set it again; ' +
   'to change a schedule without taking it over, use keepOwner';
 
+const scheduleRoute = pathRouteFor(responses.RECURRING_SCHEDULE, scheduleToJson);
+
 export function recurringRoutes({ recurring }: Service): Route[] {
   return [
     apiRoute(
@@ -50,7 +53,7 @@ export function recurringRoutes({ recurring }: Service): Route[] {
     ),
     apiRoute(
       'POST',
-      `${RECURRING}/{name}`,
+      NAMED,
       OPERATIONS.setRecurring,
       {
         summary: 'Create or replace a recurring schedule',
@@ -67,43 +70,25 @@ export function recurringRoutes({ recurring }: Service): Route[] {
         return scheduleToJson(result);
       },
     ),
-    apiRoute(
+    scheduleRoute(
       'GET',
-      `${RECURRING}/{name}`,
+      NAMED,
       OPERATIONS.getRecurring,
-      { summary: "Get a recurring schedule's settings and runs", response: responses.RECURRING_SCHEDULE },
-      async ({ caller, names }) => scheduleToJson(await recurring.show(caller, names)),
+      "Get a recurring schedule's settings and runs",
+      recurring.show,
     ),
-    ...controlRoutes(recurring),
-  ];
-}
-
-function controlRoutes(recurring: Service['recurring']): Route[] {
-  return [
-    apiRoute(
-      'DELETE',
-      `${RECURRING}/{name}`,
-      OPERATIONS.deleteRecurring,
-      { summary: 'Delete a recurring schedule' },
-      ({ caller, names }) => recurring.delete(caller, names).then(() => ({})),
-    ),
-    apiRoute(
+    emptyRoute('DELETE', NAMED, OPERATIONS.deleteRecurring, 'Delete a recurring schedule', recurring.delete),
+    emptyRoute('POST', `${NAMED}/pause`, OPERATIONS.pauseRecurring, 'Pause a recurring schedule', recurring.pause),
+    emptyRoute(
       'POST',
-      `${RECURRING}/{name}/pause`,
-      OPERATIONS.pauseRecurring,
-      { summary: 'Pause a recurring schedule' },
-      ({ caller, names }) => recurring.pause(caller, names).then(() => ({})),
-    ),
-    apiRoute(
-      'POST',
-      `${RECURRING}/{name}/resume`,
+      `${NAMED}/resume`,
       OPERATIONS.resumeRecurring,
-      { summary: 'Resume a recurring schedule at its next future occurrence' },
-      ({ caller, names }) => recurring.resume(caller, names).then(() => ({})),
+      'Resume a recurring schedule at its next future occurrence',
+      recurring.resume,
     ),
     apiRoute(
       'POST',
-      `${RECURRING}/{name}/trigger`,
+      `${NAMED}/trigger`,
       OPERATIONS.triggerRecurring,
       { summary: "Append a recurring schedule's event now", response: responses.RECEIPT },
       async ({ caller, names }) => created(receiptToJson(await recurring.trigger(caller, names))),
@@ -112,19 +97,12 @@ function controlRoutes(recurring: Service['recurring']): Route[] {
 }
 
 function scheduleToJson(status: RecurringStatus): Json<typeof responses.RECURRING_SCHEDULE> {
-  const { name, cron, timeZone, everyMs, event, owner, pausedReason, nextRunMs, lastRunMs, lastEventId } = status;
   const timeOf = (ms?: number): string | undefined => (ms === undefined ? undefined : new Date(ms).toISOString());
-  return jsonOf(responses.RECURRING_SCHEDULE, {
-    name,
-    cron,
-    timeZone,
-    everyMs,
-    event: event && untimedEventToJson(event),
-    owner,
-    paused: pausedReason !== undefined,
-    pausedReason,
-    nextRunAt: timeOf(nextRunMs),
-    lastRunAt: timeOf(lastRunMs),
-    lastEventId,
+  return declaredFields(responses.RECURRING_SCHEDULE, {
+    ...status,
+    event: status.event && untimedEventToJson(status.event),
+    paused: status.pausedReason !== undefined,
+    nextRunAt: timeOf(status.nextRunMs),
+    lastRunAt: timeOf(status.lastRunMs),
   });
 }

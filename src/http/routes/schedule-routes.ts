@@ -3,7 +3,7 @@ import { eventToJson } from '../../codecs/index.ts';
 import { OPERATIONS } from '../../operations/index.ts';
 import type { Service } from '../../service/index.ts';
 import * as responses from '../openapi/response-schemas.ts';
-import { apiRoute } from './api-route.ts';
+import { apiRoute, emptyRoute } from './api-route.ts';
 import type { Route } from './route.ts';
 import { nextPath, PAGE_QUERY } from './stream-routes.ts';
 
@@ -47,15 +47,12 @@ export function scheduleRoutes({ schedule }: Service): Route[] {
         state: await schedule.show(caller, { stream, id }, signal),
       }),
     ),
-    apiRoute(
+    emptyRoute(
       'DELETE',
       `${SCHEDULED}/{id}`,
       OPERATIONS.cancelScheduled,
-      { summary: 'Cancel the delivery of a scheduled event' },
-      async ({ caller, names: { stream, id } }) => {
-        await schedule.cancel(caller, { stream, id });
-        return {};
-      },
+      'Cancel the delivery of a scheduled event',
+      schedule.cancel,
     ),
   ];
 }

@@ -14,7 +14,7 @@ import { NO_BOUND, type SettingsChanges, type ValidationChanges } from '../../st
 import { JSON_TYPE } from '../events/json-texts.ts';
 import { CONSISTENCY } from '../events/read.ts';
 import * as responses from '../openapi/response-schemas.ts';
-import { type Json, jsonOf } from '../openapi/response-types.ts';
+import { declaredFields, type Json, jsonOf } from '../openapi/response-types.ts';
 import type { Schema, ValueOf } from '../openapi/schema.ts';
 import { apiRoute } from './api-route.ts';
 import type { Route } from './route.ts';
@@ -133,63 +133,50 @@ export function streamRoutes({ streams }: Service): Route[] {
         return {};
       },
     ),
-    retentionPreviewRoute(streams),
-    namespacesRoute(streams),
+    apiRoute(
+      'POST',
+      '/v1/streams/{stream}/retention/preview',
+      OPERATIONS.previewRetention,
+      {
+        summary: 'Dry run of a stream update: count the events that it would delete',
+        response: responses.RETENTION_PREVIEW,
+        body: { [JSON_TYPE]: CHANGES },
+      },
+      async ({ caller, names, body, signal }) => {
+        const changes = changesOf(await body.json(CHANGES));
+        const preview = await streams.previewRetention(caller, { ...names, ...changes }, signal);
+        return declaredFields(responses.RETENTION_PREVIEW, {
+          ...preview,
+          firstDeletedId: preview.firstDeletedId || null,
+          lastDeletedId: preview.lastDeletedId || null,
+        });
+      },
+    ),
+    apiRoute(
+      'GET',
+      '/v1/streams/{stream}/namespaces',
+      OPERATIONS.listNamespaces,
+      { summary: 'List namespaces that have events', response: responses.NAMESPACES, query: NAMESPACES_QUERY },
+      async (
+        { caller, names, publicPath, query: text, signal },
+        { limit = LIMITS.httpPageEvents, consistency, ...terms },
+      ) => {
+        const { stream } = names;
+        const parts = streams.namespaces(
+          caller,
+          { stream, limit, ...terms, ...(consistency === 'local' && { local: true }) },
+          signal,
+        );
+        const path = nextPath(publicPath, text);
+        return listResponse('namespaces', parts, {
+          limit,
+          toJson: namespaceToJson,
+          keyOf: ({ namespace }) => namespace,
+          path,
+        });
+      },
+    ),
   ];
-}
-
-function retentionPreviewRoute(streams: Service['streams']): Route {
-  return apiRoute(
-    'POST',
-    '/v1/streams/{stream}/retention/preview',
-    OPERATIONS.previewRetention,
-    {
-      summary: 'Dry run of a stream update: count the events that it would delete',
-      response: responses.RETENTION_PREVIEW,
-      body: { [JSON_TYPE]: CHANGES },
-    },
-    async ({ caller, names, body, signal }) => {
-      const changes = changesOf(await body.json(CHANGES));
-      const preview = await streams.previewRetention(caller, { ...names, ...changes }, signal);
-      return {
-        deletedEvents: preview.deletedEvents,
-        firstDeletedId: preview.firstDeletedId || null,
-        lastDeletedId: preview.lastDeletedId || null,
-        deferredEvents: preview.deferredEvents,
-        heldEvents: preview.heldEvents,
-        heldBy: preview.heldBy,
-        retainedEvents: preview.retainedEvents,
-        lostJobs: preview.lostJobs.map(({ group, count, isComplete, ids }) => ({ group, count, isComplete, ids })),
-      };
-    },
-  );
-}
-
-function namespacesRoute(streams: Service['streams']): Route {
-  return apiRoute(
-    'GET',
-    '/v1/streams/{stream}/namespaces',
-    OPERATIONS.listNamespaces,
-    { summary: 'List namespaces that have events', response: responses.NAMESPACES, query: NAMESPACES_QUERY },
-    async (
-      { caller, names, publicPath, query: text, signal },
-      { limit = LIMITS.httpPageEvents, consistency, ...terms },
-    ) => {
-      const { stream } = names;
-      const parts = streams.namespaces(
-        caller,
-        { stream, limit, ...terms, ...(consistency === 'local' && { local: true }) },
-        signal,
-      );
-      const path = nextPath(publicPath, text);
-      return listResponse('namespaces', parts, {
-        limit,
-        toJson: namespaceToJson,
-        keyOf: ({ namespace }) => namespace,
-        path,
-      });
-    },
-  );
 }
 
 /** Returns a function that builds the path of the page after a given name. */
@@ -269,18 +256,13 @@ function schemaText(glob: string, schema: unknown): string {
 }
 
 function infoToJson(info: StreamInfo): Json<typeof responses.STREAM> {
-  const { settings, validation, firstId, lastId, replicas, snapshots, retentionHold } = info;
+  const { settings, validation, firstId, lastId, replicas, snapshots } = info;
   const { maxEvents = null, maxBytes = null, maxAgeMs = null, keepUnfinished = false, history } = settings;
   const { schemas = [], deadLetters = false, writer = null } = validation ?? {};
   const byGlob = Object.fromEntries(schemas.map(({ glob, schema }) => [glob, JSON.parse(schema)]));
-  return jsonOf(responses.STREAM, {
-    name: info.name,
-    incarnation: info.incarnation,
-    nextCounter: info.nextCounter,
+  return declaredFields(responses.STREAM, {
+    ...info,
     ...ancestorsIn(info.ancestry),
-    events: info.events,
-    storedBytes: info.storedBytes,
-    beginIndex: info.beginIndex,
     settings: {
       maxEvents,
       maxBytes,
@@ -291,14 +273,10 @@ function infoToJson(info: StreamInfo): Json<typeof responses.STREAM> {
       deadLetters,
       writer,
     },
-    retentionHold,
-    scheduledHoldId: info.scheduledHoldId,
     firstId: firstId === undefined ? null : formatEventId(firstId),
     lastId: lastId === undefined ? null : formatEventId(lastId),
-    replicas: replicas.map(({ actorId, leader, voter, lag, unreachable }) => ({
-      actorId,
-      leader,
-      voter,
+    replicas: replicas.map(({ lag, unreachable, ...replica }) => ({
+      ...replica,
       lag: lag < 0 ? null : lag,
       unreachable: unreachable || undefined,
     })),
@@ -315,6 +293,6 @@ function namespaceToJson({ namespace, count, firstId, lastId }: NamespaceSummary
   });
 }
 
-function streamToJson({ name, incarnation, actorIds }: StreamSummary): Json<typeof responses.STREAM_SUMMARY> {
-  return jsonOf(responses.STREAM_SUMMARY, { name, incarnation, actorIds });
+function streamToJson(summary: StreamSummary): Json<typeof responses.STREAM_SUMMARY> {
+  return declaredFields(responses.STREAM_SUMMARY, summary);
 }

@@ -1,14 +1,13 @@
 import { LIMITS, mapSettings, SHARED_SETTING_NAMES } from '../../base/index.ts';
 import { OPERATIONS } from '../../operations/index.ts';
-import { backlogOf, type Service, type WebhookInfo } from '../../service/index.ts';
+import type { Service, WebhookInfo } from '../../service/index.ts';
 import { UNDELIVERABLE, WEBHOOK_FORMATS, type WebhookAttempt } from '../../state-machines/stream/index.ts';
 import { JSON_TYPE } from '../events/json-texts.ts';
 import * as responses from '../openapi/response-schemas.ts';
-import { type Json, jsonOf } from '../openapi/response-types.ts';
+import { declaredFields, type Json } from '../openapi/response-types.ts';
 import type { Schema } from '../openapi/schema.ts';
-import { apiRoute } from './api-route.ts';
-import { FILTER, filterToJson, ORDERING, RELEASE_QUERY, START, startOf } from './group-routes.ts';
-import { queueBacklogToJson, queueSettingsToJson } from './queue-json.ts';
+import { apiRoute, pathRouteFor } from './api-route.ts';
+import { FILTER, ORDERING, prioritiesToJson, RELEASE_QUERY, START, startOf } from './group-routes.ts';
 import type { Route } from './route.ts';
 import { linkedPage, nextPath, PAGE_QUERY } from './stream-routes.ts';
 import { created } from './typed-response.ts';
@@ -66,6 +65,9 @@ const OVERLAP_MS = 24 * 60 * 60 * 1000;
 
 const WEBHOOKS = '/v1/streams/{stream}/webhooks';
 
+const webhookRoute = pathRouteFor(responses.WEBHOOK, webhookToJson);
+const attemptRoute = pathRouteFor(responses.ATTEMPT, attemptToJson);
+
 export function webhookRoutes({ webhooks }: Service): Route[] {
   return [
     apiRoute(
@@ -103,12 +105,12 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
         return created({ ...webhookToJson(result.webhook), secret: result.secret });
       },
     ),
-    apiRoute(
+    webhookRoute(
       'GET',
       `${WEBHOOKS}/{name}`,
       OPERATIONS.getWebhook,
-      { summary: "Get a webhook's settings and progress", response: responses.WEBHOOK },
-      async ({ caller, names }) => webhookToJson(await webhooks.show(caller, names)),
+      "Get a webhook's settings and progress",
+      webhooks.show,
     ),
     apiRoute(
       'PATCH',
@@ -136,12 +138,6 @@ export function webhookRoutes({ webhooks }: Service): Route[] {
         return {};
       },
     ),
-    ...actionRoutes(webhooks),
-  ];
-}
-
-function actionRoutes(webhooks: Service['webhooks']): Route[] {
-  return [
     apiRoute(
       'GET',
       `${WEBHOOKS}/{name}/deliveries`,
@@ -152,27 +148,9 @@ function actionRoutes(webhooks: Service['webhooks']): Route[] {
         return { deliveries: attempts.map(attemptToJson) };
       },
     ),
-    apiRoute(
-      'POST',
-      `${WEBHOOKS}/{name}/pause`,
-      OPERATIONS.pauseWebhook,
-      { summary: 'Pause a webhook', response: responses.WEBHOOK },
-      async ({ caller, names }) => webhookToJson(await webhooks.pause(caller, names)),
-    ),
-    apiRoute(
-      'POST',
-      `${WEBHOOKS}/{name}/resume`,
-      OPERATIONS.resumeWebhook,
-      { summary: 'Resume a webhook', response: responses.WEBHOOK },
-      async ({ caller, names }) => webhookToJson(await webhooks.resume(caller, names)),
-    ),
-    apiRoute(
-      'POST',
-      `${WEBHOOKS}/{name}/test`,
-      OPERATIONS.testWebhook,
-      { summary: 'Send a test event', response: responses.ATTEMPT },
-      async ({ caller, names }) => attemptToJson(await webhooks.test(caller, names)),
-    ),
+    webhookRoute('POST', `${WEBHOOKS}/{name}/pause`, OPERATIONS.pauseWebhook, 'Pause a webhook', webhooks.pause),
+    webhookRoute('POST', `${WEBHOOKS}/{name}/resume`, OPERATIONS.resumeWebhook, 'Resume a webhook', webhooks.resume),
+    attemptRoute('POST', `${WEBHOOKS}/{name}/test`, OPERATIONS.testWebhook, 'Send a test event', webhooks.test),
     apiRoute(
       'POST',
       `${WEBHOOKS}/{name}/secret`,
@@ -191,42 +169,11 @@ function actionRoutes(webhooks: Service['webhooks']): Route[] {
   ];
 }
 
-function webhookToJson({ settings, ...info }: WebhookInfo): Json<typeof responses.WEBHOOK> {
-  const { name, url, format, timeoutMs, maxRedirects, maxPerMinute, onUndeliverable, pausedFor } = info;
-  const { filter, order, orderBy } = settings;
-  const { lag, acknowledged, redelivered, parked, skipped } = info;
-  return jsonOf(responses.WEBHOOK, {
-    name,
-    url,
-    pausedFor,
-    filter: filterToJson(filter),
-    order,
-    format,
-    timeoutMs,
-    ...mapSettings(SHARED_SETTING_NAMES, (setting) => settings[setting]),
-    onUndeliverable,
-    maxRedirects,
-    maxPerMinute,
-    lag,
-    acknowledged,
-    redelivered,
-    parked,
-    skipped,
-    ...backlogOf(info),
-    parkedLost: info.parkedLost,
-    releasedKeys: info.releasedKeys,
-    failing: info.failing,
-    blockedReason: info.blockedReason,
-    ...(orderBy && { orderBy }),
-    ...queueSettingsToJson(settings),
-    ...queueBacklogToJson(info),
-    headerNames: info.headerNames,
-    uniqueIds: info.uniqueIds,
-    ...(info.createdBy && { createdBy: info.createdBy }),
-  });
+function webhookToJson({ settings, createdBy, ...info }: WebhookInfo): Json<typeof responses.WEBHOOK> {
+  const priorities = prioritiesToJson(settings);
+  return declaredFields(responses.WEBHOOK, { ...info, ...settings, priorities, createdBy: createdBy || undefined });
 }
 
-function attemptToJson(delivery: WebhookAttempt): Json<typeof responses.ATTEMPT> {
-  const { id, atMs, attempt, tookMs, status, error, answer } = delivery;
-  return jsonOf(responses.ATTEMPT, { id, at: new Date(atMs).toISOString(), attempt, tookMs, status, error, answer });
+function attemptToJson({ atMs, ...attempt }: WebhookAttempt): Json<typeof responses.ATTEMPT> {
+  return declaredFields(responses.ATTEMPT, { ...attempt, at: new Date(atMs).toISOString() });
 }
