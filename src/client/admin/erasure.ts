@@ -65,8 +65,8 @@ export interface ReplicaPurge {
 export interface BackupPurge {
   readonly url: string;
   /**
-   * A `pending` erasure is incomplete or not uploaded yet. Restores apply a `hidden` one, but the bytes are still in the
-   * bucket.
+   * A `pending` erasure is incomplete or not uploaded yet. Restores apply a `hidden` one, but the bytes are still in
+   * the bucket.
    */
   readonly state: 'pending' | 'hidden' | 'purged';
 }
