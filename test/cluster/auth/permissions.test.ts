@@ -51,7 +51,7 @@ const HTTP_OPERATIONS: readonly HttpOperation[] = [
 ];
 
 test('every call is allowed only to callers with the required permission', async (context) => {
-  const cluster = await Cluster.plan({ nodes: 1, isSecure: true });
+  const cluster = await Cluster.plan({ nodes: 1, isEmbedded: true, isSecure: true });
   context.after(() => cluster.close());
   await cluster.start();
   const { ca, identity } = cluster.key;

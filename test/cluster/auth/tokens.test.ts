@@ -18,7 +18,7 @@ const permission = (actions: readonly Action[], namespaces?: readonly string[]):
 });
 
 test('users and tokens work on every node of a secured cluster', async (context) => {
-  const cluster = await Cluster.plan({ isSecure: true });
+  const cluster = await Cluster.plan({ isEmbedded: true, isSecure: true });
   context.after(() => cluster.close());
   await cluster.start();
   const { ca, identity } = cluster.key;

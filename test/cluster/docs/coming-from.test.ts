@@ -6,15 +6,16 @@ import { join } from 'node:path';
 import { test } from 'node:test';
 import { proto } from '../../../src/codecs/index.ts';
 import { followPage } from '../../support/docs.ts';
-import { withReadyCluster } from '../../support/processes/cluster.ts';
+import { withEmbeddedCluster } from '../../support/processes/cluster.ts';
 import { COMMAND, ROOT } from '../../support/processes/command-process.ts';
 
+const pristine = 'the guides print literal ids';
 const PAGE = 'from/README.md';
 
 for (const broker of ['flo', 'rusty-mom', 'eventrelay', 'eventflow'])
   test(
     `the commands in docs/${PAGE}#${broker} print the documented output`,
-    withReadyCluster({ nodes: 1, isSecure: broker === 'eventflow' }, async (cluster, context) => {
+    withEmbeddedCluster({ nodes: 1, isSecure: broker === 'eventflow', pristine }, async (cluster, context) => {
       const folder = mkdtempSync(join(tmpdir(), 'flotilla-from-'));
       context.after(() => rmSync(folder, { recursive: true, force: true }));
       if (broker === 'eventflow') symlinkSync(cluster.key.path, join(folder, 'cluster.key'));
