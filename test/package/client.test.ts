@@ -1,4 +1,4 @@
-/** Tests the packed package's client in sample programs. anywhere.test.ts covers other tools and versions. */
+/** Tests the packed package's client in sample programs. install.test.ts covers other tools and versions. */
 import assert from 'node:assert/strict';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
