@@ -369,7 +369,7 @@ async function derivedState(node: Node, [incarnation, id]: string[]): Promise<vo
   // Added in 0.5.0.
   if (node.service.definitions.sampleTags !== undefined)
     await node.call('sampleTags', {
-      queries: [node.message('TagQuery', { glob: '/a/*', tagName: 'order', start: { $case: 'after', value: '' } })],
+      queries: [node.message('TagQuery', { glob: '/a/*', tagName: 'invoice', start: { $case: 'after', value: '' } })],
     });
   // Added in 0.9.0.
   if (node.service.tags.repair !== undefined)

@@ -1,15 +1,18 @@
 /** Writes every kind of record with the current client, and lists those that a stopped node has stored. */
-import assert from 'node:assert/strict';
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
+import type { TestContext } from 'node:test';
 import { groupId } from '../../../src/base/index.ts';
 import * as current from '../../../src/client/index.ts';
 import { withStoppedGroup } from '../../../src/offline/inspect/dump.ts';
 import { withLockedNode } from '../../../src/offline/locked-node.ts';
 import { recordsBetween } from '../../../src/offline/new-cluster-membership.ts';
-import { RECORD_KINDS, recordKindOf } from '../../../src/state-machines/index.ts';
+import { RECORD_KINDS } from '../../../src/state-machines/index.ts';
+import { logTimeCommand } from '../../../src/state-machines/stream/index.ts';
 import { linkHeaderOf, PASSERS } from '../../../src/state-machines/stream/tag-links.ts';
-import { ATTIC, hotel, untagged } from '../../features/migration/bookings.ts';
+import { Stream } from '../../../src/stream/index.ts';
+import type { Cluster } from '../../support/processes/cluster.ts';
+import { useVersions } from './calls/events.ts';
 import { useStream } from './calls/streams.ts';
 
 /** A backup job reads the header of a link record, so each format counts as a kind. */
@@ -17,30 +20,46 @@ export const EVERY_KIND = Object.keys(RECORD_KINDS).flatMap((kind) =>
   kind === 'tag-links' ? PASSERS.map((passedBy) => `${kind} ${passedBy}`) : kind,
 );
 
-/** `url` is the stream's address in the HTTP API. The stream must be empty. */
-export async function writeEveryRecord(client: current.FlotillaClient, url: string): Promise<void> {
-  await useStream(client, url, current);
-  await writeLinks(client);
-  const versioned = current.defineEvents({ '/prices/{id}/set': { version: 2, upcast: [(data) => data] } });
-  await client.typed(versioned).produce(versioned.event('/prices/{id}/set', { id: 1 }));
+/** The cluster must be embedded and new, and have two nodes. Only the first remains. */
+export async function writeEveryRecord(cluster: Cluster, client: current.FlotillaClient, context: TestContext) {
+  await removeSecondNode(cluster, client);
+  await useStream(client, `http://127.0.0.1:${cluster.node(1).port + 1000}/v1/streams/default`, current);
+  await writeListedLink(client);
+  await useVersions(client, current.defineEvents);
+  await writeLogTime(client, context);
   await writeAccounts(client);
 }
 
-/** A migration has written a link that only readers may have passed. These are a quiet one and a listed one. */
-async function writeLinks(client: current.FlotillaClient): Promise<void> {
+async function removeSecondNode(cluster: Cluster, client: current.FlotillaClient): Promise<void> {
+  const second = cluster.node(2);
+  await client.drainMember(second.actor);
+  for (const name of ['one', 'two']) await client.createStream(name, { replicas: 1 });
+  await client.endDrain(second.actor);
+  await client.balanceStreams();
+  await client.removeMember(second.actor);
+  await second.kill('SIGTERM');
+}
+
+/** A leader writes this record only after a clock was wrong, so no call of the client leads to it. */
+async function writeLogTime(client: current.FlotillaClient, context: TestContext): Promise<void> {
+  const changes = context.mock.method(Stream.prototype, 'changeSettings');
+  await client.setStream({ keepUnfinished: false });
+  const { group } = changes.mock.calls[0].this;
+  changes.mock.restore();
+  await group.execute(logTimeCommand(group.self, Date.now()));
+}
+
+/** Adds a tag to an event that a consumer group has passed without it. */
+async function writeListedLink(client: current.FlotillaClient): Promise<void> {
+  const tags = ['room:attic'];
   const { id } = await client.produce({ namespace: '/passed' });
-  const group = client.group('attic', { glob: '/passed', ...ATTIC });
-  await client.produce({ namespace: '/passed', ...ATTIC });
+  const group = client.group('attic', { glob: '/passed', tags });
+  await client.produce({ namespace: '/passed', tags });
   for await (const delivery of group.deliveries()) {
     await delivery.acknowledge();
     break;
   }
-  await client.addTags([{ id, ...ATTIC }]);
-
-  const app = hotel(client);
-  await app.store.migrate();
-  await client.produce(untagged('cellar'));
-  assert.equal(await app.book('cellar'), false);
+  await client.addTags([{ id, tags }]);
 }
 
 async function writeAccounts({ access }: current.FlotillaClient): Promise<void> {
@@ -60,14 +79,11 @@ async function writeAccounts({ access }: current.FlotillaClient): Promise<void> 
 export async function storedKinds(dataDir: string, actor: number): Promise<Set<string>> {
   const kinds = new Set<string>();
   const groups = readdirSync(join(dataDir, `node-${actor}`, 'groups')).filter((entry) => /^\d+$/.test(entry));
-  await withLockedNode({ dataDir, actor }, async (node) => {
-    for (const group of groups)
-      await withStoppedGroup(groupId(Number(group)), node, async (log) => {
-        for await (const record of recordsBetween(log, log.recovered.begin.index, log.recovered.tail.index)) {
-          const kind = String(recordKindOf(record.kind));
-          kinds.add(kind === 'tag-links' ? `${kind} ${linkHeaderOf(record.payload).passedBy}` : kind);
-        }
-      });
-  });
+  const collect = async (log): Promise<void> => {
+    for await (const { kind, payload } of recordsBetween(log, log.recovered.begin.index, log.recovered.tail.index))
+      kinds.add(kind === 'tag-links' ? `${kind} ${linkHeaderOf(payload).passedBy}` : kind);
+  };
+  for (const group of groups)
+    await withLockedNode({ dataDir, actor }, (node) => withStoppedGroup(groupId(Number(group)), node, collect));
   return kinds;
 }

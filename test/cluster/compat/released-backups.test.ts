@@ -11,7 +11,7 @@ import type { FlotillaClient } from '../../../src/client/index.ts';
 import { SUPPORTED_VERSIONS } from '../../../src/codecs/index.ts';
 import { NODE_NAME } from '../../../src/grpc-transport/index.ts';
 import { restoreInto } from '../../../src/offline/index.ts';
-import { withCluster } from '../../support/processes/cluster.ts';
+import { withCluster, withEmbeddedCluster } from '../../support/processes/cluster.ts';
 import { COMMAND, CommandProcess } from '../../support/processes/command-process.ts';
 import { until } from '../../support/until.ts';
 import { start, versionActive } from '../upgrade/releases.ts';
@@ -24,41 +24,52 @@ const MANY = { maxEvents: 1_000_000 };
 const STREAMS = ['whole', 'trimmed'];
 
 /** Add a new kind here only if the job cannot meet it. Otherwise, write it in every-record.ts. */
-const UNWRITTEN = [];
+const UNWRITTEN = [
+  // Only earlier releases wrote these.
+  'aggregate-snapshot',
+  'tag-links anybody',
+  // These change only the list of members, which is not part of a backup.
+  'member',
+  'member-address',
+  'member-away',
+  'member-key',
+];
 
 test(
   'the last release backs up every kind of record that a current node writes',
-  withCluster({ nodes: 1, args: ARGS }, async (cluster) => {
-    const node = cluster.node(1);
-    const cwd = dirname(cluster.dataDir);
-    const program = join(await releaseBuild(LAST_RELEASE), 'cli/flotilla.cjs');
-    await start(cluster, 'current');
-    await versionActive(node, SUPPORTED_VERSIONS.highest);
-    const client = cluster.client();
-    await writeEveryRecord(client, `http://127.0.0.1:${node.port + 1000}/v1/streams/default`);
+  withEmbeddedCluster(
+    { nodes: 2, args: ARGS, pristine: 'the job must see the ids of a real node' },
+    async (cluster, context) => {
+      const node = cluster.node(1);
+      const cwd = dirname(cluster.dataDir);
+      const program = join(await releaseBuild(LAST_RELEASE), 'cli/flotilla.cjs');
+      await versionActive(node, SUPPORTED_VERSIONS.highest);
+      const client = cluster.client({ hosts: node.address });
+      await writeEveryRecord(cluster, client, context);
 
-    const copied = new Set<string>();
-    const backUpAndRestore = async (name: string): Promise<void> => {
-      await node.kill('SIGTERM');
-      for (const kind of await storedKinds(cluster.dataDir, node.actor)) copied.add(kind);
-      await start(cluster, 'current');
-      const args = [program, 'backup', '--all', name, '-H', node.address];
-      const { code, stdout, stderr } = await new CommandProcess(process.execPath, args, { cwd }).result();
-      assert.equal(code, 0, stdout + stderr);
-      const folder = `default@${(await client.stream()).incarnation.slice(0, 8)}`;
-      await restoreInto({ client, backupDirectory: join(cwd, name, folder), stream: name });
-      assert.deepEqual(await contentsOf(client.forStream(name)), await contentsOf(client));
-    };
-    await backUpAndRestore('records');
-    // This backup gets the same state in a checkpoint, and includes the stream that was just restored.
-    await client.setStream({ keepUnfinished: false });
-    await trim(client);
-    await backUpAndRestore('checkpoint');
-    assert.deepEqual(
-      EVERY_KIND.filter((kind) => !copied.has(kind)),
-      UNWRITTEN,
-    );
-  }),
+      const copied = new Set<string>();
+      const backUpAndRestore = async (name: string): Promise<void> => {
+        await node.kill('SIGTERM');
+        for (const kind of await storedKinds(cluster.dataDir, node.actor)) copied.add(kind);
+        node.start();
+        await cluster.ready([node]);
+        const args = [program, 'backup', '--all', name, '-H', node.address];
+        const { code, stdout, stderr } = await new CommandProcess(process.execPath, args, { cwd }).result();
+        assert.equal(code, 0, stdout + stderr);
+        const folder = `default@${(await client.stream()).incarnation.slice(0, 8)}`;
+        await restoreInto({ client, backupDirectory: join(cwd, name, folder), stream: name });
+        assert.deepEqual(await contentsOf(client.forStream(name)), await contentsOf(client));
+      };
+      await backUpAndRestore('records');
+      // This backup gets the same state in a checkpoint, and includes the stream that was just restored.
+      await trim(client);
+      await backUpAndRestore('checkpoint');
+      assert.deepEqual(
+        EVERY_KIND.filter((kind) => !copied.has(kind)),
+        UNWRITTEN,
+      );
+    },
+  ),
 );
 
 for (const isSecure of [false, true])

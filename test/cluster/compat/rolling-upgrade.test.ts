@@ -19,7 +19,7 @@ import { pinnedClient } from './pinned-client.ts';
 import { LAST_RELEASE, LAST_RELEASE_VERSION, releaseBuild, releasedClientModule } from './release-build.ts';
 
 /** The number of relayed calls that the last release defines. */
-const RELEASED_CALL_COUNT = 120;
+const RELEASED_CALL_COUNT = 124;
 const ARGS = [...LOOPBACK_WEBHOOKS, '--status-log', 'status'];
 
 /** Selects the build for the node's next start, and clears its trace. */

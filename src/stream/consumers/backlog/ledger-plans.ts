@@ -43,9 +43,9 @@ export class UnrecordedFilter extends FlotillaError {
     const what = event === undefined ? 'may have passed events' : `has passed event ${formatEventId(event.id)}`;
     super(
       'LIMIT_REACHED',
-      `consumer group "${name}" ${what}, which only the new terms select, and cannot record this because it remembers ` +
-        'too many earlier filters; nothing was changed: let it finish its oldest jobs, and replay or drop its ' +
-        'missed events',
+      `consumer group "${name}" ${what}, which only the new terms select, and cannot record this because it ` +
+        'remembers too many earlier filters; nothing was changed: let it finish its oldest jobs, and replay or drop ' +
+        'its missed events',
       { reason: includesFilter(filter, settings.filter) ? 'FILTER_NOT_WIDENED' : undefined },
     );
     this.counter = first;

@@ -4,6 +4,7 @@ import type { FlotillaClient } from '../../../../src/client/index.ts';
 import { parseEventId } from '../../../../src/event/index.ts';
 import type { ClusterNode } from '../../../support/processes/cluster-node.ts';
 import { until } from '../../../support/until.ts';
+import { useVersions } from './events.ts';
 import { get } from './http.ts';
 import { useStream } from './streams.ts';
 
@@ -23,6 +24,7 @@ export interface Roles {
 export async function relayEveryCall(roles: Roles): Promise<void> {
   const { caller, leader, bystander, connect } = roles;
   await using client = connect('default');
+  await client.createStream('replicated');
   // A drained node gets no new streams, so both start on the caller. Balancing then moves one of them.
   for (const { actor } of [bystander, leader]) await client.drainMember(actor);
   for (const name of ['one', 'two']) await client.createStream(name, { replicas: 1 });
@@ -38,6 +40,12 @@ export async function relayEveryCall(roles: Roles): Promise<void> {
   await useStream(relayed, `${api}/streams/remote`, roles.release);
   await useBackupStatus(relayed, 'remote');
   await useRetentionHold(client, leader);
+  // Only a replica that does not lead its stream asks the leader to record a version.
+  await using follower = connect('replicated');
+  await until('the leader leads the stream', async () =>
+    (await follower.stream()).replicas.some((each) => each.leader && each.actorId === leader.actor),
+  );
+  await useVersions(follower, roles.release.defineEvents);
   await until('every member reports its activity', async () => {
     const { nodes } = await get<{ nodes: unknown[] }>(`${api}/cluster/activity`);
     return nodes.length === (await client.status()).length;
@@ -49,7 +57,7 @@ export async function relayEveryCall(roles: Roles): Promise<void> {
   await useNonDurableEvents(client);
   await useAccounts(client);
 
-  for (const name of ['one', 'two', 'remote']) await client.deleteStream(name);
+  for (const name of ['one', 'two', 'remote', 'replicated']) await client.deleteStream(name);
   for (const { actor } of [bystander, caller]) await client.endDrain(actor);
 }
 
@@ -95,9 +103,8 @@ async function useAccounts({ access }: FlotillaClient): Promise<void> {
   const { secret, permissions } = await access.createKey('k', grants);
   assert.deepEqual(permissions, grants);
   assert.notEqual(await access.rotateKey('k'), secret);
-  assert.deepEqual((await access.setKey('k', { permissions: [{ actions: ['append'] }] })).permissions, [
-    { actions: ['append'] },
-  ]);
+  const changed = [{ ...grants[0], actions: ['append'] }] as const;
+  assert.deepEqual((await access.setKey('k', { permissions: changed })).permissions, changed);
   await access.revokeKey('k');
   const worker = await access.createKey('worker', [{ actions: ['consume'], groups: ['held'] }]);
   assert.deepEqual(worker.permissions[0]?.groups, ['held']);

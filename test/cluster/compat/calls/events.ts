@@ -111,4 +111,20 @@ async function useTagCheck(client: FlotillaClient, define: typeof defineEvents):
     row.change(() => []),
     { message: /migrate/ },
   );
+  // Once the tag is recorded, a load adds it to an event that lacks it.
+  await client.typed(events).migrate();
+  await client.produce({ namespace: '/seats/8/booked', type: 'seats.booked' });
+  assert.equal(await row.read(), 2);
+}
+
+/** The stream records the first append of a version above 1. */
+export async function useVersions(client: FlotillaClient, define: typeof defineEvents): Promise<void> {
+  const events = define({ '/prices/{id}/set': { version: 2, upcast: [(data) => data] } });
+  await client.typed(events).produce(events.event('/prices/{id}/set', { id: 1 }));
+  await until('an event without a version is refused', () =>
+    client.produce({ namespace: '/prices/2/set' }).then(
+      () => false,
+      ({ message }) => /states no version/.test(message),
+    ),
+  );
 }

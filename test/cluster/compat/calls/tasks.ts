@@ -36,12 +36,12 @@ export async function useTasks(client: FlotillaClient, define: typeof defineTask
   try {
     await until('the run waits', async () => (await run.info()).state === 'waiting');
     assert.equal(await run.cancel(), 'cancelled');
-    await assert.rejects(run.result(), { code: 'JOB_CANCELLED' });
+    await assert.rejects(run.result(), { code: 'RUN_CANCELLED' });
     await run.retry();
     assert.equal(await run.send('add', 10), true);
     assert.equal(await run.result(), 15);
     assert.deepEqual(
-      (await Array.fromAsync(task.list({ state: 'succeeded' }))).map(({ id }) => id),
+      (await task.list({ state: 'succeeded' })).map(({ id }) => id),
       ['first'],
     );
   } finally {
