@@ -63,8 +63,13 @@ export async function listRuns(store: RunStore, task: string, selection: RunSele
 function represents(event: Candidate, { view }: InspectedRun, state: RunState | undefined): boolean {
   if (state === 'running') return event.id === view.ownerId;
   if (state === 'cancelled' && view.cancel !== undefined) return event.id === view.cancel.id;
+  // A start without an id is loaded without its due copy. If it was delayed and is queued, it has one, and the backlog
+  // can begin after the original.
+  const { notBeforeMs = 0, createdMs } = view.record;
+  const isDueStart = state === 'queued' && event.type === 'start' && notBeforeMs > createdMs;
   // If a timer's original is retained, it comes later in the listing than its copy.
-  return originalId(event) === view.recordId && (isDueCopy(event) || view.dueCopyId === undefined);
+  const isListedByCopy = view.dueCopyId !== undefined || isDueStart;
+  return originalId(event) === view.recordId && isDueCopy(event) === isListedByCopy;
 }
 
 function timerCursor({ deliverAt, id }: Candidate): string {

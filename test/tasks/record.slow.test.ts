@@ -38,6 +38,19 @@ test('list() finds the runs of each state and tenant, page by page', async () =>
   gate.resolve();
 });
 
+test('a delayed run without an id is listed once, before and after it is due', async () => {
+  await using kit = await taskCluster();
+  const definition = defineTask('later');
+  await kit.work(definition, () => 1)();
+  const task = kit.client.task(definition);
+  const { id } = await kit.client.append([task.draft(1, { delayMs: HOUR })]);
+  const listed = (...states) => Promise.all(states.map(async (state) => idsOf(await task.list({ state }))));
+  assert.deepEqual(await listed(undefined, 'waiting', 'queued'), [[id], [id], []]);
+  await kit.cluster.advanceTime(2 * HOUR);
+  await untilState(task.get(id), 'queued');
+  assert.deepEqual(await listed(undefined, 'waiting', 'queued'), [[id], [], [id]]);
+});
+
 test('a cancellation ends a waiting run and its children, and runs no compensation', async () => {
   await using kit = await taskCluster();
   const child = defineTask('child');
