@@ -128,8 +128,9 @@ function matches(root: string, where: (path: string) => boolean, marks: RegExp, 
     );
 }
 
+/** The fixtures are left out, because they stay as their release wrote them. */
 export function codeFiles(root: string): string[] {
-  return houseFiles(root).filter((path) => CODE.has(extname(path)));
+  return houseFiles(root).filter((path) => CODE.has(extname(path)) && !path.startsWith('test/fixtures/'));
 }
 
 export function read(root: string, path: string): string {

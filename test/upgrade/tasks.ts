@@ -84,7 +84,7 @@ export class RecordedRuns {
     await this.#assertGone();
   }
 
-  /** Runs workers without making the `calls`, and checks `later` and `keys`. The node's clock must be at `clock.time`. */
+  /** Runs workers without the `calls`, and checks `later` and `keys`. The node's clock must be at `clock.time`. */
   async assertContinuedLater() {
     assert.ok(this.#runs().some(([, { later }]) => later !== undefined));
     await this.#whileWorking(async () => {
