@@ -41,8 +41,10 @@ test('list() finds the runs of each state and tenant, page by page', async () =>
 test('a delayed run without an id is listed once, before and after it is due', async () => {
   await using kit = await taskCluster();
   const definition = defineTask('later');
-  await kit.work(definition, () => 1)();
   const task = kit.client.task(definition);
+  const stop = kit.work(definition, () => 1);
+  await until('the task has its consumer group', async () => (await kit.client.groups()).length === 1);
+  await stop();
   const { id } = await kit.client.append([task.draft(1, { delayMs: HOUR })]);
   const listed = (...states) => Promise.all(states.map(async (state) => idsOf(await task.list({ state }))));
   assert.deepEqual(await listed(undefined, 'waiting', 'queued'), [[id], [id], []]);
