@@ -69,11 +69,16 @@ export class Conventions {
     const stated = this.stated[convention];
     const start = `line ${ambiguous.line}: ${excerpt(ambiguous.text)} has two meanings`;
     const other = `${excerpt(contrary.text)} in line ${contrary.line}`;
+    // Only a pipe gets this far, because a file is searched before its first ambiguous value is stored.
+    const isLate = ambiguous.line < this.line;
+    const stored = isLate
+      ? `. The rows before line ${this.line} were already read; erase any that were stored wrongly`
+      : '';
     if (stated !== undefined)
-      return `${start}, and ${other} contradicts --${convention} ${stated}; correct the flag or that line`;
+      return `${start}, and ${other} contradicts --${convention} ${stated}; correct the flag or that line${stored}`;
     return (
-      `${start}, because ${other} suggests a decimal comma; add --decimal comma if points separate thousands, ` +
-      'or else --decimal point. If only some columns have a decimal point, map those with :json instead of :number'
+      `${start}, because ${other} suggests a decimal comma; add --decimal comma if points separate thousands. ` +
+      `If only some columns have a decimal point, map those with :json instead of :number${stored}`
     );
   }
 }

@@ -120,6 +120,13 @@ test('a large file is searched to its end, also as stdin', async (context) => {
   }
 });
 
+test('only an import from a pipe reports that earlier rows may be wrong', async (context) => {
+  const stdin = 'id\tn\n1\t1.234\n2\t99,95\n';
+  const file = await fileOf(context, stdin);
+  assert.doesNotMatch((await file.run(NUMBER)).stderr, /already read/);
+  assert.match((await callCli(file.command(NUMBER), { stdin })).stderr, /before line 3 were already read; erase/);
+});
+
 test('nothing ambiguous is stored under a flag that the file contradicts', async (context) => {
   const numbers = await fileOf(context, 'id\tn\n1\t1,234\n2\t99,95\n');
   assert.match((await numbers.run(`${NUMBER} --decimal point`)).stderr, /line 3 contradicts --decimal point/);
