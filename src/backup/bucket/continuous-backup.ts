@@ -93,7 +93,7 @@ export class ContinuousBackup {
   private siblings: readonly string[] = [];
   /** The histories that replace this one, although its cluster is running. */
   private replacements: readonly string[] = [];
-  /** The remaining histories that share events with this one, such as the original of a fork. */
+  /** The remaining histories that share events with this one, such as the original of a fork, or cannot be read. */
   private relatives: readonly string[] = [];
   private surveyedMs = Number.NEGATIVE_INFINITY;
 
@@ -185,9 +185,9 @@ export class ContinuousBackup {
     const relatives = this.relatives.map((id) => ({
       key: `history-${id}`,
       message:
-        `${this.urlOf(id)} shares events with this cluster, but erasures do not reach it and cannot complete while ` +
-        'it holds their events. If you meant to take its place, restore with --replace, or else delete that folder. ' +
-        'If both clusters are in use, give the copy another --backup-url',
+        `${this.urlOf(id)} may share events with this cluster. Erasures do not reach that history, and cannot ` +
+        'complete while it holds their events or cannot be read. If nobody needs it, delete its folder. If another ' +
+        'cluster uploads there, give one of the two another --backup-url, and move its history',
     }));
     return [...this.missedUploadWarnings(), ...relatives];
   }
@@ -300,11 +300,12 @@ export class ContinuousBackup {
     }
     this.ancestors = [...found.values()];
     const otherIds = all.filter((each) => each !== this.id && !found.has(each));
-    const others = [...(await readableViewsOf(options.store, otherIds))];
-    this.replacements = others.filter(([, view]) => view.origin?.replaces === this.id).map(([other]) => other);
-    this.relatives = others
-      .filter(([, view]) => areRelated(state, view.state))
-      .map(([other]) => other)
+    const views = await readableViewsOf(options.store, otherIds);
+    this.replacements = otherIds.filter((other) => views.get(other)?.origin?.replaces === this.id);
+    const mayBeRelated = (view: HistoryView | undefined): boolean =>
+      view === undefined || areRelated(state, view.state);
+    this.relatives = otherIds
+      .filter((other) => mayBeRelated(views.get(other)))
       .filter((other) => !this.siblings.includes(other) && !this.replacements.includes(other));
     this.surveyedMs = nowMs;
   }

@@ -4,7 +4,7 @@
  */
 import { CounterSet, FlotillaError, LIMITS, shellCommand } from '../../base/index.ts';
 import { batchesOf, type ErasureSelector, eventsOf } from '../../codecs/index.ts';
-import { ERASED_NAMESPACE } from '../../event/index.ts';
+import { ERASED_NAMESPACE, formatEventId } from '../../event/index.ts';
 import type { ObjectStore } from '../../object-store/index.ts';
 import { Removal } from '../../state-machines/stream/index.ts';
 import { ErasureSearch } from '../model/erasure-search.ts';
@@ -24,7 +24,13 @@ export interface CoveredErasure {
 
 const ALL = CounterSet.range(1, LIMITS.counterMax);
 
-/** Rejects if another history can restore an event that the cluster has erased, or cannot be searched. */
+/** The number of ids that an error lists. */
+const LISTED_IDS = 20;
+
+/**
+ * Rejects if a related history holds an event that the erasure selects or that the cluster has erased before, or if a
+ * history cannot be searched. An event that is only hidden there counts, because no cluster may be left to purge it.
+ */
 export async function requireNoOtherHolder(store: ObjectStore, erasure: CoveredErasure): Promise<void> {
   const isOther = (id: string): boolean => !erasure.histories.includes(id);
   if (!(await historyIdsIn(store)).some(isOther)) return;
@@ -41,14 +47,12 @@ export async function requireNoOtherHolder(store: ObjectStore, erasure: CoveredE
           `Move ${folder} to another URL, or delete it`,
       );
     for (const stream of related) {
-      if (!(await canRestore(stream, erasure))) continue;
       const command = shellCommand`flotilla erase --backup ${store.url} --history ${id} --stream ${stream.name}`;
-      throw new FlotillaError(
-        'CONDITION_FAILED',
-        `${folder} can still restore erased events, because this cluster was not restored from it with --replace. ` +
-          'If it belongs to a cluster that is in use, erase there too, or give this one another --backup-url. ' +
-          `Otherwise, delete that folder, or pass the same selector to "${command} --purge-now"`,
-      );
+      if (await holdsSelected(stream, erasure))
+        throw stillHeld(folder, 'selected events', `pass the same selector to "${command} --purge-now"`);
+      const flags = (await erasedIdsIn(stream, erasure)).map((each) => `--id ${each}`).join(' ');
+      if (flags !== '')
+        throw stillHeld(folder, 'events that this cluster has erased', `run "${command} --purge-now ${flags}"`);
     }
   }
 }
@@ -58,33 +62,38 @@ function damageAffecting({ scopedDamages }: History, streams: readonly BucketStr
   return scopedDamages.find((damage) => damage.streams?.some(isAffected) ?? true)?.message;
 }
 
-/** Only shared events count. What the other cluster has appended since they parted is not this cluster's to erase. */
-async function canRestore(other: BucketStream, { streams, selector }: CoveredErasure): Promise<boolean> {
-  const hidden = Removal.listedBy(other.erasures);
-  // The selector alone would miss events that were erased by a tag which only this cluster has added.
-  const erased = streams.map((own) => sharedRemoval(other, own, Removal.listedBy(own.erasures).with(own.purged)));
-  if (await holdsAny(other, Removal.union(erased).counters, hidden.counters)) return true;
+function stillHeld(folder: string, events: string, remedy: string): FlotillaError {
+  return new FlotillaError(
+    'CONDITION_FAILED',
+    `another history at the backup URL, ${folder}, still holds ${events}. To erase them there, ${remedy}. ` +
+      'If nobody needs that history, delete its folder instead. If two clusters upload to this URL, give the ' +
+      'restored one another --backup-url, and move or delete its history',
+  );
+}
 
-  // The counters alone would miss events that this cluster no longer has.
+async function holdsSelected(other: BucketStream, { streams, selector }: CoveredErasure): Promise<boolean> {
   const search = new ErasureSearch(selector);
   // This reads nothing. The selector's ids refer to the first stream of a search.
   for (const running of streams.slice(0, 1)) await search.through(running, new Removal(ALL, ALL));
-  const selected = await search.through(other, Removal.NONE, hidden.counters);
-  const { counters, recurring } = Removal.union(streams.map((own) => sharedRemoval(own, other, selected)));
-  const isHidden = ([first, last]: readonly [number, number]): boolean =>
-    hidden.recurring.countBetween(first, last) === last - first + 1;
-  return counters.size > 0 || ![...recurring.ranges()].every(isHidden);
+  return !(await search.through(other)).isEmpty;
 }
 
-/** Reads the events, because a history does not remember all that it has purged. */
-async function holdsAny({ runs }: BucketStream, sought: CounterSet, hidden: CounterSet): Promise<boolean> {
-  for (const run of runs.filter(({ begin, tail }) => sought.overlaps(begin.nextCounter, tail.nextCounter - 1)))
+/**
+ * Finds the first events that only the cluster has erased, such as by an earlier selector or by a tag that only it has
+ * added. It reads the events, because a history does not remember all that it has purged.
+ */
+async function erasedIdsIn(other: BucketStream, { streams }: CoveredErasure): Promise<string[]> {
+  const erased = streams.map((own) => sharedRemoval(other, own, Removal.listedBy(own.erasures).with(own.purged)));
+  const sought = Removal.union(erased).counters;
+  const ids: string[] = [];
+  for (const run of other.runs.filter(({ begin, tail }) => sought.overlaps(begin.nextCounter, tail.nextCounter - 1)))
     for await (const records of run.records())
       for (const record of records) {
         const { kind, firstCounter, eventCount } = record;
         if (kind !== 'events' || !sought.overlaps(firstCounter, firstCounter + eventCount - 1)) continue;
         for (const { id, namespace } of batchesOf(record).flatMap((batch) => eventsOf(batch)))
-          if (sought.has(id.counter) && !hidden.has(id.counter) && namespace !== ERASED_NAMESPACE) return true;
+          if (sought.has(id.counter) && namespace !== ERASED_NAMESPACE) ids.push(formatEventId(id));
+        if (ids.length >= LISTED_IDS) return ids.slice(0, LISTED_IDS);
       }
-  return false;
+  return ids;
 }

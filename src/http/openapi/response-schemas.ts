@@ -517,7 +517,7 @@ const ERASURE_FIELDS = {
 const BACKUP_PURGE = object({
   url: text('location of the continuous backup'),
   hiddenThrough: count('a restore applies every erasure whose lastIndex is at most this'),
-  purgedThrough: count('the same, for the erasures whose events are gone from the backup'),
+  purgedThrough: count('the same, for the complete erasures whose events are gone from the backup'),
 });
 
 export const ERASED = {

@@ -101,8 +101,9 @@ export class Eraser {
       } catch (cause) {
         const { id, events, copies } = writer.result;
         if (id === 0 || !(cause instanceof FlotillaError)) throw cause;
-        const done = `erasure ${id} was interrupted after at least ${events} events and ${copies} copies`;
-        throw new FlotillaError('OUTCOME_UNKNOWN', `${done}; repeat it to erase the rest: ${cause.message}`, { cause });
+        const done = `erasure ${id} is incomplete (events: at least ${events}, copies: at least ${copies})`;
+        const message = `${done}: ${cause.message}; once that is resolved, repeat the erasure`;
+        throw new FlotillaError('OUTCOME_UNKNOWN', message, { cause });
       }
     });
   }
