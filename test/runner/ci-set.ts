@@ -27,6 +27,7 @@ export const ALWAYS = [
   'test/upgrade/backups.',
   'test/upgrade/replay.',
   'test/cluster/compat/rolling-upgrade.',
+  'test/cluster/compat/released-backups.',
   'test/cluster/compat/released-clients.',
   'test/cluster/compat/node-surface.',
   'test/compat/',
