@@ -51,7 +51,10 @@ test('an erasure covers the events that only the backup holds, and can be undone
 test('during an outage, an erasure covers the stream and is incomplete', async (context) => {
   const { client, restored, setReachable } = await setUp(context);
   setReachable(false);
-  await assert.rejects(client.erase(ANN, { maxEvents: 2 }), { code: 'OUTCOME_UNKNOWN', message: /repeat it.*bucket/ });
+  await assert.rejects(client.erase(ANN, { maxEvents: 2 }), {
+    code: 'OUTCOME_UNKNOWN',
+    message: /is incomplete.*bucket.*repeat the erasure/,
+  });
   assert.deepEqual(await Array.fromAsync(client.read()), []);
   const [interrupted] = await Array.fromAsync(client.erasures());
   assert.equal(interrupted.complete, false);

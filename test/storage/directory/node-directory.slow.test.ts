@@ -197,9 +197,12 @@ test('the identity format follows the cluster version, and concurrent changes do
 
 test('rejects an identity file in a newer format', async (t) => {
   const dir = await formed(t);
-  const line = '{"format":9,"actor":1}';
+  const line = '{"format":10,"actor":1}';
   await writeFile(join(dir, 'node-1', 'identity'), `${line}\n${crc32(line).toString(16).padStart(8, '0')}\n`);
-  await assert.rejects(open(dir), { code: 'FOREIGN_NODE', message: /has format 9; this version reads formats 1 to 8/ });
+  await assert.rejects(open(dir), {
+    code: 'FOREIGN_NODE',
+    message: /has format 10; this version reads formats 1 to 9/,
+  });
 });
 
 test('rejects an identity without data, and data without an identity', async (t) => {
