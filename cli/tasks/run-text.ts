@@ -1,9 +1,20 @@
 import { oneLine } from '../../src/base/index.ts';
 import type { ListedRun, RunError, RunInfo, StepInfo } from '../../src/client/index.ts';
+import { encode } from '../../src/tasks/index.ts';
 import { tableOf } from '../io/output.ts';
 
 /** Longer values are shortened, so that a table stays readable. `--json` prints them whole. */
 const VALUE_LENGTH = 200;
+
+/** Gives the values of a run the form in which they are stored. JSON has no `bigint`, and would drop a `Map`. */
+export function withPlainValues<Info extends RunInfo>(run: Info): Info {
+  return {
+    ...run,
+    output: encode(run.output).value,
+    steps: run.steps.map((step) => ({ ...step, result: encode(step.result).value })),
+    signals: run.signals.map((signal) => ({ ...signal, value: encode(signal.value).value })),
+  };
+}
 
 function valueText(value: unknown): string {
   const text = JSON.stringify(value) ?? '';
@@ -39,6 +50,7 @@ export function runText(run: RunInfo): string {
     attempts: String(run.attempts),
     input: valueText(run.input),
     progress: valueText(run.progress),
+    'unread signals': run.signals.flatMap(({ name, isRead }) => (isRead ? [] : name)).join(', '),
     output: valueText(run.output),
     error: error?.message,
   };

@@ -3,6 +3,7 @@ import { FlotillaError, hasCode } from '../../src/base/index.ts';
 import { defineTask, type FlotillaClient, type GroupInfo, type Run } from '../../src/client/index.ts';
 import {
   checkTaskName,
+  encode,
   groupOfTask,
   parseValue,
   RUN_STATES,
@@ -24,7 +25,7 @@ import {
 } from '../io/options.ts';
 import { note, printResult, tableOf } from '../io/output.ts';
 import { readTextFile } from '../io/text-file.ts';
-import { runsText, runText } from './run-text.ts';
+import { runsText, runText, withPlainValues } from './run-text.ts';
 
 /** `flotilla task …`: starts, inspects and controls the runs of tasks. */
 export function taskCommand(): Command {
@@ -105,7 +106,7 @@ Example:
       if (page.length === 0) await queueOf(client, name);
       return page;
     });
-    if (settings.flag('json')) return await printResult(runs);
+    if (settings.flag('json')) return await printResult(runs.map(withPlainValues));
     await printResult(runsText(runs));
     if (runs.length === limit) note(`there may be more runs; continue with --after ${runs.at(-1)?.cursor}`);
   });
@@ -162,7 +163,7 @@ Example:
 }
 
 async function printOutput(settings: Settings, run: Run, timeoutMs: number | undefined): Promise<void> {
-  const output = await run.result({ timeoutMs });
+  const { value: output } = encode(await run.result({ timeoutMs }));
   if (settings.flag('json')) await printResult({ id: run.id, output });
   else if (output !== undefined) await printResult(`${JSON.stringify(output, undefined, 2)}\n`);
 }
@@ -190,7 +191,7 @@ function showCommand(): Command {
   const help = 'Long values are shortened. With --json, the record is complete.';
   const command = identifiedCommand('show', "show a run's state, values, steps and errors", help);
   return runCommand(command, withReader, (settings) => async (run) => {
-    const info = await run.info();
+    const info = withPlainValues(await run.info());
     await printResult(settings.flag('json') ? info : runText(info));
   });
 }
@@ -235,12 +236,15 @@ function cancelCommand(): Command {
 }
 
 function retryCommand(): Command {
-  const help = 'Steps that have succeeded keep their results, unless you pass --restart.';
+  const help = `Steps that have succeeded keep their results, also in the run's children. If a step
+has started after the failure, it may have undone them, so you must then pass
+--restart or --no-restart.`;
   const command = identifiedCommand('retry', 'open a failed or cancelled run again', help);
   command.option('--restart', 'repeat all steps under new idempotency keys');
+  command.option('--no-restart', 'keep the results, even if a step has started after the failure');
   return runCommand(command, withClient, (settings) => async (run) => {
-    const restart = settings.flag('restart');
+    const { restart } = command.opts<{ restart?: boolean }>();
     await run.retry({ restart });
-    await printResult(settings.flag('json') ? { id: run.id, restart } : `Retrying run ${run.id}\n`);
+    await printResult(settings.flag('json') ? { id: run.id, restart: restart === true } : `Retrying run ${run.id}\n`);
   });
 }

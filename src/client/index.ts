@@ -11,7 +11,7 @@ export {
   type Role,
 } from '../base/index.ts';
 export type { EventJson, NonDurableEventJson, StreamAncestor, UntimedEventJson } from '../codecs/index.ts';
-export type { ListedRun, RunError, RunInfo, RunState, StepInfo } from '../tasks/index.ts';
+export type { ListedRun, RunError, RunInfo, RunState, SignalInfo, StepInfo, Stored } from '../tasks/index.ts';
 export {
   Access,
   type AccessOptions,

@@ -1,8 +1,19 @@
 /** What applications and operators see of a run. */
 import { FlotillaError, hasCode } from '../base/index.ts';
-import type { RunView } from './fold.ts';
+import { childId } from './children.ts';
+import type { RunEvent, RunView } from './fold.ts';
 import { isOwnTag, type RunName, TAGS, tagValue } from './layout.ts';
-import { childId, type Outcome, type RunError, type StepRecord } from './record.ts';
+import {
+  type Attempts,
+  hasEnded,
+  type Outcome,
+  outputOf,
+  type RunError,
+  type RunRecord,
+  type StepRecord,
+  type StoredValue,
+  signalOf,
+} from './record.ts';
 import { type LoadedRun, loadRun, type OwnerJob, type RunStore } from './store.ts';
 
 export const RUN_STATES = ['queued', 'running', 'waiting', 'succeeded', 'failed', 'cancelled'] as const;
@@ -22,9 +33,22 @@ export interface StepInfo {
   /** The number of failed attempts, and the last one's error. */
   readonly failures: number;
   readonly error: RunError | undefined;
+  /** The errors of the last five failed attempts, oldest first, unless the step has succeeded since. */
+  readonly errors: readonly (RunError & { readonly at: Date })[];
   /** The runs that a `call` or `map` has started, in the order of its inputs. */
   readonly children: { readonly task: string; readonly ids: readonly string[]; readonly succeeded: number } | undefined;
 }
+
+export interface SignalInfo {
+  readonly name: string;
+  readonly value: unknown;
+  readonly at: Date;
+  /** Whether a `waitFor()` has taken it. */
+  readonly isRead: boolean;
+}
+
+/** Turns a stored value into what the application sees. */
+export type ValueReader = (stored: StoredValue, role?: 'input' | 'output') => unknown;
 
 /** The record of a run. */
 export interface RunInfo<Input = unknown, Output = unknown> extends RunName {
@@ -52,6 +76,8 @@ export interface RunInfo<Input = unknown, Output = unknown> extends RunName {
   /** The last value of `step.progress()`. */
   readonly progress: unknown;
   readonly steps: readonly StepInfo[];
+  /** The signals that the run has received, oldest first. */
+  readonly signals: readonly SignalInfo[];
 }
 
 export interface InspectedRun extends LoadedRun {
@@ -65,10 +91,14 @@ export function runNotFound({ task, id }: RunName): FlotillaError {
 }
 
 /** Loads a run together with its owning job, which an operator may have ended without a trace in the run's events. */
-export async function inspectRun(store: RunStore, name: RunName): Promise<InspectedRun | undefined> {
+export async function inspectRun(
+  store: RunStore,
+  name: RunName,
+  dueStart?: RunEvent,
+): Promise<InspectedRun | undefined> {
   let ended: { readonly ownerId: string; readonly outcome: Outcome } | undefined;
   for (;;) {
-    const loaded = await loadRun(store, name);
+    const loaded = await loadRun(store, name, dueStart);
     if (loaded === undefined) return undefined;
     const { view } = loaded;
     const outcome = recordedOutcome(view) ?? (ended?.ownerId === view.ownerId ? ended.outcome : undefined);
@@ -102,11 +132,12 @@ function openState({ phase }: RunView, job: OwnerJob | undefined): RunState {
   return job.state === 'running' ? 'running' : 'queued';
 }
 
-export function describeRun({ view, state, outcome }: InspectedRun): RunInfo {
+/** Without `read`, the values are plain JSON. */
+export function describeRun({ view, state, outcome }: InspectedRun, read: ValueReader = ({ value }) => value): RunInfo {
   const { record } = view;
   const waitingFor = state === 'waiting' ? (record.waitingFor ?? []) : [];
   const awaited = new Set(waitingFor);
-  const signals = new Map(record.signals.map(([name, , value]) => [name, value]));
+  const taken = new Set(record.steps.flatMap(({ name, kind, value }) => (kind === 'waitFor' && value ? name : [])));
   const wakes = record.steps.flatMap(({ name, wakeMs }) => (awaited.has(name) ? (wakeMs ?? []) : []));
   const wakeMs = record.notBeforeMs ?? (wakes.length > 0 ? Math.min(...wakes) : undefined);
   const isInAttempt = state === 'running' || (record.startedMs !== undefined && record.notBeforeMs === undefined);
@@ -114,8 +145,8 @@ export function describeRun({ view, state, outcome }: InspectedRun): RunInfo {
     task: view.task,
     id: view.id,
     state,
-    input: record.input,
-    output: outcome?.output,
+    input: read({ value: record.input, accepted: record.accepted }, 'input'),
+    output: outcome?.state === 'succeeded' ? read(outputOf(outcome), 'output') : undefined,
     error: outcome?.error,
     tenant: tagValue(record.tags, TAGS.tenant),
     priority: Number(tagValue(record.tags, TAGS.priority) ?? 0),
@@ -127,26 +158,37 @@ export function describeRun({ view, state, outcome }: InspectedRun): RunInfo {
     wakeAt: state === 'waiting' ? dateOf(wakeMs) : undefined,
     waitingFor,
     attempts: (record.failures ?? 0) + (isInAttempt && record.outcome?.state !== 'failed' ? 1 : 0),
-    errors: (record.errors ?? []).map(({ atMs, ...error }) => ({ ...error, at: new Date(atMs) })),
+    errors: describeErrors(record),
     progress: record.progress,
-    steps: record.steps.map((step) => describeStep(step, signals)),
+    steps: record.steps.map((step) => describeStep(step, record, read)),
+    signals: record.signals.map(([name, atMs, value, annotations]) => ({
+      name,
+      value: read({ value, ...annotations }),
+      at: new Date(atMs),
+      isRead: taken.has(name),
+    })),
   };
 }
 
-function describeStep(step: StepRecord, signals: ReadonlyMap<string, unknown>): StepInfo {
+function describeErrors({ errors = [] }: Attempts): RunInfo['errors'] {
+  return errors.map(({ atMs, ...error }) => ({ ...error, at: new Date(atMs) }));
+}
+
+function describeStep(step: StepRecord, record: RunRecord, read: ValueReader): StepInfo {
   const { name, kind, error, children } = step;
   const outcome = error === undefined ? 'succeeded' : 'failed';
   return {
     name,
     kind,
-    state: step.order === undefined ? 'open' : outcome,
+    state: hasEnded(step) ? outcome : 'open',
     startedAt: new Date(step.startedMs),
     endedAt: dateOf(step.endedMs),
     wakeAt: dateOf(step.wakeMs),
     // A wait records only that its signal has come.
-    result: kind === 'waitFor' && step.value === true ? signals.get(name) : step.value,
+    result: read(kind === 'waitFor' && step.value === true ? (signalOf(record, name) ?? {}) : step),
     failures: step.failures ?? 0,
     error,
+    errors: describeErrors(step),
     children: children && {
       task: children.task,
       ids: children.results.flatMap((result, at) => (result || at < children.started ? childId(children, at) : [])),

@@ -20,8 +20,10 @@ export const TASK_LIMITS = {
   waits: 1000,
   /** The cancellations of all open children share one batch with their parent's end. */
   openChildren: 50_000,
-  /** Deliveries of a job in a row that record nothing, as when the input crashes the worker. */
-  fruitlessDeliveries: 10,
+  /** Crashes in a row that record no step, as when the input exhausts the worker's memory. */
+  crashes: 10,
+  /** An event has at most 128, and the library adds its own. */
+  tags: 120,
   priority: 3,
   page: 100,
   pageMax: 1000,
@@ -48,6 +50,11 @@ export const TAGS = {
 /** The metadata of a child's `start`, with a {@link ParentLink} as JSON. */
 export const PARENT_KEY = 'task-parent';
 
+/** The metadata of a `start` whose starter has applied the task's schema to the input. */
+export const VALIDATED_KEY = 'task-validated';
+/** The metadata of a `start` with a delay in milliseconds that is too long for one timer. */
+export const DELAY_KEY = 'task-delay';
+
 export interface RunName {
   readonly task: string;
   readonly id: string;
@@ -72,13 +79,13 @@ export function parentOf(metadata: ReadonlyMap<string, string> | undefined): Par
 }
 
 export function isTaskName(name: unknown): name is string {
-  return typeof name === 'string' && name.length <= TASK_LIMITS.nameLength && /^[a-z0-9_-]+$/.test(name);
+  return typeof name === 'string' && name.length <= TASK_LIMITS.nameLength && /^[\w-]+$/.test(name);
 }
 
 export function checkTaskName(name: unknown): asserts name is string {
   if (isTaskName(name)) return;
   throw invalidArgument(
-    `name: ${JSON.stringify(name)} is not a task name; use 1 to ${TASK_LIMITS.nameLength} of a-z, 0-9, "_" and "-"`,
+    `name: ${JSON.stringify(name)} is not a task name; use 1 to ${TASK_LIMITS.nameLength} of a-z, A-Z, 0-9, "_" and "-"`,
   );
 }
 
@@ -154,6 +161,13 @@ export function tagValue(tags: readonly string[], prefix: string): string | unde
 
 export function isOwnTag(tag: string): boolean {
   return !Object.values(TAGS).some((prefix) => tag.startsWith(prefix));
+}
+
+/** Throws INVALID_ARGUMENT if the events of a run would have no room for the tags of the library. */
+export function checkTagCount(tags: readonly string[], field: string): void {
+  const count = tags.length > TASK_LIMITS.tags ? new Set(tags.filter(isOwnTag)).size : tags.length;
+  if (count > TASK_LIMITS.tags)
+    throw invalidArgument(`${field}: ${count} tags exceed a run's limit of ${TASK_LIMITS.tags}`);
 }
 
 /** The tags that decide a job's turn. Unlike the application's, they identify nobody whose data may be erased. */

@@ -3,10 +3,17 @@
  * running jobs or the backlog. Every candidate is then loaded, and counts only if its event still represents the run.
  */
 import { hasCode, invalidArgument } from '../base/index.ts';
-import { describeRun, type InspectedRun, inspectRun, type RunInfo, type RunState } from './describe.ts';
+import {
+  describeRun,
+  type InspectedRun,
+  inspectRun,
+  type RunInfo,
+  type RunState,
+  type ValueReader,
+} from './describe.ts';
 import type { RunEvent } from './fold.ts';
 import { isDueCopy, originalId, runIdOf, TAGS, TASK_LIMITS, tagValue, taskGlobs, withDueCopies } from './layout.ts';
-import { ifRemoved, type RunFilter, type RunStore } from './store.ts';
+import { ifRemoved, PARALLEL_LOADS, type RunFilter, type RunStore } from './store.ts';
 
 export interface RunSelection {
   readonly state?: RunState | undefined;
@@ -22,15 +29,18 @@ export interface ListedRun<Input = unknown, Output = unknown> extends RunInfo<In
   readonly cursor: string;
 }
 
-type Candidate = Pick<RunEvent, 'id' | 'namespace'> & Partial<Pick<RunEvent, 'type' | 'parentId' | 'deliverAt'>>;
+/** A running job has only an id and a namespace. */
+type Candidate = Pick<RunEvent, 'id' | 'namespace'> & Partial<RunEvent>;
 
 /** Returns up to `limit` candidates after a cursor. An empty page is the last. */
 type Source = (after: string | undefined, limit: number) => Promise<readonly Candidate[]>;
 
-/** The number of runs that are loaded at once. */
-const PARALLEL_LOADS = 50;
-
-export async function listRuns(store: RunStore, task: string, selection: RunSelection): Promise<ListedRun[]> {
+export async function listRuns(
+  store: RunStore,
+  task: string,
+  selection: RunSelection,
+  read?: ValueReader,
+): Promise<ListedRun[]> {
   const { state, tenant, limit = TASK_LIMITS.page } = selection;
   if (!Number.isInteger(limit) || limit < 1 || limit > TASK_LIMITS.pageMax)
     throw invalidArgument(`limit: ${limit} is not a whole number from 1 to ${TASK_LIMITS.pageMax}`);
@@ -43,11 +53,11 @@ export async function listRuns(store: RunStore, task: string, selection: RunSele
     if (id === undefined) return [];
     // The backlog is full of runs that have ended. Their newest event says so, without a load.
     const isOver = state === 'queued' && event.type === 'end';
-    if (!loads.has(id)) loads.set(id, isOver ? undefined : inspectRun(store, { task, id }));
+    if (!loads.has(id)) loads.set(id, isOver ? undefined : inspectRun(store, { task, id }, dueStartOf(event)));
     const run = await loads.get(id);
     if (run === undefined || (state !== undefined && run.state !== state) || !represents(event, run, state)) return [];
     const isOfTenant = tenant === undefined || tagValue(run.view.record.tags, TAGS.tenant) === tenant;
-    return isOfTenant ? [{ ...describeRun(run), cursor: cursorOf(event) }] : [];
+    return isOfTenant ? [{ ...describeRun(run, read), cursor: cursorOf(event) }] : [];
   };
   for (let { after } = selection; runs.length < limit;) {
     const events = await source(after, Math.min(PARALLEL_LOADS, 2 * limit));
@@ -59,14 +69,19 @@ export async function listRuns(store: RunStore, task: string, selection: RunSele
   return runs.slice(0, limit);
 }
 
+function dueStartOf(event: Candidate): RunEvent | undefined {
+  return event.type === 'start' && isDueCopy(event) ? (event as RunEvent) : undefined;
+}
+
 /** Exactly one candidate represents each run, so that no page repeats it. */
 function represents(event: Candidate, { view }: InspectedRun, state: RunState | undefined): boolean {
   if (state === 'running') return event.id === view.ownerId;
   if (state === 'cancelled' && view.cancel !== undefined) return event.id === view.cancel.id;
-  // A start without an id is loaded without its due copy. If it was delayed and is queued, it has one, and the backlog
-  // can begin after the original.
+  // A retained start without an id is loaded without its due copy. If it was delayed and is queued, it has one, and
+  // the backlog can begin after the original.
   const { notBeforeMs = 0, createdMs } = view.record;
-  const isDueStart = state === 'queued' && event.type === 'start' && notBeforeMs > createdMs;
+  const isDueStart =
+    state === 'queued' && event.type === 'start' && view.phase === 'waiting' && notBeforeMs > createdMs;
   // If a timer's original is retained, it comes later in the listing than its copy.
   const isListedByCopy = view.dueCopyId !== undefined || isDueStart;
   return originalId(event) === view.recordId && isDueCopy(event) === isListedByCopy;

@@ -8,90 +8,141 @@ export type EndState = 'succeeded' | 'failed' | 'cancelled';
 export interface RunError {
   readonly name: string;
   readonly message: string;
+  /** The error's own `code`, or that of the step or child that caused it. */
+  readonly code?: string | number | undefined;
   readonly stack?: string | undefined;
+  readonly cause?: RunError | undefined;
+  /** The first errors of an `AggregateError`. */
+  readonly errors?: readonly RunError[] | undefined;
   /** The step that failed, if the error is a `StepFailed`. */
   readonly step?: string | undefined;
 }
 
-export interface StepRecord {
+/** Says which parts of a JSON value stand for a `Date`, a `bigint` and so on. See encoding.ts. */
+export type Types = string | readonly [string, Types] | { readonly [key: string]: Types };
+
+/** What is stored beside a JSON value. A program that ignores it still gets the plain JSON. */
+export interface Annotations {
+  readonly types?: Types | undefined;
+  /** The output of the value's schema, if it differs from the value. Without `value`, only its types differ. */
+  readonly accepted?:
+    | { readonly value?: unknown; readonly types?: Types | undefined; readonly isFinal?: true | undefined }
+    | undefined;
+}
+
+export interface StoredValue extends Annotations {
+  readonly value?: unknown;
+}
+
+/** The failed attempts of a handler or a step, since the start or the last `retry()`. */
+export interface Attempts {
+  readonly failures?: number | undefined;
+  /** How many of the failures were a `RetryAfter`, which the limit of attempts ignores. */
+  readonly deferrals?: number | undefined;
+  /** The last errors, oldest first. */
+  readonly errors?: readonly (RunError & { readonly atMs: number })[] | undefined;
+}
+
+export interface StepRecord extends Attempts {
   readonly name: string;
   readonly kind: 'run' | 'sleep' | 'waitFor' | 'map' | 'call';
   readonly startedMs: number;
-  endedMs?: number | undefined;
+  readonly endedMs?: number | undefined;
   /** Its place among the ended steps. A replay resolves them in this order, so that a race keeps its winner. */
-  order?: number | undefined;
+  readonly order?: number | undefined;
   /** The end of its sleep, timeout or backoff. */
-  wakeMs?: number | undefined;
-  value?: unknown;
+  readonly wakeMs?: number | undefined;
+  /** The result of a function. A wait has `true` if it has taken its signal. */
+  readonly value?: unknown;
+  readonly types?: Types | undefined;
   /** The error of the last attempt. An ended step with an error has failed. */
-  error?: RunError | undefined;
-  failures?: number | undefined;
+  readonly error?: RunError | undefined;
   /** For a failed step, the number of steps that the run had then. Later ones may have undone the earlier. */
-  stepsAtFailure?: number | undefined;
-  children?: Children | undefined;
+  readonly stepsAtFailure?: number | undefined;
+  readonly children?: Children | undefined;
 }
 
+/** The runs that a `call` or a `map` has started. A child keeps its id until the parent is restarted. */
 export interface Children {
   readonly task: string;
   /** The start of their ids, which no other step of any run has. */
   readonly key: string;
-  /** Each `retry()` of the parent starts the unfinished children again, under new ids. */
-  round: number;
-  /** The inputs before this index have their runs in this round. */
-  started: number;
+  /** A part of their ids. It is above 0 only if 0.9.0 has retried the parent. */
+  readonly round: number;
+  /** The inputs before this index have their runs. */
+  readonly started: number;
   /** By index: null until the child has succeeded, and then its round and its output. */
-  readonly results: (readonly [round: number, output?: unknown] | null)[];
-  failure?: RunError | undefined;
-  /** The time of the first failure, or else of the last success. */
-  reportedMs?: number | undefined;
+  readonly results: readonly (readonly [round: number, output?: unknown, annotations?: Annotations] | null)[];
+  /** The error of the child that failed first. */
+  readonly failure?: RunError | undefined;
+  /** The indexes of the children that have failed or were cancelled. It counts only together with `failure`. */
+  readonly failed?: readonly number[] | undefined;
+  /** The time of the last report. */
+  readonly reportedMs?: number | undefined;
+  /** Set by the parent's `retry()`, until a worker has retried the unfinished children in the same way. */
+  readonly reopen?: 'retry' | 'continue' | undefined;
+  /** The failures that were reported up to this event id are from before that. */
+  readonly reopenedThrough?: string | undefined;
 }
 
-export interface RunRecord {
+export interface RunRecord extends Attempts {
   /** The id of the `start` event. It tells the run from a later one that has its id, once retention has deleted it. */
   readonly startId: string;
   readonly input?: unknown;
-  tags: readonly string[];
+  readonly accepted?: Annotations['accepted'];
+  /** Whether the starter has applied a schema to the input. */
+  readonly isValidated?: true | undefined;
+  /** When the schema of a worker first refused that input. */
+  readonly refusedMs?: number | undefined;
+  readonly tags: readonly string[];
   readonly parent?: ParentLink | undefined;
   /** The W3C trace context of the starter. */
   readonly traceparent?: string | undefined;
   readonly createdMs: number;
-  startedMs?: number | undefined;
-  endedMs?: number | undefined;
-  restarts?: number | undefined;
-  /** The handler's failed attempts since the start or the last `retry()`, and their last errors. */
-  failures?: number | undefined;
-  errors?: readonly (RunError & { readonly atMs: number })[] | undefined;
+  readonly startedMs?: number | undefined;
+  readonly endedMs?: number | undefined;
+  readonly restarts?: number | undefined;
   /** The last work that preceded an error of the handler itself. It may be a compensation, until a replay calls it. */
-  threwAfter?: string | undefined;
+  readonly threwAfter?: string | undefined;
   /** The handler does not run before this time: the end of a delay or of its backoff. */
-  notBeforeMs?: number | undefined;
-  progress?: unknown;
+  readonly notBeforeMs?: number | undefined;
+  readonly progress?: unknown;
   /** In the order in which they started. */
-  steps: StepRecord[];
-  signals: (readonly [name: string, atMs: number, value?: unknown])[];
+  readonly steps: readonly StepRecord[];
+  readonly signals: readonly (readonly [name: string, atMs: number, value?: unknown, annotations?: Annotations])[];
   /** The record has absorbed every message up to this event id. */
-  readThrough: string;
-  waits?: number | undefined;
+  readonly readThrough: string;
+  readonly waits?: number | undefined;
   /** In a `wait`: the steps that the handler waits for. */
-  waitingFor?: readonly string[] | undefined;
-  /** The attempt of the owning job that last recorded the outcome of a step. */
-  fruitfulAttempt?: number | undefined;
+  readonly waitingFor?: readonly string[] | undefined;
   /** What an earlier owner has left open. A worker cancels it before it runs the handler. */
-  leftovers?: { readonly timerId?: string | undefined; readonly children?: readonly RunName[] | undefined } | undefined;
+  readonly leftovers?: Leftovers | undefined;
   /** Set in an `end`. A run without a claim does not know the cluster's time, so it stores how long it ran. */
-  outcome?: (Outcome & { readonly ranMs?: number | undefined; readonly isTruncated?: true }) | undefined;
+  readonly outcome?: (Outcome & { readonly ranMs?: number | undefined; readonly isTruncated?: true }) | undefined;
 }
 
-export interface Outcome {
+export interface Leftovers {
+  readonly timerId?: string | undefined;
+  readonly children?: readonly RunName[] | undefined;
+}
+
+export interface Outcome extends Annotations {
   readonly state: EndState;
   readonly output?: unknown;
   readonly error?: RunError | undefined;
 }
 
+/** The data of a `began` event. It needs no record if its job already keeps one. */
+export interface Began {
+  readonly job: string;
+  /** The attempt of the job's delivery. */
+  readonly attempt?: number | undefined;
+  readonly record?: RunRecord | undefined;
+}
+
 /** The data of a `signal` event. */
-export interface Signal {
+export interface Signal extends StoredValue {
   readonly name: string;
-  readonly value?: unknown;
   /**
    * The signal does not count if it is stored at or after this time. `send()` states the timeout that it has seen, or
    * null, because it reports whether the signal counts. Otherwise, the timeout in the record applies.
@@ -100,7 +151,7 @@ export interface Signal {
 }
 
 /** The data of a `child` event. */
-export interface ChildReport {
+export interface ChildReport extends Annotations {
   readonly id: string;
   readonly output?: unknown;
   readonly error?: RunError | undefined;
@@ -110,34 +161,25 @@ export interface ChildReport {
 export interface StepChanges {
   readonly steps: readonly StepRecord[];
   readonly progress?: readonly [value?: unknown] | undefined;
-  readonly attempt?: number | undefined;
 }
 
-export function waitOf({ steps }: RunRecord, signal: string): StepRecord | undefined {
-  return steps.find(({ kind, name }) => kind === 'waitFor' && name === signal);
+export function hasEnded({ order }: StepRecord): boolean {
+  return order !== undefined;
 }
 
-export function childId({ key, round, results }: Children, index: number): string {
-  return `${key}.${results[index]?.[0] ?? round}.${index}`;
+export function signalOf({ signals }: RunRecord, name: string): (StoredValue & { readonly atMs: number }) | undefined {
+  const signal = signals.find(([known]) => known === name);
+  return signal && { atMs: signal[1], value: signal[2], ...signal[3] };
 }
 
-/** The indexes of the children that have started, and have not succeeded. */
-export function openIndexes({ results, started }: Children): number[] {
-  return [...results.keys()].filter((index) => index < started && results[index] === null);
+export function outputOf({ output, types, accepted }: Pick<Outcome, 'output' | keyof Annotations>): StoredValue {
+  return { value: output, types, accepted };
 }
 
-export function openChildren({ steps, leftovers }: RunRecord): RunName[] {
-  const open = steps.flatMap(({ children }) =>
-    children === undefined
-      ? []
-      : openIndexes(children).map((at) => ({ task: children.task, id: childId(children, at) })),
-  );
-  return [...(leftovers?.children ?? []), ...open];
-}
-
-/** In an array, JSON would turn undefined into null, so it is left out. */
-export function withValue<Head>(head: Head, value: unknown): readonly [Head, unknown?] {
-  return value === undefined ? [head] : [head, value];
+/** The last items of a tuple that ends with a value. In an array, JSON would turn undefined into null. */
+export function valueItems({ value, types, accepted }: StoredValue): readonly [unknown?, Annotations?] {
+  if (value === undefined) return [];
+  return types === undefined && accepted === undefined ? [value] : [value, { types, accepted }];
 }
 
 /** Parses a value that an operator has typed. Handlers get JavaScript numbers, so a longer id would change. */

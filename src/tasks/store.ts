@@ -1,8 +1,8 @@
 /** What the operations on runs need from a stream. The client provides it, and so can a program that uses HTTP. */
 import { hasCode, type JobState } from '../base/index.ts';
-import { type Began, foldRun, type RunEvent, type RunView, workerData } from './fold.ts';
+import { foldRun, type RunEvent, type RunView, workerData } from './fold.ts';
 import { originalId, RECORD_TYPES, type RunName, runNamespace, taskNamespace, withDueCopies } from './layout.ts';
-import type { RunRecord } from './record.ts';
+import type { Began, RunRecord } from './record.ts';
 
 export interface RunFilter {
   readonly glob: readonly string[];
@@ -73,19 +73,24 @@ export function runEvent(name: RunName, type: string, value: unknown, tags: read
   return { namespace: runNamespace(name), type, data, contentType: data && 'application/json', tags };
 }
 
-/** Reads a run from its newest record on, because the earlier ones can be a thousand times as much. */
-export function loadRun(store: RunStore, name: RunName): Promise<LoadedRun | undefined> {
+/**
+ * Reads a run from its newest record on, because the earlier ones can be a thousand times as much. If the caller has the
+ * due copy of a start without an id, passing it saves a search.
+ */
+export function loadRun(store: RunStore, name: RunName, dueStart?: RunEvent): Promise<LoadedRun | undefined> {
   // Retention can overtake any of the reads.
-  return readRun(store, name).catch(ifRemoved(() => loadRun(store, name)));
+  return readRun(store, name, dueStart).catch(ifRemoved(() => loadRun(store, name)));
 }
 
-async function readRun(store: RunStore, name: RunName): Promise<LoadedRun | undefined> {
+async function readRun(store: RunStore, name: RunName, dueStart: RunEvent | undefined): Promise<LoadedRun | undefined> {
   const glob = withDueCopies([runNamespace(name)]);
   const [newest] = (await store.read({ glob, types: RECORD_TYPES, backwards: true, limit: 1 })).events;
   const startAt = newest && oldestNeeded(newest);
   // If retention has passed that position, everything that is left is newer.
   const { events, basis } = await store.read({ glob, startAt }).catch(ifRemoved(() => store.read({ glob })));
-  const view = foldRun(name, events) ?? foldRun(name, [...events, ...(await unnamedStart(store, name))]);
+  const view =
+    foldRun(name, events, basis.endId) ??
+    foldRun(name, [...events, ...(await unnamedStart(store, name, dueStart))], basis.endId);
   return view && { view, basis };
 }
 
@@ -96,16 +101,42 @@ function oldestNeeded(event: RunEvent): string | undefined {
 }
 
 /** The start of a run that got its event's id, which is outside the run's namespace. */
-async function unnamedStart(store: RunStore, { task, id }: RunName): Promise<readonly RunEvent[]> {
+async function unnamedStart(store: RunStore, run: RunName, dueStart: RunEvent | undefined): Promise<RunEvent[]> {
+  const { task, id } = run;
   if (!/^\d{25}$/.test(id)) return [];
   try {
     const { events } = await store.read({ glob: [taskNamespace(task)], types: ['start'], startAt: id, endAt: id });
     return events.filter((event) => originalId(event) === id);
   } catch (error) {
-    if ((['POSITION_REMOVED', 'POSITION_MISMATCH', 'INVALID_ARGUMENT'] as const).some((code) => hasCode(error, code)))
-      return [];
-    throw error;
+    if (hasCode(error, 'POSITION_MISMATCH') || hasCode(error, 'INVALID_ARGUMENT')) return [];
+    if (!hasCode(error, 'POSITION_REMOVED')) throw error;
+    return dueStart === undefined ? await findDueStart(store, run) : [dueStart];
   }
+}
+
+const DUE_STARTS_PER_PAGE = 100;
+
+/** Once retention has deleted a delayed start, only its due copy is left, and no read selects that by its original. */
+async function findDueStart(store: RunStore, { task, id }: RunName): Promise<RunEvent[]> {
+  const glob = withDueCopies([taskNamespace(task)]).slice(1);
+  for (let startAfter: string | undefined; ;) {
+    const { events } = await store.read({ glob, types: ['start'], startAfter, limit: DUE_STARTS_PER_PAGE });
+    const found = events.filter((event) => originalId(event) === id);
+    if (found.length > 0 || events.length < DUE_STARTS_PER_PAGE) return found;
+    startAfter = events.at(-1)?.id;
+  }
+}
+
+/** The number of runs that are loaded at once. */
+export const PARALLEL_LOADS = 50;
+
+/** Calls `load` for a few runs at a time, and yields the results of each batch. */
+export async function* inBatches<Result>(
+  runs: readonly RunName[],
+  load: (run: RunName) => Promise<Result>,
+): AsyncGenerator<Result[]> {
+  for (let at = 0; at < runs.length; at += PARALLEL_LOADS)
+    yield await Promise.all(runs.slice(at, at + PARALLEL_LOADS).map(load));
 }
 
 export function ifRemoved<Result>(instead: () => Result): (error: unknown) => Result {

@@ -20,7 +20,7 @@ const ADAPTERS: Readonly<Record<string, string>> = {
 
   'src/base/control-characters.ts': 'prints any message on one line',
   'src/client/consumers/error-text.ts': "omits a cause that an application's error already quotes",
-  'src/client/tasks/errors.ts': "omits a cause that a handler's error already quotes",
+  'src/client/tasks/recorded-errors.ts': "omits a cause that a handler's error already quotes",
   'src/node/embedded/options.ts': 'spells the flags in any startup message as options of open()',
   'src/sim/checks/condition-history.ts': 'checks that a message names the right event',
   'web/ui/form.tsx': "spells the field that starts any message of the API as the form's label",

@@ -79,8 +79,9 @@ export function interruptible(client, interfere: (attempt: Attempt, point: strin
   };
   client.group = (...names) => {
     const consumerGroup = group(...names);
-    const run = consumerGroup.run.bind(consumerGroup);
-    consumerGroup.run = (handler, options) => run((delivery) => handle(handler, delivery, around), options);
+    const run = consumerGroup.runUntimed.bind(consumerGroup);
+    const wrap = (handler) => (delivery) => handle(handler, delivery, around);
+    consumerGroup.runUntimed = (untimed, options) => run((control) => wrap(untimed(control)), options);
     return consumerGroup;
   };
   return client;

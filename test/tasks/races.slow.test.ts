@@ -69,7 +69,7 @@ test('a signal counts if it arrives while an unrelated erasure makes the worker 
   kit.work(FLOW, (_, step) => Promise.all([step.waitFor('answer'), step.progress(1)]), { client });
   const run = await task.start(null, { id: 'a' });
   await kit.cluster.advanceTime(1000);
-  assert.deepEqual((await run.info()).output, ['yes', null]);
+  assert.deepEqual((await run.info()).output, ['yes', undefined]);
 });
 
 test('a cancellation holds if the worker dies while it ends the run', async () => {

@@ -39,7 +39,7 @@ test('a run and its steps link to their starter, also after a sleep and a signal
   const run = await inSpan('signup', () => task.start(undefined, { id: 'ann' }));
   await untilState(run, 'waiting');
   await kit.cluster.advanceTime(DAY);
-  await until('the run has waited twice', () => spans('run onboard').length === 2);
+  await until('the run has waited twice', async () => (await run.info()).waitingFor.includes('approval'));
   await inSpan('approve', () => run.send('approval', true));
   await run.result();
 

@@ -1,10 +1,16 @@
 import type { VNode } from 'preact';
-import { cancelRun, parseValue, type RunInfo, retryRun, signalRun } from '../../src/tasks/index.ts';
+import { cancelRun, parseValue, type RetryMode, type RunInfo, retryRun, signalRun } from '../../src/tasks/index.ts';
 import { useRights } from '../access/session.ts';
 import { ConfirmButton } from '../ui/dialog.tsx';
-import { Checkbox, TextArea, TextField } from '../ui/fields.tsx';
+import { SelectField, TextArea, TextField } from '../ui/fields.tsx';
 import type { Values } from '../ui/form.tsx';
 import { runStoreOf } from './run-store.ts';
+
+const RETRY_MODES: Record<RetryMode, string> = {
+  retry: 'Keep, unless a step followed the failure',
+  continue: 'Keep in any case (restart: false)',
+  restart: 'Repeat with new idempotency keys (restart: true)',
+};
 
 export function RunActions({ stream, run }: { stream: string; run: RunInfo }): VNode | null {
   const mayAppend = useRights().some('append', stream);
@@ -13,7 +19,7 @@ export function RunActions({ stream, run }: { stream: string; run: RunInfo }): V
   const signal = async (values: Values): Promise<string> => {
     const name = values.text('signal');
     const note = run.steps.some((step) => step.name === name) ? '' : ', which has no step of that name so far';
-    if (await signalRun(store, run, name, parseValue(values.text('value'), 'value')))
+    if (await signalRun(store, run, name, { value: parseValue(values.text('value'), 'value') }))
       return `Sent ${name} to run ${run.id}${note}`;
     throw new Error(`Nothing was sent, because the run has ended, or "${name}" has a signal or has timed out.`);
   };
@@ -22,14 +28,14 @@ export function RunActions({ stream, run }: { stream: string; run: RunInfo }): V
     return state === 'cancelled' ? `Cancelled run ${run.id}` : `Nothing was changed, because the run has ${state}`;
   };
   const retry = async (values: Values): Promise<string> => {
-    await retryRun(store, run, values.checked('restart'));
+    await retryRun(store, run, values.text('mode') as RetryMode);
     return `Retrying run ${run.id}`;
   };
   if (run.state === 'failed' || run.state === 'cancelled')
     return (
       <ConfirmButton label="Retry" title={`Retry run ${run.id}`} icon="replay" run={retry}>
-        <p>The run gets new attempts. Steps that have succeeded keep their results, unless you restart it.</p>
-        <Checkbox label="Restart: repeat all steps under new idempotency keys" name="restart" />
+        <p>The run and its unfinished children get new attempts.</p>
+        <SelectField label="Steps that have succeeded" name="mode" options={RETRY_MODES} />
       </ConfirmButton>
     );
   const awaited = run.steps.find(({ kind, state }) => kind === 'waitFor' && state === 'open');

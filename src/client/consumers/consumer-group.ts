@@ -46,7 +46,7 @@ import { durationOf } from './numbers.ts';
 import { type ParkedEvent, type ParkedOptions, parkedEvents, type UnparkOptions, unpark } from './parked-events.ts';
 import type { OrderKey } from './queue-options.ts';
 import { type ReleaseOptions, releaseTermsOf } from './release-options.ts';
-import { Worker, type WorkerOptions } from './worker.ts';
+import { type Handler, Worker, type WorkerControl, type WorkerOptions } from './worker.ts';
 
 const GROUP = proto.GroupServiceDefinition;
 
@@ -367,6 +367,15 @@ export class ConsumerGroup<Out = Event, In = EventInput, Result = [Out] extends 
    */
   async run(handler: (delivery: Delivery<Out, In>) => unknown, options: RunOptions<Out, In> = {}): Promise<void> {
     if (typeof handler !== 'function') throw invalidArgument('handler: must be a function');
+    await this.runWorker(handler, options);
+  }
+
+  /** @internal Like {@link run}, for a handler that applies `maxRunMs` to the parts of a job. */
+  async runUntimed(untimed: (control: WorkerControl) => Handler<Out, In>, options: RunOptions<Out, In>): Promise<void> {
+    await this.runWorker({ untimed }, options);
+  }
+
+  private async runWorker(handler: WorkerOptions<Out, In>['handler'], options: RunOptions<Out, In>): Promise<void> {
     checkRunOptions(withoutApplied(options, this.options, GROUP_OPTION_KEYS));
     const { signal, stopTimeoutMs, maxRunMs, onFailure: given } = options;
     const { concurrency = this.options.concurrency ?? CONCURRENCY, consumerName = this.options.consumerName } = options;

@@ -81,17 +81,22 @@ export async function createOrAwaitGroup(target: GroupTarget, signal: AbortSigna
     try {
       return await createGroup(target, { existingOnly, signal });
     } catch (error) {
-      if (!existingOnly || !(error instanceof FlotillaError) || error.code === 'CANCELLED') throw error;
-      const isOutage = polls > 0 && (error.retryable || error.uncertain);
-      if (error.reason !== 'UNKNOWN_GROUP' && !isOutage) throw error;
+      if (!(error instanceof FlotillaError) || error.code === 'CANCELLED' || signal?.aborted) throw error;
+      // Until some node has answered, the address may be wrong.
+      const isOutage = error.code === 'NO_LEADER' || error.uncertain || (polls > 0 && error.retryable);
+      if (existingOnly && error.reason === 'UNKNOWN_GROUP') warnOfMissingGroup(name, context.stream);
+      else if (!isOutage) throw error;
     }
-    warnOnce(
-      'FLOTILLA_GROUP_MISSING',
-      `consumer group "${name}" does not exist in stream "${context.stream}", so the worker waits for it; to create ` +
-        "it instead, pass a filter such as glob: '/orders/*' (-n in the CLI), or glob: '/**/*' for all events",
-    );
     await pause(Math.min(POLL_MS * 2 ** polls, POLL_MS_MAX), [signal, context.closing]);
   }
+}
+
+function warnOfMissingGroup(name: string, stream: string): void {
+  warnOnce(
+    'FLOTILLA_GROUP_MISSING',
+    `consumer group "${name}" does not exist in stream "${stream}", so the worker waits for it; to create ` +
+      "it instead, pass a filter such as glob: '/orders/*' (-n in the CLI), or glob: '/**/*' for all events",
+  );
 }
 
 /** Only workers can finish the jobs that keep a filter from widening, so they start with the stored one. */

@@ -8,6 +8,8 @@ import { Job, type LeaseKeeper } from './job.ts';
 export interface WorkerLeasesOptions {
   /** Without it, the worker is recorded late: only once a job needs a renewal. */
   readonly maxRunMs: number | undefined;
+  /** False if the handler applies `maxRunMs` itself. */
+  readonly isTimed: boolean;
   readonly clock: LeaseKeeper['clock'];
   /** Called when a job's answer has an outcome after its handler has returned. */
   readonly onAnswered: () => void;
@@ -56,8 +58,12 @@ export class WorkerLeases implements LeaseKeeper {
     return new Job(delivered, session, this, this.confirmedMs + session.leaseMs);
   }
 
-  maxRunMsIn({ ackTimeoutMs }: ConsumerSession): number {
-    return this.options.maxRunMs ?? Math.max(LIMITS.maxRunMs, ackTimeoutMs);
+  maxRunMsIn(session: ConsumerSession): number {
+    return this.options.isTimed ? this.limitMsIn(session) : Number.POSITIVE_INFINITY;
+  }
+
+  limitMsIn(session: ConsumerSession | undefined): number {
+    return this.options.maxRunMs ?? Math.max(LIMITS.maxRunMs, session?.ackTimeoutMs ?? 0);
   }
 
   add(job: Job): void {

@@ -1,5 +1,6 @@
 import { FlotillaError, LIMITS, toFlotillaError } from '../../base/index.ts';
 import { excerpt, type NamespaceFilter } from '../../event/index.ts';
+import type { JobClock } from '../../grpc-transport/index.ts';
 import type { ClientContext } from '../connection/client-context.ts';
 import { RetryState } from '../connection/retry-state.ts';
 import { onAbort, pause } from '../connection/signals.ts';
@@ -22,8 +23,18 @@ import { WorkerLeases } from './worker-leases.ts';
  */
 export type FailureKind = 'interrupted' | 'timeout' | 'blocked' | 'no-space' | Job['answer'];
 
+export type Handler<Out, In> = (delivery: Delivery<Out, In>) => unknown;
+
+/** What a handler needs to apply `maxRunMs` and a stop itself. */
+export interface WorkerControl {
+  readonly clock: JobClock;
+  readonly stopping: AbortSignal;
+  maxRunMs(): number;
+}
+
 export interface WorkerOptions<Out, In> {
-  readonly handler: (delivery: Delivery<Out, In>) => unknown;
+  /** The jobs of a handler that is `untimed` keep their leases for as long as it runs. */
+  readonly handler: Handler<Out, In> | { readonly untimed: (control: WorkerControl) => Handler<Out, In> };
   readonly onFailure: (error: unknown, delivery: Delivery<Out, In>, kind: FailureKind) => void;
   readonly concurrency: number;
   readonly prefetch: number | 'adaptive';
@@ -58,6 +69,7 @@ const STOP_POLL_MS = 50;
 export class Worker<Out, In> {
   private readonly group: WorkerGroup<Out, In>;
   private readonly options: WorkerOptions<Out, In>;
+  private readonly handler: Handler<Out, In>;
   private readonly jobs: JobQueue;
   private readonly leases: WorkerLeases;
   private readonly stopping = new AbortController();
@@ -77,7 +89,9 @@ export class Worker<Out, In> {
   private failure: { readonly error: unknown } | undefined;
 
   constructor(group: WorkerGroup<Out, In>, options: WorkerOptions<Out, In>) {
-    const { concurrency, prefetch, maxRunMs } = options;
+    const { handler, concurrency, prefetch, maxRunMs } = options;
+    const clock = group.context.clock.jobs;
+    const isTimed = typeof handler === 'function';
     this.group = group;
     this.options = options;
     this.declineWarning = new DeclineWarning(group.context, group.name, this.stopping.signal);
@@ -86,7 +100,9 @@ export class Worker<Out, In> {
       this.checkDrained();
     };
     const onLost = (job: Job): void => this.reportTimeout(job);
-    this.leases = new WorkerLeases({ maxRunMs, clock: group.context.clock.jobs, onAnswered, onLost });
+    this.leases = new WorkerLeases({ maxRunMs, isTimed, clock, onAnswered, onLost });
+    const control = { clock, stopping: this.stopping.signal, maxRunMs: () => this.leases.limitMsIn(this.joined) };
+    this.handler = isTimed ? handler : handler.untimed(control);
     this.jobs = new JobQueue({ concurrency, prefetch, leases: this.leases, onLost, start: (job) => this.start(job) });
   }
 
@@ -232,7 +248,7 @@ export class Worker<Out, In> {
 
   private handle(job: Job, delivery: Delivery<Out, In>): unknown {
     if (this.group.form.skips?.(job.delivered.event)) return undefined;
-    const { handler } = this.options;
+    const { handler } = this;
     const telemetry = registeredTelemetry();
     if (telemetry === undefined) return handler(delivery);
     const consumer = { stream: this.group.context.stream, group: this.group.name };

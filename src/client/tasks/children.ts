@@ -1,31 +1,44 @@
-/** Starts the child runs of a step, and finds out about those that will never report. */
-import { hash, randomInt } from 'node:crypto';
-import { FlotillaError, hasCode, invalidArgument } from '../../base/index.ts';
+/** Starts and reopens the child runs of a step, and finds out about those that will never report. */
+import { hash } from 'node:crypto';
+import { hasCode } from '../../base/index.ts';
 import {
+  type ChildReport,
   type Children,
   childId,
+  childrenNamed,
+  FENCE_TYPES,
   groupOfTask,
+  inBatches,
   inspectRun,
   isOwnTag,
   type NewRunEvent,
-  openChildren,
   openIndexes,
   PARENT_KEY,
   type ParentLink,
   queueTags,
+  type RunName,
   type RunStore,
   type RunView,
+  retryRun,
   runNotFound,
-  type StepRecord,
+  stepNamed,
   TAGS,
-  TASK_LIMITS,
   tagValue,
+  unfinishedIndexes,
 } from '../../tasks/index.ts';
 import type { Claim } from './claim.ts';
 import type { TaskClient } from './client-store.ts';
 import type { TaskDefinition } from './definition.ts';
-import { runErrorOf } from './errors.ts';
-import { failureOfChild, watchEvent } from './handover.ts';
+import { reportOf } from './handover.ts';
+import { watchEvent } from './watch.ts';
+
+/** The inputs are not recorded, because a replay computes them again. */
+export interface ChildWork {
+  readonly task: TaskDefinition;
+  readonly inputs: readonly unknown[];
+  /** By index, once they are needed. A child that has started or succeeded has none. */
+  starts?: readonly (NewRunEvent | undefined)[];
+}
 
 /** A batch of starts is sent once it has this many events or characters. */
 const BATCH = { events: 2000, characters: 2 ** 21 };
@@ -35,54 +48,32 @@ export function stepKey({ task, id, record }: RunView, step: string): string {
   return hash('sha256', JSON.stringify([task, id, record.startId, record.restarts ?? 0, step])).slice(0, 32);
 }
 
-/**
- * Each batch also stores how far the step has come, so no child is started twice. The inputs are not recorded, because
- * a replay computes them again. Throws INVALID_ARGUMENT, before any start, if one is invalid.
- */
-export async function startChildren(
-  claim: Claim,
-  step: StepRecord,
-  task: TaskDefinition,
-  inputs: readonly unknown[],
-): Promise<void> {
-  const { view } = claim;
-  if (openChildren(view.record).length + inputs.length > TASK_LIMITS.openChildren)
-    throw invalidArgument(`a run can have at most ${TASK_LIMITS.openChildren} open children`);
-  const results = inputs.map(() => null);
-  const children = step.children ?? { task: task.name, key: stepKey(view, step.name), round: 0, started: 0, results };
-  if (children.task !== task.name || children.results.length !== inputs.length)
-    throw invalidArgument('its task or its number of inputs has changed since it began to start its children');
-  const starts = startEvents(view, children, task, inputs);
-  step.children = children;
-  let batch: NewRunEvent[] = [];
-  let characters = 0;
-  for (const [at, start] of starts.entries()) {
+/** Returns the next batch of starts, and the index after it. Throws before the first batch if any input is invalid. */
+export function nextStarts(view: RunView, children: Children, work: ChildWork): [NewRunEvent[], started: number] {
+  work.starts ??= startEvents(view, children, work);
+  const batch: NewRunEvent[] = [];
+  let { started } = children;
+  for (
+    let characters = 0;
+    started < work.starts.length && batch.length < BATCH.events && characters < BATCH.characters;
+  ) {
+    const start = work.starts[started++];
     if (start !== undefined) batch.push(start);
     characters += start?.data?.length ?? 0;
-    if (at + 1 < starts.length && batch.length < BATCH.events && characters < BATCH.characters) continue;
-    const saved = { ...step, children: { ...children, started: at + 1 } };
-    await claim.append([claim.event('step', { steps: [saved] }), watchEvent(claim, { ids: [] }), ...batch]);
-    children.started = at + 1;
-    batch = [];
-    characters = 0;
   }
+  return [batch, started];
 }
 
-/** Has no event for a child that has started or succeeded. */
-function startEvents(
-  { task: parentTask, id, record }: RunView,
-  children: Children,
-  task: TaskDefinition,
-  inputs: readonly unknown[],
-): (NewRunEvent | undefined)[] {
-  const parent: ParentLink = { task: parentTask, id, tags: queueTags(record.tags) };
-  const metadata = { [PARENT_KEY]: JSON.stringify(parent) };
-  const inherited = { tags: record.tags.filter(isOwnTag), priority: Number(tagValue(record.tags, TAGS.priority) ?? 0) };
-  return Array.from(inputs, (input, at) =>
-    at < children.started || children.results[at] !== null
-      ? undefined
-      : { metadata, ...task.startEvent(input, { id: childId(children, at), ...inherited }, `inputs[${at}]`) },
-  );
+function startEvents(view: RunView, children: Children, { task, inputs }: ChildWork): (NewRunEvent | undefined)[] {
+  const { tags } = view.record;
+  const parent: ParentLink = { task: view.task, id: view.id, tags: queueTags(tags) };
+  const link = { [PARENT_KEY]: JSON.stringify(parent) };
+  const inherited = { tags: tags.filter(isOwnTag), priority: Number(tagValue(tags, TAGS.priority) ?? 0) };
+  return inputs.map((input, at) => {
+    if (at < children.started || children.results[at] !== null) return undefined;
+    const start = task.startEvent(input, { id: childId(children, at), ...inherited }, `inputs[${at}]`);
+    return { ...start, metadata: { ...start.metadata, ...link } };
+  });
 }
 
 /** Without its consumer group, retention would not wait for a child. Its worker may have stored other limits. */
@@ -93,25 +84,56 @@ export async function createQueue(client: TaskClient, task: TaskDefinition): Pro
   });
 }
 
-/**
- * Chooses the child whose end wakes the parent. On average, half of the others end before a random one, so a parent of
- * n children is replayed about log n times.
- */
-export function childToWatch(children: Children): number | undefined {
-  const open = openIndexes(children);
-  return open.length === 0 ? undefined : open[randomInt(open.length)];
+/** A child that is open, has succeeded, is missing or refuses stays as it is. The check that follows tells which. */
+export async function reopenChildren(claim: Claim, children: Children): Promise<void> {
+  const store: RunStore = {
+    ...claim.store,
+    // A child must not be reopened after its parent has ended, because nobody would cancel it.
+    async append(events, expectNone, basis) {
+      await claim.refresh();
+      return await claim.store.append(events, [...expectNone, claim.filter(FENCE_TYPES)], basis);
+    },
+  };
+  const reopen = (child: RunName): Promise<void> =>
+    retryRun(store, child, children.reopen ?? 'retry').catch((error: unknown) => {
+      if (!hasCode(error, 'CONDITION_FAILED') && !hasCode(error, 'NOT_FOUND')) throw error;
+    });
+  await Array.fromAsync(inBatches(childrenNamed(children, unfinishedIndexes(children)), reopen));
+  await claim.refresh();
 }
 
-/** Fails the step if this child was erased, or if an operator has ended its job. Neither leaves a `child` event. */
-export async function checkChild(store: RunStore, claim: Claim, children: Children, index: number): Promise<void> {
-  const child = { task: children.task, id: childId(children, index) };
+/**
+ * Appends the reports that children owe, and returns whether there were any. A child sends none if it is erased or if an
+ * operator ends its job, and a report from before the parent's `retry()` no longer counts.
+ */
+export async function checkChildren(
+  claim: Claim,
+  name: string,
+  children: Children,
+  indexes: number[],
+): Promise<boolean> {
+  let hasFound = false;
+  for await (const found of inBatches(childrenNamed(children, indexes), (child) => findReport(claim.store, child))) {
+    if (found.every((report) => report === undefined)) continue;
+    // An ordinary end comes with its report.
+    await claim.refresh();
+    const current = stepNamed(claim.view, name)?.children ?? children;
+    const open = new Set(openIndexes(current).map((index) => childId(current, index)));
+    const events = found.flatMap((report) => (report && open.has(report.id) ? claim.event('child', report) : []));
+    if (events.length === 0) continue;
+    hasFound = true;
+    while (!(await claim.append([...events, watchEvent(claim, { ids: [], ignoresFailures: true })])));
+  }
+  if (hasFound) await claim.refresh();
+  return hasFound;
+}
+
+async function findReport(store: RunStore, child: RunName): Promise<ChildReport | undefined> {
   const run = await inspectRun(store, child).catch((error: unknown) => {
-    if (!(error instanceof FlotillaError) || error.code !== 'PERMISSION_DENIED') throw error;
+    if (!hasCode(error, 'PERMISSION_DENIED')) throw error;
     return { outcome: undefined };
   });
-  if (run !== undefined && run.outcome === undefined) return;
-  // An ordinary end comes with its report.
-  await claim.refresh();
-  if (children.results[index] !== null) return;
-  children.failure ??= (run?.outcome && failureOfChild(child, run.outcome)) ?? runErrorOf(runNotFound(child));
+  if (run !== undefined) return run.outcome && reportOf(child, run.outcome);
+  const { name, code, message } = runNotFound(child);
+  return { id: child.id, error: { name, code, message: `${message}, and only a retry with restart repeats it` } };
 }

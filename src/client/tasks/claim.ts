@@ -1,22 +1,21 @@
 /**
  * A worker's hold on one run. Every write has the condition that no `began`, `wait`, `end` or `cancel` has followed the
  * claim, and that nothing of the run was erased. So a worker that was paused, replaced or cancelled can write nothing.
+ *
+ * A write that meets any other newer event appends nothing and returns undefined. The view then has that event.
  */
 import { hasCode } from '../../base/index.ts';
 import {
   anyRecord,
-  applyMessage,
-  type Basis,
-  type Began,
+  applyMessages,
   FENCE_TYPES,
   ifRemoved,
   type LoadedRun,
   loadRun,
   MESSAGE_TYPES,
   type NewRunEvent,
+  type OwnWrite,
   type RunFilter,
-  type RunName,
-  type RunRecord,
   type RunStore,
   type RunView,
   runEvent,
@@ -33,45 +32,24 @@ export class Fenced extends Error {
   override readonly name = 'Fenced';
 }
 
-export function cancelEvents(runs: readonly RunName[]): NewRunEvent[] {
-  return runs.map((run) => runEvent(run, 'cancel', undefined, []));
-}
-
 export class Claim {
   readonly view: RunView;
   readonly delivery: Delivery;
   readonly namespace: string;
+  readonly store: RunStore;
   private readonly client: TaskClient;
-  private readonly store: RunStore;
-  /** The view has every message up to this point. */
-  private basis: Basis;
-  /** The id of this worker's `began`. */
+  /** As of the last read. */
+  private erasureGeneration: number;
+  /** The id of this worker's last `began`. */
   private claimId: string | undefined;
-  /** The cluster's time less `performance.now()`, as of the last write. */
-  private clockOffsetMs = Number.NaN;
 
   constructor(client: TaskClient, store: RunStore, delivery: Delivery, { view, basis }: LoadedRun) {
     this.client = client;
     this.store = store;
     this.delivery = delivery;
     this.view = view;
-    this.basis = basis;
+    this.erasureGeneration = basis.erasureGeneration;
     this.namespace = runNamespace(view);
-  }
-
-  get hasBegun(): boolean {
-    return this.claimId !== undefined;
-  }
-
-  /** The cluster's time. It is known only after {@link begin}. */
-  nowMs(): number {
-    return Math.round(performance.now() + this.clockOffsetMs);
-  }
-
-  /** The record as of the last read. It has no field for a cancellation, so it must leave one unread. */
-  get record(): RunRecord {
-    const { record, cancel } = this.view;
-    return { ...record, readThrough: cancel === undefined ? this.basis.endId : record.readThrough };
   }
 
   event(type: string, value: unknown): NewRunEvent {
@@ -83,54 +61,59 @@ export class Claim {
     return { glob: [this.namespace], types };
   }
 
-  /** Makes this job the run's owner, and cancels what the last owner has left. */
-  async begin(): Promise<void> {
-    if (this.hasBegun) return;
-    const { view, delivery } = this;
-    const { record } = view;
-    const job = delivery.event.id;
-    if (await this.hasErasedStart()) throw this.fenced();
-    if (view.phase === 'waiting' && view.ownerId !== job) record.leftovers = { timerId: view.ownerId };
-    // Retention keeps this job and what follows it. Anything that the view has from before must be stored again.
-    const isInJob = job === view.recordId && !view.hasMessages && delivery.event.namespace === this.namespace;
-    const isKept = view.ownerId === job && (view.phase === 'claimed' || isInJob);
-    const began: Began = { job, record: isKept ? undefined : this.record };
-    await this.write([this.event('began', began)], [], async (events, options) => {
-      const receipt = await this.client.append(events, options);
-      this.claimId = receipt.id;
-      return receipt;
-    });
-    record.startedMs ??= this.nowMs();
-    await this.cancelTimer();
-    const orphans = record.leftovers?.children ?? [];
-    if (orphans.length > 0) await this.append(cancelEvents(orphans));
-    record.leftovers = undefined;
+  /** Appends a write of the machine, followed by `others`. A `began` makes this job the run's owner. */
+  async save(
+    write: OwnWrite,
+    unless: readonly RunFilter[],
+    others: readonly NewRunEvent[],
+  ): Promise<Receipt | undefined> {
+    if (this.claimId === undefined && (await this.hasErasedStart())) throw this.fenced();
+    const event =
+      write.type === 'admit'
+        ? runEvent(this.view, write.type, undefined, write.tags)
+        : this.event(write.type, write.data);
+    const receipt = await this.append([event, ...others], unless);
+    if (receipt !== undefined && write.type === 'began') this.claimId = receipt.id;
+    return receipt;
   }
 
-  /**
-   * A replaced timer has an old record. If it became due after retention had deleted the run's end, it would revive the
-   * run. So it is cancelled before anything newer is written. If it is due already, its job keeps those later events.
-   */
-  async cancelTimer(): Promise<void> {
-    const timerId = this.view.record.leftovers?.timerId;
-    if (timerId === undefined) return;
-    await this.client.cancelScheduled(timerId).catch((error: unknown) => {
+  /** Also appends nothing if an event that matches `unless` is newer than the last read. */
+  append(events: readonly NewRunEvent[], unless: readonly RunFilter[] = []): Promise<Receipt | undefined> {
+    return this.write(unless, (options) => this.client.append(events, options));
+  }
+
+  /** Like {@link append}, and also acknowledges the job. The events must give the run a new owner, or end it. */
+  respond(events: readonly NewRunEvent[], unless: readonly RunFilter[] = []): Promise<Receipt | undefined> {
+    return this.write(unless, (options) => this.delivery.respond(events, options));
+  }
+
+  /** If the timer is due already, its job keeps the later events, and finds that it no longer owns the run. */
+  async cancelTimer(id: string): Promise<void> {
+    await this.client.cancelScheduled(id).catch((error: unknown) => {
       if (!hasCode(error, 'NOT_FOUND')) throw error;
     });
   }
 
   /** Adds the new messages to the view, and returns whether there were any. Throws {@link Fenced}. */
   async refresh(): Promise<boolean> {
-    const { store, view } = this;
-    const filter = this.filter([...FENCE_TYPES, ...MESSAGE_TYPES, ...(this.hasBegun ? [] : ['step'])]);
-    const { events, basis } = await store.read({ ...filter, startAfter: this.basis.endId });
-    const messages = events.filter(({ id }) => id !== this.claimId);
-    const isLost = messages.some(({ type }) => type !== 'signal' && type !== 'child');
-    if (isLost || (basis.erasureGeneration !== this.basis.erasureGeneration && (await this.isErased())))
-      throw this.fenced();
-    for (const message of messages) applyMessage(view, message);
-    this.basis = basis;
+    const { store, view, claimId } = this;
+    const filter = this.filter([...FENCE_TYPES, ...MESSAGE_TYPES, ...(claimId === undefined ? ['step'] : [])]);
+    const { events, basis } = await store.read({ ...filter, startAfter: view.seenThrough });
+    const messages = events.filter(({ type }) => type === 'signal' || type === 'child');
+    const isLost = events.some(({ id, type }) => type !== 'signal' && type !== 'child' && id > (claimId ?? ''));
+    if (isLost || (basis.erasureGeneration !== this.erasureGeneration && (await this.isErased()))) throw this.fenced();
+    applyMessages(view, messages, basis.endId);
+    this.erasureGeneration = basis.erasureGeneration;
     return messages.length > 0;
+  }
+
+  /**
+   * One position serves all filters of a condition. The fence starts after the claim, so any other filter needs a read
+   * that has reached it. Returns whether that has found a message.
+   */
+  async catchUp(): Promise<boolean> {
+    while (this.view.seenThrough < (this.claimId ?? '')) if (await this.refresh()) return true;
+    return false;
   }
 
   private fenced(): Fenced {
@@ -154,7 +137,7 @@ export class Claim {
 
   /** A large or busy erasure has several parts. Once one has taken the claim, no condition would notice the others. */
   private async isErased(): Promise<boolean> {
-    if (this.hasBegun) {
+    if (this.claimId !== undefined) {
       const { events } = await this.store.read({ ...this.filter(['began']), backwards: true, limit: 1 });
       if (events[0]?.id !== this.claimId) return true;
     }
@@ -162,47 +145,22 @@ export class Claim {
     return stored?.view.record.startId !== this.view.record.startId;
   }
 
-  /** Appends nothing and returns false if an event that matches `unless` is newer than the last read. */
-  append(events: readonly NewRunEvent[], unless: readonly RunFilter[] = []): Promise<boolean> {
-    return this.write(events, unless, (...call) => this.client.append(...call));
-  }
-
-  /** Like {@link append}, and also acknowledges the job. The events must give the run a new owner, or end it. */
-  respond(events: readonly NewRunEvent[], unless: readonly RunFilter[] = []): Promise<boolean> {
-    return this.write(events, unless, (...call) => this.delivery.respond(...call));
-  }
-
-  get anyMessage(): RunFilter {
-    return this.filter(MESSAGE_TYPES);
-  }
-
   private async write(
-    events: readonly NewRunEvent[],
     unless: readonly RunFilter[],
-    send: (events: readonly NewRunEvent[], options: AppendOptions) => Promise<Receipt>,
-  ): Promise<boolean> {
-    for (;;) {
-      const { claimId = '', basis } = this;
-      // One position serves all filters. The fence starts after the claim, and `unless` after the last read.
-      if (unless.length > 0 && claimId > basis.endId) {
-        if (await this.refresh()) return false;
-        continue;
-      }
-      const position = claimId > basis.endId ? { ...basis, endId: claimId } : basis;
-      // Until this claim is stored, the previous one can still record a step that the view lacks.
-      const fence = this.hasBegun ? this.filter(FENCE_TYPES) : anyRecord(this.view, 'cancel', 'step');
-      this.delivery.signal.throwIfAborted();
-      try {
-        const receipt = await send(events, conditionOf([fence, ...unless], position));
-        this.clockOffsetMs = (receipt.timestamp?.getTime() ?? Date.now()) - performance.now();
-        return true;
-      } catch (error) {
-        if (!hasCode(error, 'CONDITION_FAILED')) throw error;
-        await this.refresh();
-        if (unless.length > 0) return false;
-        // The caller does not look for new messages, so they must still fail its next wait or timeout.
-        if (this.hasBegun) this.basis = { ...this.basis, endId: basis.endId };
-      }
+    send: (options: AppendOptions) => Promise<Receipt>,
+  ): Promise<Receipt | undefined> {
+    if (unless.length > 0 && (await this.catchUp())) return undefined;
+    const { view, claimId, erasureGeneration } = this;
+    const endId = claimId !== undefined && claimId > view.seenThrough ? claimId : view.seenThrough;
+    // Until this claim is stored, the previous one can still record a step that the view lacks.
+    const fence = claimId === undefined ? anyRecord(view, 'cancel', 'step') : this.filter(FENCE_TYPES);
+    this.delivery.signal.throwIfAborted();
+    try {
+      return await send(conditionOf([fence, ...unless], { endId, erasureGeneration }));
+    } catch (error) {
+      if (!hasCode(error, 'CONDITION_FAILED')) throw error;
+      await this.refresh();
+      return undefined;
     }
   }
 }

@@ -1,30 +1,34 @@
 import { checkedGroupRate, type GroupRateLimit, invalidArgument } from '../../base/index.ts';
 import {
+  checkTagCount,
   checkTaskName,
   isOwnTag,
   JOB_TYPES,
   jsonBytes,
   type NewRunEvent,
+  type RetryPolicy,
   runNamespace,
   TAGS,
   TASK_LIMITS,
   taskGlobs,
   taskNamespace,
   tooLarge,
+  VALIDATED_KEY,
 } from '../../tasks/index.ts';
 import type { GroupOptions } from '../consumers/group-options.ts';
 import { checkTexts } from '../options/arguments.ts';
 import { optionsCheck } from '../options/option-check.ts';
 import { isSchema, type SchemaOutput, type StandardSchema } from '../options/standard-schema.ts';
-import { delayOf, Permanent, RetryAfter, StepFailed } from './errors.ts';
-import { fromStored, toStored } from './values.ts';
+import { brand } from './brands.ts';
+import { delayOf } from './errors.ts';
+import { readValue, storedInput } from './values.ts';
 
 export interface TaskOptions<Input extends StandardSchema, Output extends StandardSchema> {
   /** Validates the input when a run is started, and again in the worker. Default: any JSON. */
   readonly input?: Input | undefined;
-  /** Validates the handler's result. An invalid one fails the run. Default: any JSON. */
+  /** Validates the handler's result. An invalid one fails the run. Default: any value that a step may return. */
   readonly output?: Output | undefined;
-  /** How often the handler, and each of its steps, may throw before it has failed. Default: 5. */
+  /** How often the handler, and each of its steps, may throw or time out before it has failed. Default: 5. */
   readonly attempts?: number | undefined;
   /** The first retry delay, which doubles up to 5 minutes. Jitter shortens each delay by up to half. Default: 1 s. */
   readonly backoffMs?: number | undefined;
@@ -49,7 +53,7 @@ export interface DraftOptions {
   readonly delayMs?: number | undefined;
   /**
    * Delays the run by `ms`, and cancels it if another run with this key has been started by then. The runs of a key
-   * never overlap, so the newest one ends last.
+   * never overlap, so the newest one ends last. Each tenant has its own keys. It cannot be combined with `id`.
    */
   readonly debounce?: { readonly key: string; readonly ms: number } | undefined;
 }
@@ -74,7 +78,6 @@ const checkTaskOptions = optionsCheck<TaskOptions<StandardSchema, StandardSchema
 const checkPerTenant = optionsCheck<{ maxInFlight: 0; rateLimit: 0 }>({ maxInFlight: 'number', rateLimit: 'object' });
 const checkDebounce = optionsCheck<{ key: 0; ms: 0 }>({ key: 'string', ms: 'any' });
 
-const BACKOFF_MAX_MS = 5 * 60 * 1000;
 /** A worker fails a run long before this, so its job is parked only if that end cannot be written. */
 const MAX_DELIVERIES = 100;
 
@@ -83,12 +86,16 @@ export class TaskDefinition<
   Input extends StandardSchema = StandardSchema,
   Output extends StandardSchema = StandardSchema,
 > {
+  static {
+    brand(TaskDefinition, 'TaskDefinition');
+  }
+
   readonly name: string;
   readonly input: Input | undefined;
   readonly output: Output | undefined;
+  /** @internal */
+  readonly policy: RetryPolicy;
   private readonly options: Omit<TaskOptions<StandardSchema, StandardSchema>, 'input' | 'output'>;
-  private readonly attempts: number;
-  private readonly backoffMs: number;
 
   /** @internal */
   constructor(name: string, options: TaskOptions<Input, Output>) {
@@ -104,8 +111,7 @@ export class TaskDefinition<
     this.input = input;
     this.output = output;
     this.options = options as TaskDefinition['options'];
-    this.attempts = attemptsOf(attempts);
-    this.backoffMs = delayOf(backoffMs, 'backoffMs');
+    this.policy = { attempts: attemptsOf(attempts), backoffMs: delayOf(backoffMs, 'backoffMs') };
   }
 
   /** @internal The settings that every release of the task has. A starter passes only these. */
@@ -122,23 +128,13 @@ export class TaskDefinition<
     return { ...this.queue, rateLimit, fairness: tenant ? { by: { tag: TAGS.tenant }, ...perTenant } : null };
   }
 
-  /** @internal Returns the delay before the next attempt, or undefined if there is none. */
-  backoffAfter(error: unknown, failures: number, attempts = this.attempts): number | undefined {
-    if (failures >= attempts || error instanceof Permanent || error instanceof StepFailed) return undefined;
-    if (error instanceof RetryAfter) return error.delayMs;
-    const delayMs = Math.min(
-      this.backoffMs * 2 ** Math.min(failures - 1, 30),
-      Math.max(this.backoffMs, BACKOFF_MAX_MS),
-    );
-    return Math.ceil(delayMs * (0.5 + Math.random() / 2));
-  }
-
   /** @internal Throws INVALID_ARGUMENT, which names `field` or an option. */
   startEvent(input: unknown, options: DraftOptions, field = 'input'): NewRunEvent {
     const { id, tags = [], priority = 0, debounce } = options;
-    const stored = toStored(input, field, this.input);
+    const stored = storedInput(input, field, this.input);
     if (jsonBytes(stored) > TASK_LIMITS.recordBytes) throw invalidArgument(tooLarge(field).message);
     checkTexts(tags, 'tags');
+    checkTagCount(tags, 'tags');
     const reserved = tags.find((tag) => !isOwnTag(tag));
     if (reserved !== undefined) throw invalidArgument(`tags: "${reserved}" has a prefix that is reserved for tasks`);
     if (!Number.isInteger(priority) || priority < 0 || priority > TASK_LIMITS.priority)
@@ -155,13 +151,14 @@ export class TaskDefinition<
         ...(priority > 0 ? [TAGS.priority + priority] : []),
         ...(debounce ? [TAGS.debounce + debounce.key] : []),
       ],
+      ...(this.input && { metadata: { [VALIDATED_KEY]: '1' } }),
       delayMs: startDelayOf(options) || undefined,
     };
   }
 
   private tenantTags(stored: unknown): string[] {
     if (this.options.tenant === undefined) return [];
-    const tenant = this.options.tenant(fromStored(stored, 'input', this.input));
+    const tenant = this.options.tenant(readValue({ value: stored }, this.input));
     if (typeof tenant === 'string' && tenant !== '') return [TAGS.tenant + tenant];
     throw invalidArgument(`tenant: returned ${JSON.stringify(tenant)}, but must return text that is not empty`);
   }
@@ -174,6 +171,12 @@ function startDelayOf({ delayMs, debounce }: DraftOptions): number {
   if (delayMs !== undefined)
     throw invalidArgument('delayMs: cannot be combined with debounce, which has its own delay');
   return delayOf(debounce.ms, 'debounce.ms');
+}
+
+/** A later request with the same `id` would be dropped, although debouncing exists to run the latest. */
+export function checkDebouncedId({ id, debounce }: DraftOptions): void {
+  if (id !== undefined && debounce !== undefined)
+    throw invalidArgument('id: cannot be combined with debounce, which needs a new run for each start; omit the id');
 }
 
 export function attemptsOf(attempts: unknown): number {

@@ -1,6 +1,7 @@
 import { inspect } from 'node:util';
 import { FlotillaError, invalidArgument } from '../../base/index.ts';
-import { type Outcome, type RunError, type RunName, TASK_LIMITS } from '../../tasks/index.ts';
+import type { Outcome, RunError, RunName } from '../../tasks/index.ts';
+import { brand } from './brands.ts';
 
 /**
  * Throw it from a handler or a step if another attempt cannot help.
@@ -8,15 +9,24 @@ import { type Outcome, type RunError, type RunName, TASK_LIMITS } from '../../ta
  * if (response.status === 404) throw new Permanent('the document was deleted');
  */
 export class Permanent extends Error {
+  static {
+    brand(Permanent, 'Permanent');
+  }
+
   override readonly name: string = 'Permanent';
 }
 
 /**
- * Throw it from a handler or a step to choose the delay before the next attempt. The attempt counts as failed.
+ * Throw it from a handler or a step to be called again after a delay of at least 100 ms. It does not count against the
+ * limit of `attempts`.
  * @example
  * if (response.status === 429) throw new RetryAfter(60_000, 'the provider is overloaded');
  */
 export class RetryAfter extends Error {
+  static {
+    brand(RetryAfter, 'RetryAfter');
+  }
+
   override readonly name = 'RetryAfter';
   readonly delayMs: number;
 
@@ -28,6 +38,10 @@ export class RetryAfter extends Error {
 
 /** A step has failed permanently. Unless the handler catches it, the run fails without another attempt. */
 export class StepFailed extends Error {
+  static {
+    brand(StepFailed, 'StepFailed');
+  }
+
   override readonly name = 'StepFailed';
   readonly step: string;
   /** The step's last error, as the record keeps it. It is the same in every replay. */
@@ -46,19 +60,6 @@ const DELAY_MS_MAX = 36_500 * 24 * 60 * 60 * 1000;
 export function delayOf(ms: unknown, field: string): number {
   if (typeof ms === 'number' && ms <= DELAY_MS_MAX) return Math.max(0, Math.ceil(ms));
   throw invalidArgument(`${field}: ${inspect(ms)} is not a number of milliseconds of up to 100 years`);
-}
-
-/** A handler can throw a value of any type. */
-export function runErrorOf(thrown: unknown): RunError {
-  const short = (text: unknown): string => String(text).slice(0, TASK_LIMITS.errorLength).toWellFormed();
-  if (!Error.isError(thrown))
-    return { name: 'Error', message: short(typeof thrown === 'string' ? thrown : inspect(thrown)) };
-  const { name, message, stack, cause } = thrown;
-  if (thrown instanceof StepFailed)
-    return { name, message: short(message), stack: thrown.cause.stack, step: thrown.step };
-  // A message such as "fetch failed" explains nothing without its cause.
-  const detail = Error.isError(cause) && !message.includes(cause.message) ? `: ${cause.message}` : '';
-  return { name: short(name), message: short(message + detail), stack: stack && short(stack) };
 }
 
 export function errorOfOutcome({ task, id }: RunName, { state, error }: Outcome): FlotillaError {

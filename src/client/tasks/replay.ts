@@ -1,216 +1,282 @@
 /**
- * One call of a handler. Its steps only register here, and their promises are pending until {@link resolveNext}. So the
- * handler sees a result only after it is stored, and sees the results in the order in which they were recorded.
+ * One call of a handler. This is the only part that runs the application's code. It tells the machine what that code
+ * asks for and how it ends, and decides nothing itself. A step's promise is pending until {@link Replay.resolve}.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
-import { invalidArgument } from '../../base/index.ts';
-import { checkStepName, type RunView, type StepRecord } from '../../tasks/index.ts';
+import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
+import { FlotillaError, invalidArgument, messageOf } from '../../base/index.ts';
+import {
+  type CallResult,
+  checkStepName,
+  decode,
+  encode,
+  mistake,
+  type RunMachine,
+  type RunView,
+  type StepRecord,
+  type StepRequest,
+  type StoredValue,
+  signalOf,
+} from '../../tasks/index.ts';
 import { optionsCheck } from '../options/option-check.ts';
+import type { StandardSchema } from '../options/standard-schema.ts';
+import { traceTask } from '../tracing/task-span.ts';
+import { type ChildWork, stepKey } from './children.ts';
 import { attemptsOf, TaskDefinition } from './definition.ts';
-import { delayOf, Permanent, StepFailed } from './errors.ts';
+import { delayOf, StepFailed } from './errors.ts';
+import { failureOf } from './recorded-errors.ts';
+import { handleRejections, StepPromise } from './step-promise.ts';
 import type { StepContext, Steps } from './steps.ts';
-import { fromStored, toStored } from './values.ts';
+import { readValue, storedOutput, throughJson } from './values.ts';
 
-export type StepRequest =
-  | { readonly kind: 'run'; readonly fn: (context: StepContext) => unknown; readonly attempts: number | undefined }
-  | { readonly kind: 'sleep' | 'waitFor'; readonly ms: number | undefined }
-  | { readonly kind: 'call' | 'map'; readonly task: TaskDefinition; readonly inputs: readonly unknown[] };
-
-/** A step that the handler has called, and that has not been resolved. */
-export interface OpenStep {
-  readonly name: string;
-  readonly request: StepRequest;
-  readonly settle: PromiseWithResolvers<unknown>;
-  /** Undefined until the run has been claimed, if the step is new. */
-  record: StepRecord | undefined;
-  isRunning: boolean;
+export interface ReplayTerms {
+  readonly machine: RunMachine;
+  readonly view: RunView;
+  /** Its signal is created on first use, which costs more than the rest of a step. */
+  readonly delivery: { readonly signal: AbortSignal };
+  readonly nowMs: () => number;
+  /** Called after each report to the machine. If the handler `isBusy`, its pending callbacks may report more. */
+  readonly onInput: (isBusy: boolean) => void;
 }
 
-export type HandlerResult = { readonly value: unknown } | { readonly error: unknown };
+/** What only this side knows of a step. */
+interface Work {
+  readonly request: StepRequest;
+  readonly fn?: (context: StepContext) => unknown;
+  /** The async context in which the handler has called the step. */
+  readonly caller?: AsyncResource;
+  readonly children?: ChildWork;
+}
 
 const checkRunOptions = optionsCheck<{ attempts: 0 }>({ attempts: 'any' });
 const checkWaitOptions = optionsCheck<{ timeoutMs: 0 }>({ timeoutMs: 'any' });
 
-/** The replay whose step's function is running. A replay skips that function, and so would skip any step inside it. */
-const INSIDE_STEP = new AsyncLocalStorage<Replay>();
-
-/**
- * Notes whether the handler has waited for a step, so that a forgotten `await` fails the run instead of dropping work.
- * It must be a subclass, because `await` bypasses the `then` of a plain promise.
- */
-class StepPromise<Result> extends Promise<Result> {
-  isAwaited = false;
-
-  // biome-ignore lint/suspicious/noThenProperty: the rule prevents accidental thenables, and this is a Promise
-  override then<Fulfilled = Result, Rejected = never>(
-    onFulfilled?: ((value: Result) => Fulfilled | PromiseLike<Fulfilled>) | null,
-    onRejected?: ((reason: unknown) => Rejected | PromiseLike<Rejected>) | null,
-  ): Promise<Fulfilled | Rejected> {
-    this.isAwaited = true;
-    return super.then(onFulfilled, onRejected);
-  }
-}
+/** The replay whose code is running. A replay skips a step's function, and so would skip any step inside it. */
+const CURRENT = new AsyncLocalStorage<{ readonly replay: Replay; readonly isInStep: boolean }>();
 
 export class Replay {
-  readonly open = new Set<OpenStep>();
-  /** The last value of `progress()` that is not stored yet, and the calls that wait for that. */
-  progress: { readonly value: unknown; readonly stored: PromiseWithResolvers<void> } | undefined;
-  /** Once this is set, no further step starts. */
-  result: HandlerResult | undefined;
-  private readonly view: RunView;
-  private readonly onChange: () => void;
-  private readonly called = new Map<string, StepPromise<unknown>>();
-  /** A step that was called after the last one ended. If the handler returns now, it has not lost a race. */
-  private unraced: string | undefined;
-  private hasResolved = false;
-  /** The last step with an effect that has succeeded. */
-  private lastWork: string | undefined;
-  private recorded: ReadonlyMap<string, StepRecord> | undefined;
+  /** What the handler has thrown, and what a step's function has thrown last. */
+  thrown: { readonly error: unknown } | undefined;
+  stepThrown: { readonly error: unknown } | undefined;
+  /** Resolves the calls of `progress()` whose value is not stored yet. */
+  readonly awaitingProgress: (() => void)[] = [];
+  private readonly terms: ReplayTerms;
+  private readonly called = new Map<string, Work & { readonly settle: PromiseWithResolvers<unknown> }>();
+  /** The current attempt of each running step. One that has timed out may still return. */
+  private readonly running = new Map<string, AbortController>();
+  private readonly left = new AbortController();
+  private signal: AbortSignal | undefined;
+  private isClosed = false;
+  private stopHandlingRejections: (() => void) | undefined;
 
-  constructor(view: RunView, onChange: () => void) {
-    this.view = view;
-    this.onChange = onChange;
+  constructor(terms: ReplayTerms) {
+    this.terms = terms;
   }
 
-  start(handler: (step: Steps) => unknown, signalOf: () => AbortSignal): void {
-    const call = async (): Promise<unknown> => await handler(this.steps(signalOf));
-    call().then(
-      (value) => this.finish(this.result ?? this.skippedWork() ?? this.abandonedWork() ?? { value }),
-      (error: unknown) => {
-        if (this.result === undefined && !(error instanceof StepFailed)) this.view.record.threwAfter ??= this.lastWork;
-        this.finish({ error });
-      },
+  start(handler: (step: Steps) => unknown, attempt: number, schema: StandardSchema | undefined): void {
+    const call = async (): Promise<unknown> => await handler(this.steps(attempt));
+    CURRENT.run({ replay: this, isInStep: false }, call).then(
+      (value) => this.finish(resultOf(() => storedOutput(value, schema), 'output')),
+      (error: unknown) => this.fail(error),
     );
   }
 
-  /**
-   * An attempt that does not call the step after which the previous one threw has taken another path. That step was
-   * then in a `catch` or `finally`, so the recorded results may describe work that it has undone. A deployment that
-   * changes the steps looks the same, so the run fails once, and the next `retry()` says which it was.
-   */
-  skippedWork(): HandlerResult | undefined {
-    const { threwAfter } = this.view.record;
-    if (threwAfter === undefined) return undefined;
-    this.view.record.threwAfter = undefined;
-    const problem = `the handler threw after step "${threwAfter}", and now takes a path without it`;
-    const remedy = 'if that step undid earlier ones, retry with restart; if you have changed the steps, retry without';
-    return { error: new Permanent(`${problem}; ${remedy}`) };
+  call(name: string, attempt: number): void {
+    const { view } = this.terms;
+    const { fn, caller } = this.called.get(name) ?? {};
+    const own = new AbortController();
+    let signal: AbortSignal | undefined;
+    const signalOfStep = (): AbortSignal => (signal ??= AbortSignal.any([this.abortSignal(), own.signal]));
+    const context = {
+      idempotencyKey: stepKey(view, name),
+      attempt,
+      get signal() {
+        return signalOfStep();
+      },
+    };
+    const described = { task: view.task, id: view.id, step: name, traceparent: view.record.traceparent };
+    const call = async (): Promise<unknown> => await CURRENT.run({ replay: this, isInStep: true }, () => fn?.(context));
+    const isCurrent = (): boolean => this.running.get(name) === own;
+    this.running.set(name, own);
+    caller
+      ?.runInAsyncScope(() => traceTask(described, call))
+      .then(
+        (value) =>
+          isCurrent() &&
+          this.returned(
+            name,
+            resultOf(() => encode(value), `step "${name}": its result`),
+          ),
+        (error: unknown) => isCurrent() && this.threw(name, error),
+      );
   }
 
-  /** A handler may return with open steps only if they have lost a `Promise.race()`. Others would never run. */
-  private abandonedWork(): HandlerResult | undefined {
-    const name = this.unraced ?? this.called.entries().find(([, promise]) => !promise.isAwaited)?.[0];
-    if (name === undefined) return undefined;
-    return { error: new Permanent(`the handler has returned without awaiting step "${name}"`) };
+  /** Without a name, it is the handler that has taken too long. */
+  timeOut(name: string | undefined, maxRunMs: number): void {
+    const message = `${name === undefined ? 'the handler' : 'the step'} did not finish within ${maxRunMs} ms (maxRunMs)`;
+    const error = Object.assign(new Error(message), { name: 'TimeoutError', code: 'DEADLINE_EXCEEDED' });
+    const aborted = name === undefined ? this.left : this.running.get(name);
+    if (name === undefined) this.fail(error);
+    else this.threw(name, error);
+    aborted?.abort(error);
   }
 
-  finish(result: HandlerResult): void {
-    this.result ??= result;
-    this.onChange();
+  childrenOf(name: string): ChildWork | undefined {
+    return this.called.get(name)?.children;
+  }
+
+  resolve(step: StepRecord): void {
+    const called = this.called.get(step.name);
+    if (step.error === undefined) called?.settle.resolve(this.valueOf(step, called));
+    else {
+      this.stopHandlingRejections ??= handleRejections(() => CURRENT.getStore()?.replay === this);
+      called?.settle.reject(new StepFailed(step.name, structuredClone(step.error)));
+    }
+  }
+
+  /** Aborts whatever still runs. The promises of the open steps stay pending for ever. */
+  close(): void {
+    if (this.isClosed) return;
+    this.isClosed = true;
+    this.running.clear();
+    if (this.signal !== undefined) this.left.abort(leftError());
+    for (const resolve of this.awaitingProgress.splice(0)) resolve();
+    this.stopHandlingRejections?.();
+  }
+
+  private abortSignal(): AbortSignal {
+    if (this.isClosed) this.left.abort(leftError());
+    this.signal ??= AbortSignal.any([this.terms.delivery.signal, this.left.signal]);
+    return this.signal;
+  }
+
+  private get isOpen(): boolean {
+    return !this.isClosed && this.terms.machine.isReplaying;
+  }
+
+  private fail(error: unknown): void {
+    if (this.isOpen) this.thrown = { error };
+    this.finish(failureOf(error));
+  }
+
+  private finish(result: CallResult): void {
+    if (this.isOpen) this.terms.machine.finished(result, this.terms.nowMs());
+    this.terms.onInput(false);
+  }
+
+  private threw(name: string, error: unknown): void {
+    this.stepThrown = { error };
+    this.returned(name, failureOf(error));
+  }
+
+  private returned(name: string, result: CallResult): void {
+    this.running.delete(name);
+    this.terms.machine.returned(name, result, this.terms.nowMs());
+    this.terms.onInput(false);
   }
 
   /** The methods are closures, so that a handler can destructure them. */
-  private steps(signalOf: () => AbortSignal): Steps {
-    const children = (kind: 'call' | 'map', task: unknown, inputs: unknown): StepRequest => {
+  private steps(attempt: number): Steps {
+    const { view } = this.terms;
+    const signal = (): AbortSignal => this.abortSignal();
+    const delegate = (kind: 'call' | 'map', name: string, task: unknown, inputs: unknown): Work => {
       if (!(task instanceof TaskDefinition)) throw invalidArgument('task: must be a result of defineTask()');
       if (!Array.isArray(inputs)) throw invalidArgument('inputs: must be an array');
-      return { kind, task, inputs };
+      const request = { kind, task: task.name, count: inputs.length, key: stepKey(view, name) };
+      return { request, children: { task, inputs: [...inputs] } };
     };
     return {
-      id: this.view.id,
-      attempt: (this.view.record.failures ?? 0) + 1,
+      id: view.id,
+      attempt,
       get signal() {
-        return signalOf();
+        return signal();
       },
       run: (name, fn, options = {}) =>
         this.request(name, () => {
           checkRunOptions(options);
           if (typeof fn !== 'function') throw invalidArgument('fn: must be a function');
-          return {
-            kind: 'run',
-            fn: (context) => INSIDE_STEP.run(this, fn, context),
-            attempts: options.attempts === undefined ? undefined : attemptsOf(options.attempts),
-          };
+          const attempts = options.attempts === undefined ? undefined : attemptsOf(options.attempts);
+          return { request: { kind: 'run', attempts }, fn, caller: new AsyncResource('FlotillaStep') };
         }),
-      sleep: (name, ms) => this.request(name, () => ({ kind: 'sleep', ms: delayOf(ms, 'ms') })),
+      sleep: (name, ms) => this.request(name, () => ({ request: { kind: 'sleep', ms: delayOf(ms, 'ms') } })),
       waitFor: (name, options = {}) =>
         this.request(name, () => {
           checkWaitOptions(options);
           const { timeoutMs } = options;
-          return { kind: 'waitFor', ms: timeoutMs === undefined ? undefined : delayOf(timeoutMs, 'timeoutMs') };
+          return {
+            request: { kind: 'waitFor', ms: timeoutMs === undefined ? undefined : delayOf(timeoutMs, 'timeoutMs') },
+          };
         }),
-      call: (name, task, input) => this.request(name, () => children('call', task, [input])),
-      map: (name, task, inputs) => this.request(name, () => children('map', task, inputs)),
-      progress: (value) => {
-        const stored = this.progress?.stored ?? Promise.withResolvers();
-        this.orFail('progress', () => {
-          this.progress = { value: toStored(value, 'value'), stored };
-        });
-        return this.result === undefined ? stored.promise : Promise.resolve();
-      },
+      call: (name, task, input) => this.request(name, () => delegate('call', name, task, [input])),
+      map: (name, task, inputs) => this.request(name, () => delegate('map', name, task, inputs)),
+      progress: (value) => this.progress(value),
     };
   }
 
-  private request<Result>(name: string, describe: () => StepRequest): Promise<Result> {
-    const settle = StepPromise.withResolvers<unknown>();
-    const promise = settle.promise as StepPromise<Result>;
-    // A step may fail before the handler awaits it.
-    promise.catch(() => undefined);
-    promise.isAwaited = false;
-    const nested = INSIDE_STEP.getStore() === this && invalidArgument('a step cannot be called inside step.run()');
+  private get isInStep(): boolean {
+    const current = CURRENT.getStore();
+    return current?.replay === this && current.isInStep;
+  }
+
+  private request<Result>(name: string, describe: () => Work): Promise<Result> {
+    const { machine, onInput } = this.terms;
+    const settle = StepPromise.watched(() => {
+      machine.awaited(name);
+      onInput(true);
+    });
+    const nested = this.isInStep && invalidArgument('a step cannot be called inside step.run()');
     // The run ends only after the outer step, which must therefore not wait for ever.
     if (nested) settle.reject(nested);
-    this.orFail(`step ${JSON.stringify(name)}`, () => {
-      checkStepName(name);
-      const request = describe();
-      if (nested) throw nested;
-      if (this.called.has(name))
-        throw invalidArgument('this run already has a step of that name; await that one again, or use another name');
-      this.called.set(name, promise);
-      // A wait can also lose its race against a step that has ended earlier.
-      if (!this.hasResolved || !('ms' in request)) this.unraced ??= name;
-      if (name === this.view.record.threwAfter) this.view.record.threwAfter = undefined;
-      this.recorded ??= new Map(this.view.record.steps.map((step) => [step.name, step]));
-      const record = this.recorded.get(name);
-      if (record !== undefined && record.kind !== request.kind)
-        throw invalidArgument(`it was recorded as ${record.kind}(); give the ${request.kind}() another name`);
-      this.open.add({ name, request, settle, record, isRunning: false });
-    });
+    if (this.isOpen)
+      this.orFault(`step ${JSON.stringify(name)}`, () => {
+        checkStepName(name);
+        const work = describe();
+        if (nested) throw nested;
+        if (!this.called.has(name)) this.called.set(name, { ...work, settle });
+        machine.request(name, work.request);
+      });
+    return settle.promise as Promise<Result>;
+  }
+
+  private progress(value: unknown): Promise<void> {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const report = (): boolean => this.terms.machine.progress(throughJson(value), this.isInStep);
+    if (!this.isClosed && this.orFault('progress', report)) this.awaitingProgress.push(resolve);
+    else resolve();
     return promise;
   }
 
-  /** A wrong call fails the run at once. If it threw instead, a `catch` might take it for a failure, and compensate. */
-  private orFail(what: string, register: () => void): void {
-    if (this.result !== undefined) return;
+  /** A wrong call fails the run. If it threw instead, a `catch` might take it for a failure, and compensate. */
+  private orFault<Result>(what: string, report: () => Result): Result | undefined {
     try {
-      register();
-      this.onChange();
-    } catch (cause) {
-      this.finish({ error: new Permanent(`${what}: ${(cause as Error).message}`) });
+      return report();
+    } catch (error) {
+      this.terms.machine.fault(mistake(`${what}: ${messageOf(error)}`));
+      return undefined;
+    } finally {
+      this.terms.onInput(true);
     }
   }
 
-  /** Resolves the step that ended first, and returns false if no open step has ended. */
-  resolveNext(): boolean {
-    let next: OpenStep | undefined;
-    const orderOf = (step?: OpenStep): number => step?.record?.order ?? Number.POSITIVE_INFINITY;
-    for (const step of this.open) if (orderOf(step) < orderOf(next)) next = step;
-    if (next?.record === undefined) return false;
-    this.open.delete(next);
-    this.unraced = undefined;
-    this.hasResolved = true;
-    const { name, request, settle, record } = next;
-    if (record.error === undefined && !('ms' in request)) this.lastWork = name;
-    if (record.error !== undefined) settle.reject(new StepFailed(name, record.error));
-    else this.orFail(`step ${JSON.stringify(name)}`, () => settle.resolve(this.valueOf(record, request)));
-    return true;
+  private valueOf(step: StepRecord, { children: work }: Work): unknown {
+    const { name, kind, value, children } = step;
+    if (kind === 'waitFor') return value && decode(signalOf(this.terms.view.record, name) ?? {});
+    if (children === undefined) return decode(step);
+    const outputs = children.results.map((result) =>
+      readValue({ value: result?.[1], ...result?.[2] }, work?.task.output),
+    );
+    return kind === 'call' ? outputs[0] : outputs;
   }
+}
 
-  private valueOf({ name, value, children }: StepRecord, request: StepRequest): unknown {
-    if (request.kind === 'waitFor')
-      return value && fromStored(this.view.record.signals.find(([signal]) => signal === name)?.[2], 'value');
-    if (!('task' in request)) return fromStored(value, 'result');
-    const outputs = (children?.results ?? []).map((result) => fromStored(result?.[1], 'output', request.task.output));
-    return request.kind === 'call' ? outputs[0] : outputs;
+/** The work is done, so a value that cannot be stored is no failure for which to try again or to compensate. */
+function resultOf(store: () => StoredValue, what: string): CallResult {
+  try {
+    return { kind: 'value', value: store() };
+  } catch (error) {
+    return { kind: 'fault', error: mistake(`${what}: ${messageOf(error)}`) };
   }
+}
+
+function leftError(): FlotillaError {
+  return new FlotillaError('CANCELLED', 'the run has left this worker');
 }

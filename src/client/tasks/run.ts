@@ -1,20 +1,25 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ErrorCode, FlotillaError, invalidArgument } from '../../base/index.ts';
+import { type ErrorCode, FlotillaError, invalidArgument, messageOf } from '../../base/index.ts';
 import {
   cancelRun,
   dataOf,
   describeRun,
+  encode,
   groupOfTask,
   inspectRun,
   type Outcome,
+  outputOf,
   type RunInfo,
   type RunName,
   type RunRecord,
   type RunState,
+  retryModeOf,
   retryRun,
   runNamespace,
   runNotFound,
+  type StoredValue,
   signalRun,
+  type ValueReader,
 } from '../../tasks/index.ts';
 import type { CallOptions } from '../connection/signals.ts';
 import type { JobWaitOptions } from '../consumers/job-waits.ts';
@@ -23,10 +28,13 @@ import type { SchemaOutput, StandardSchema } from '../options/standard-schema.ts
 import { storeOf, type TaskClient } from './client-store.ts';
 import type { TaskDefinition } from './definition.ts';
 import { delayOf, errorOfOutcome } from './errors.ts';
-import { fromStored, toStored } from './values.ts';
+import { readValue } from './values.ts';
 
 export interface RetryRunOptions extends CallOptions {
-  /** Repeats all steps under new idempotency keys, and forgets the signals. */
+  /**
+   * True repeats all steps and children under new idempotency keys, and forgets the signals. False keeps them, even if
+   * a step has started after the failure.
+   */
   readonly restart?: boolean | undefined;
 }
 
@@ -70,7 +78,7 @@ export class Run<Input extends StandardSchema = StandardSchema, Output extends S
     checkCall(options);
     const run = await inspectRun(storeOf(this.client, options.signal), this.name);
     if (run === undefined) throw runNotFound(this.name);
-    return typedInfo(this.definition, describeRun(run));
+    return describeRun(run, readerOf(this.definition));
   }
 
   /**
@@ -94,7 +102,7 @@ export class Run<Input extends StandardSchema = StandardSchema, Output extends S
         outcome = run.outcome;
         ownerId = run.view.ownerId;
       }
-      if (outcome?.state === 'succeeded') return fromStored(outcome.output, 'output', this.definition.output);
+      if (outcome?.state === 'succeeded') return readValue(outputOf(outcome), this.definition.output);
       if (outcome !== undefined) throw errorOfOutcome(this.name, outcome);
       if (performance.now() >= deadlineMs)
         throw new FlotillaError('DEADLINE_EXCEEDED', `run ${this.id} did not end within ${timeoutMs} ms; it continues`);
@@ -129,8 +137,7 @@ export class Run<Input extends StandardSchema = StandardSchema, Output extends S
    */
   async send(name: string, value: unknown, options: CallOptions = {}): Promise<boolean> {
     checkCall(options);
-    if (value === undefined) throw invalidArgument('value: is undefined, which waitFor() returns for a timeout');
-    return await signalRun(storeOf(this.client, options.signal), this.name, name, toStored(value, 'value'));
+    return await signalRun(storeOf(this.client, options.signal), this.name, name, storedSignal(value));
   }
 
   /**
@@ -145,26 +152,28 @@ export class Run<Input extends StandardSchema = StandardSchema, Output extends S
   }
 
   /**
-   * Opens a failed or cancelled run again, with fresh attempts. Steps that have succeeded keep their results. Rejects
-   * with CONDITION_FAILED in any other state, or if a step started after the failure and may have undone earlier ones.
+   * Opens a failed or cancelled run again, with fresh attempts. Steps that have succeeded keep their results, also in
+   * its children. Rejects with CONDITION_FAILED in any other state. If a step started after the failure, it may have
+   * undone earlier ones, so the call then needs `restart`.
    * @example
    * await task.get(id).retry();
    */
   async retry(options: RetryRunOptions = {}): Promise<void> {
     checkRetry(options);
-    await retryRun(storeOf(this.client, options.signal), this.name, options.restart === true);
+    await retryRun(storeOf(this.client, options.signal), this.name, retryModeOf(options.restart));
   }
 }
 
-/** A value that the schema refuses stays as it is stored, so that the record of such a run can still be read. */
-export function typedInfo<Info extends RunInfo>({ input, output }: TaskDefinition, info: Info): Info {
-  const converted = (stored: unknown, schema: StandardSchema | undefined): unknown => {
-    try {
-      return fromStored(stored, '', schema);
-    } catch {
-      return stored;
-    }
-  };
-  const result = info.state === 'succeeded' ? converted(info.output, output) : undefined;
-  return { ...info, input: converted(info.input, input), output: result };
+function storedSignal(value: unknown): StoredValue {
+  try {
+    const stored = encode(value);
+    if (stored.value === undefined) throw new TypeError('is undefined, which waitFor() returns for a timeout');
+    return stored;
+  } catch (error) {
+    throw invalidArgument(`value: ${messageOf(error)}`);
+  }
+}
+
+export function readerOf(definition: TaskDefinition): ValueReader {
+  return (stored, role) => readValue(stored, role && definition[role]);
 }

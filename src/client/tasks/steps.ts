@@ -1,3 +1,4 @@
+import type { Stored } from '../../tasks/index.ts';
 import type { SchemaInput, SchemaOutput, StandardSchema } from '../options/standard-schema.ts';
 import type { TaskDefinition } from './definition.ts';
 
@@ -5,9 +6,9 @@ import type { TaskDefinition } from './definition.ts';
 export interface StepContext {
   /** The same in every attempt of this step, and in no other step or run. Pass it to the service that you call. */
   readonly idempotencyKey: string;
-  /** See {@link Steps.signal}. */
+  /** Aborted like {@link Steps.signal}, and if this attempt exceeds `maxRunMs`. */
   readonly signal: AbortSignal;
-  /** Starts at 1, and counts the attempts that threw. */
+  /** Starts at 1, and counts the attempts that threw or timed out. */
   readonly attempt: number;
 }
 
@@ -19,13 +20,13 @@ export interface StepContext {
 export interface Steps {
   /** The id of the run. */
   readonly id: string;
-  /** The handler's attempt. It starts at 1, and counts the attempts that threw. */
+  /** The handler's attempt. It starts at 1, and counts the attempts that threw or timed out. */
   readonly attempt: number;
-  /** Aborted if the run is cancelled or erased, if it exceeds `maxRunMs`, or if another worker may have it. */
+  /** Aborted when the run ends or leaves this worker, or if the handler exceeds `maxRunMs` between steps. */
   readonly signal: AbortSignal;
 
   /**
-   * Calls `fn` at least once, and records its result, which must be JSON or undefined. If `fn` throws, it is called
+   * Calls `fn` at least once, and returns its result as it is {@link Stored}. If `fn` throws or times out, it is called
    * again after a backoff. After the last attempt, this rejects with {@link StepFailed}.
    * @example
    * const customer = await step.run('customer', ({ idempotencyKey }) => crm.create(signup, idempotencyKey));
@@ -34,7 +35,7 @@ export interface Steps {
     name: string,
     fn: (context: StepContext) => Result,
     options?: { readonly attempts?: number | undefined },
-  ): Promise<Awaited<Result>>;
+  ): Promise<Stored<Awaited<Result>>>;
 
   /**
    * Waits without holding a worker.
@@ -67,8 +68,8 @@ export interface Steps {
   ): Promise<SchemaOutput<Output>>;
 
   /**
-   * Like {@link call} for each input, with the outputs in the same order. It costs much less than many calls, because
-   * it replays the handler only a few times.
+   * Like {@link call} for each input, with the outputs in the same order. It settles when all children have ended, and
+   * rejects with the first failure. It costs much less than many calls, because it replays the handler only a few times.
    * @example
    * const texts = await step.map('documents', extract, signup.documents);
    */

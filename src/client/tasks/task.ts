@@ -2,9 +2,11 @@ import { randomUUID } from 'node:crypto';
 import { hasCode, invalidArgument } from '../../base/index.ts';
 import {
   anyRecord,
+  DELAY_KEY,
   groupOfTask,
   type ListedRun,
   listRuns,
+  type NewRunEvent,
   RUN_STATES,
   type RunSelection,
   runIdOf,
@@ -16,11 +18,13 @@ import { warnIfRejected } from '../options/callbacks.ts';
 import { optionsCheck } from '../options/option-check.ts';
 import type { SchemaInput, SchemaOutput, StandardSchema } from '../options/standard-schema.ts';
 import { warnOnce } from '../options/warnings.ts';
+import type { AppendOptions } from '../produce/append-options.ts';
 import type { EventInput } from '../produce/event-input.ts';
+import type { Receipt } from '../produce/receipt.ts';
 import { longestTimerMs, storeOf, type TaskClient } from './client-store.ts';
-import { DRAFT_KINDS, type DraftOptions, TaskDefinition } from './definition.ts';
-import { runErrorOf } from './errors.ts';
-import { Run, typedInfo } from './run.ts';
+import { checkDebouncedId, DRAFT_KINDS, type DraftOptions, TaskDefinition } from './definition.ts';
+import { runErrorOf } from './recorded-errors.ts';
+import { Run, readerOf } from './run.ts';
 import type { TaskHandler } from './steps.ts';
 import { TaskWorker } from './task-worker.ts';
 
@@ -29,6 +33,13 @@ export interface StartOptions extends DraftOptions, CallOptions {}
 export interface ListRunsOptions extends RunSelection, CallOptions {}
 
 export interface WorkOptions extends Omit<RunOptions, 'onFailure'> {
+  /**
+   * How long each step may run, and the handler between its steps. A timeout aborts the `signal`, and is a failed
+   * attempt. Default: 15 minutes.
+   */
+  readonly maxRunMs?: number | undefined;
+  /** Stops the worker. It lets the running steps finish, and leaves the following ones to the next worker. */
+  readonly signal?: AbortSignal | undefined;
   /**
    * Called when a handler or a step has thrown, or a worker could not store its progress. By default, the task's first
    * error prints a warning.
@@ -73,6 +84,7 @@ export class Task<Input extends StandardSchema = StandardSchema, Output extends 
    */
   async start(input: SchemaInput<Input>, options: StartOptions = {}): Promise<Run<Input, Output>> {
     checkStart(options);
+    checkDebouncedId(options);
     const { client, definition } = this;
     const { id = randomUUID(), signal } = options;
     const event = definition.startEvent(input, { ...options, id });
@@ -81,11 +93,21 @@ export class Task<Input extends StandardSchema = StandardSchema, Output extends 
     if (!CHECKED.has(client)) await longestTimerMs(client, signal);
     CHECKED.add(client);
     try {
-      return new Run(client, definition, id, (await this.queue.enqueue(event, { signal, ...condition })).id);
+      return new Run(client, definition, id, (await this.enqueue(event, { signal, ...condition })).id);
     } catch (error) {
       if (options.id === undefined || !hasCode(error, 'CONDITION_FAILED')) throw error;
       return new Run(client, definition, id, null);
     }
+  }
+
+  /** A timer must be below the stream's max-age. A worker divides a longer delay into several, as it does a sleep. */
+  private async enqueue(start: NewRunEvent, options: AppendOptions): Promise<Receipt> {
+    const { delayMs, metadata } = start;
+    return await this.queue.enqueue(start, options).catch((error: unknown) => {
+      if (delayMs === undefined || !hasCode(error, 'INVALID_ARGUMENT')) throw error;
+      const divided = { ...start, delayMs: undefined, metadata: { ...metadata, [DELAY_KEY]: String(delayMs) } };
+      return this.queue.enqueue(divided, options);
+    });
   }
 
   /**
@@ -96,6 +118,7 @@ export class Task<Input extends StandardSchema = StandardSchema, Output extends 
    */
   draft(input: SchemaInput<Input>, options: DraftOptions = {}): TaskDraft {
     checkDraft(options);
+    checkDebouncedId(options);
     return this.definition.startEvent(input, options) as TaskDraft;
   }
 
@@ -112,8 +135,7 @@ export class Task<Input extends StandardSchema = StandardSchema, Output extends 
   async list(options: ListRunsOptions = {}): Promise<ListedRun<SchemaOutput<Input>, SchemaOutput<Output>>[]> {
     checkList(options);
     const selection = { ...options, state: wordOf(options.state, RUN_STATES, 'state') };
-    const runs = await listRuns(storeOf(this.client, options.signal), this.name, selection);
-    return runs.map((run) => typedInfo(this.definition, run));
+    return await listRuns(storeOf(this.client, options.signal), this.name, selection, readerOf(this.definition));
   }
 
   /**

@@ -1,10 +1,11 @@
 /** Creates a consumer group, or adapts an existing one to the release of the worker that is starting. */
 import { isDeepStrictEqual } from 'node:util';
-import { counter, FlotillaError, LIMITS } from '../../base/index.ts';
+import { counter, FlotillaError, invalidArgument, LIMITS } from '../../base/index.ts';
 import { checkedOrderRules, checkGroupName, checkNewName, formatEventId, type OrderRule } from '../../event/index.ts';
 import { OPERATIONS } from '../../operations/index.ts';
 import type { ConsumerGroup, GroupSettings } from '../../state-machines/stream/index.ts';
 import { type Stream, UnrecordedFilter } from '../../stream/index.ts';
+import { taskOfGroup } from '../../tasks/index.ts';
 import { grownGroupFilter, isAllowed } from '../auth/filter-growth.ts';
 import { originOf, requireAdoptable } from '../auth/filter-origin.ts';
 import {
@@ -76,6 +77,9 @@ export async function create(context: StreamContext, request: NewGroup): Promise
   const conflict = `${what} already exists with different settings`;
   if (!isVisible(found, scope)) throw new FlotillaError('ALREADY_EXISTS', conflict);
   requireAccess(stream, name, context);
+  // Names of consumer groups ignore case, but namespaces do not, so one task would replace the filter of the other.
+  if (found.name !== name && settings.filter !== undefined && taskOfGroup(name) !== undefined)
+    throw invalidArgument(`name: ${what} belongs to another task; the names of tasks must differ in more than case`);
   if (settings.filter === undefined)
     requireAdoptable(what, { filter: found.settings.filter, ...found }, scope, 'change the filter of the group');
   if (request.expectsDerivedOrder && keepsNamespaceOrder(found))

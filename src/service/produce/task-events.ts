@@ -3,6 +3,7 @@ import { type Caller, FlotillaError, invalidArgument } from '../../base/index.ts
 import { type BodyReader, hasNamespaceBelow, openBody } from '../../codecs/index.ts';
 import { excerpt } from '../../event/index.ts';
 import {
+  checkTagCount,
   isTaskName,
   isTaskNamespace,
   PARENT_KEY,
@@ -31,6 +32,7 @@ export function checkTaskEvents(body: Uint8Array): void {
         `events[${at}].namespace: ${excerpt(namespace)} names no run; ` +
           `use ${TASKS_PATH}TASK/ID, and percent-encode the id`,
       );
+    if (type === 'start') checkTagCount(events.tagsOf(at) ?? [], `events[${at}].tags`);
     if (type === 'signal' && !hasName(events.dataOf(at)))
       throw invalidArgument(`events[${at}].data: a signal must be JSON such as {"name":"approval","value":true}`);
   }

@@ -89,7 +89,7 @@ describe('tasks in the console', () => {
     const [customer] = (await untilState(run, 'waiting')).steps;
     await tab.submit('Cancel run');
     await assert.rejects(run.result(), { code: 'RUN_CANCELLED' });
-    await tab.submit('Retry', { 'Restart: repeat all steps under new idempotency keys': true });
+    await tab.submit('Retry', { 'Steps that have succeeded': 'restart' });
     assert.ok((await untilState(run, 'waiting')).steps[0].endedAt > customer.endedAt);
   });
 

@@ -1,0 +1,567 @@
+/**
+ * Decides everything that happens to a run while one job has it. The machine does no I/O and reads no clock. A driver
+ * reports what the handler has asked for and what has happened, and then performs the action that `next()` returns.
+ *
+ * Its `view` has only what is stored. A signal, a child's report or a write of this worker enters it through fold.ts.
+ * Everything else is held here until a write takes it along, and the handler gets an outcome only after that write.
+ *
+ * Take a handler that awaits `run('charge')` and then `waitFor('approval')`, and a signal that arrives during the charge:
+ *
+ *     The driver reports       next() returns
+ *                              call-handler
+ *     request('charge')        store a `began`, which claims the run
+ *     stored()                 call 'charge'
+ *                              idle
+ *     (the signal is stored)   idle: a signal interrupts nothing, whether or not the driver folds it now
+ *     returned('charge')       store the result
+ *     stored()                 resolve 'charge'
+ *     request('approval')      if the view has the signal: store that the step has taken it, and then resolve it
+ *                              otherwise: wait
+ *
+ * That `wait` fails, because its condition is that the run has no message that the view lacks. The driver then folds
+ * the signal and asks again, so the outcome is the same. A timeout is stored under the same condition for signals, so
+ * the order of the log decides between the two. A signal that no step takes stays in the record as unread.
+ */
+import { backoffOf, type Failure, isLastAttempt, withFailure } from './attempts.ts';
+import { type CalledStep, CalledSteps } from './called-steps.ts';
+import { childId, needsWorker, openChildren, openIndexes } from './children.ts';
+import { hasRoom, type RunView, stepNamed } from './fold.ts';
+import { findMismatch, HandlerPath } from './handler-path.ts';
+import { TAGS, TASK_LIMITS, tagValue } from './layout.ts';
+import type { Action, CallResult, MachineTerms, StepRequest, Store, Wait } from './machine-terms.ts';
+import {
+  hasEnded,
+  jsonBytes,
+  limitError,
+  type RunError,
+  type RunRecord,
+  type StepRecord,
+  signalOf,
+  tooLarge,
+} from './record.ts';
+import { firstRecordOf, recordAfter } from './step-records.ts';
+import { UnsavedChanges } from './unsaved-changes.ts';
+
+type Phase =
+  /** The handler has not been called, and perhaps will not be. */
+  | { readonly kind: 'opening' }
+  | { readonly kind: 'replaying' }
+  /** The handler has failed. Its running steps may be recorded first. */
+  | { readonly kind: 'failing'; readonly failure: Failure }
+  /** The handler is not called again before this time. */
+  | { readonly kind: 'pausing'; readonly untilMs: number }
+  | { readonly kind: 'ending'; readonly outcome: NonNullable<RunRecord['outcome']> };
+
+/** A handler that runs for this long gets a `began`, and its open steps are stored, so that `info()` shows them. */
+const VISIBLE_AFTER_MS = 1000;
+/** A parent checks on its children after this long, and then whenever the time that it has waited has doubled. */
+const CHILD_CHECK_MS = 60_000;
+/** A run that is blocked by another run or by this release pauses for a tenth of its wait so far, and at least this. */
+const BLOCKED_PAUSE_MS = 1000;
+/** How long a deployment may take before a run fails whose input only its starter's release accepts. */
+const REFUSED_INPUT_MS = 60 * 60 * 1000;
+
+export class RunMachine {
+  private readonly view: RunView;
+  private readonly terms: MachineTerms;
+  private readonly steps: CalledSteps;
+  private readonly path: HandlerPath;
+  private readonly unsaved: UnsavedChanges;
+  private phase: Phase = { kind: 'opening' };
+  /** The worker's monotonic clock, as of the last `next()`. */
+  private nowMs = 0;
+  /** The cluster's clock less the worker's. It is known once the run is claimed. */
+  private clockOffsetMs: number | undefined;
+  private calledMs = 0;
+  /** When the handler last had a reason to continue. */
+  private activeMs = 0;
+  private visibleMs = Number.POSITIVE_INFINITY;
+  private isStopping = false;
+  /** Whether a step has started or ended, so that the next wait is not merely a long one's next timer. */
+  private hasProgressed = false;
+  /** The steps whose state the write in flight changes. */
+  private storing: readonly CalledStep[] = [];
+  /** No `idle` step can end before the view has more messages than these, or the cluster reaches this time. */
+  private quiet: { readonly messages: number; readonly untilMs: number } | undefined;
+
+  constructor(view: RunView, terms: MachineTerms) {
+    this.view = view;
+    this.terms = terms;
+    this.steps = new CalledSteps(view.record.steps);
+    this.path = new HandlerPath(view.record, this.steps.lastOrder);
+    this.unsaved = new UnsavedChanges(view, this.path);
+    if (terms.input.kind === 'accepted') this.unsaved.acceptInput(terms.input.changes);
+    const crashes = view.fruitlessAttempts.values().filter((attempt) => attempt < terms.job.attempt);
+    if (view.cancel !== undefined) this.phase = { kind: 'ending', outcome: { state: 'cancelled' } };
+    else if (crashes.toArray().length >= TASK_LIMITS.crashes) this.fault(crashError(terms.job.lastError));
+  }
+
+  /** Whether the handler may still ask for steps. */
+  get isReplaying(): boolean {
+    return this.phase.kind === 'replaying';
+  }
+
+  // What the handler asks for
+
+  request(name: string, request: StepRequest): void {
+    const recorded = stepNamed(this.view, name);
+    const problem = this.steps.get(name)
+      ? 'this run already has a step of that name; await that one again, or use another name'
+      : recorded && findMismatch(request, recorded);
+    if (problem !== undefined) {
+      this.fault(mistake(`step ${JSON.stringify(name)}: ${problem}`));
+      return;
+    }
+    const step = this.steps.add(name, request);
+    this.path.called(step, recorded);
+    if (recorded?.order !== undefined) this.steps.end(step, recorded.order);
+  }
+
+  awaited(name: string): void {
+    const step = this.steps.get(name);
+    if (step !== undefined) step.isAwaited = true;
+  }
+
+  /** Returns false if the value will not be stored. A replay would otherwise take the progress back. */
+  progress(value: unknown, isInStep: boolean): boolean {
+    if (!isInStep && (!this.isReplaying || this.path.isReplaying)) return false;
+    if (hasRoom(this.view, value)) this.unsaved.progress = value === undefined ? [] : [value];
+    else this.fault(tooLarge('the progress'));
+    return this.unsaved.progress !== undefined;
+  }
+
+  // What has happened
+
+  /** A step's function has ended. If it has done its work and the result cannot be stored, the whole run fails. */
+  returned(name: string, result: CallResult, nowMs: number): void {
+    const step = this.steps.get(name);
+    if (step?.state !== 'running') return;
+    this.activeMs = nowMs;
+    const isTooLarge = result.kind === 'value' && jsonBytes(result.value) > TASK_LIMITS.recordBytes;
+    if (result.kind === 'fault' || isTooLarge) {
+      this.fault(result.kind === 'fault' ? result.error : tooLarge(`the result of step "${name}"`));
+      this.steps.move(step, 'resolved');
+      return;
+    }
+    Object.assign(step, { result, sinceMs: nowMs });
+    this.steps.move(step, 'returned');
+  }
+
+  /** The handler has ended. */
+  finished(result: CallResult, nowMs: number): void {
+    if (!this.isReplaying) return;
+    if (result.kind !== 'value') {
+      if (result.kind !== 'failed-step' && result.kind !== 'fault') this.path.threw();
+      this.phase = { kind: 'failing', failure: result };
+      return;
+    }
+    const { value: output, ...annotations } = result.value;
+    const problem = this.path.takeSkippedWork() ?? this.path.findAbandonedWork(this.steps);
+    const ranMs = this.hasClaim ? undefined : Math.round(nowMs - this.calledMs);
+    if (problem !== undefined) this.fault(mistake(problem));
+    else if (!hasRoom(this.view, result.value)) this.fault(tooLarge('the output'));
+    else this.phase = { kind: 'ending', outcome: { state: 'succeeded', output, ...annotations, ranMs } };
+  }
+
+  /** Fails the run without another attempt. The handler is not told, because its `catch` might undo finished work. */
+  fault(error: RunError): void {
+    if (this.phase.kind === 'opening' || this.isReplaying)
+      this.phase = { kind: 'failing', failure: { kind: 'fault', error } };
+  }
+
+  /** The worker is stopping, so it calls no further step. */
+  stop(): void {
+    this.isStopping = true;
+  }
+
+  /** The last `Store` has succeeded, with this event id and this time of the cluster. */
+  stored(store: Store, id: string, atMs: number, nowMs: number): void {
+    this.clockOffsetMs = atMs - nowMs;
+    this.unsaved.stored(store, id, atMs);
+    for (const step of this.storing) this.place(step);
+    this.storing = [];
+  }
+
+  /** The node has refused a write as too large. Returns false if not even a bare `end` fits. */
+  refusedAsTooLarge(why: string): boolean {
+    const error = limitError(`the run's record does not fit into an event: ${why}`);
+    const ending = this.phase.kind === 'ending' ? this.phase.outcome : undefined;
+    const state = ending?.state === 'cancelled' ? 'cancelled' : 'failed';
+    const outcome = { state, error: ending?.error ?? error, ...(ending && { isTruncated: true as const }) } as const;
+    this.phase = { kind: 'ending', outcome };
+    return ending?.isTruncated !== true;
+  }
+
+  leftoversCancelled(): void {
+    this.unsaved.change({ leftovers: undefined });
+  }
+
+  /** A debounced run is `superseded` by a later one, and `blocked` while an earlier one is open. */
+  debounced(verdict: 'superseded' | 'blocked'): void {
+    const error = { name: 'Debounced', message: 'a later run has the same debounce key' };
+    if (verdict === 'superseded') this.phase = { kind: 'ending', outcome: { state: 'cancelled', error } };
+    else this.pauseBlocked(this.view.record.createdMs);
+  }
+
+  /** Returns the write for the batch that starts the children before this index. */
+  startChildren(name: string, started: number): Store {
+    const { children, ...step } = this.recordOf(name);
+    return this.store([{ ...step, children: children && { ...children, started } }]);
+  }
+
+  /** An input is invalid. That fails only the step, unless some children are already at work. */
+  childrenRefused(name: string, error: RunError): void {
+    const step = this.steps.get(name);
+    if (step === undefined || this.recordOf(name).children?.started !== 0) this.fault(error);
+    else {
+      Object.assign(step, { result: { kind: 'permanent', error }, sinceMs: this.nowMs });
+      this.steps.move(step, 'returned');
+    }
+  }
+
+  childrenReopened(name: string): void {
+    const step = this.steps.get(name);
+    if (step !== undefined) step.children = 'reopened';
+  }
+
+  /** If a sampled child has ended without a report, others may have too. */
+  childrenChecked(name: string, hasFound: boolean): void {
+    const step = this.steps.get(name);
+    if (step === undefined) return;
+    step.children = hasFound && step.children !== 'unsure' ? 'unsure' : 'checked';
+    this.steps.move(step, 'delegating');
+  }
+
+  // What to do
+
+  next(nowMs: number): Action {
+    this.nowMs = nowMs;
+    this.storing = [];
+    if (this.view.defect !== undefined) this.fault(this.view.defect);
+    for (;;) {
+      const action = this.takeOver() ?? this.decide();
+      if (action !== undefined) return action;
+    }
+  }
+
+  /** Returns undefined after a change of the phase. */
+  private decide(): Action | undefined {
+    const { phase } = this;
+    switch (phase.kind) {
+      case 'opening':
+        return this.open();
+      case 'replaying':
+        return this.replay();
+      case 'failing':
+        return this.fail(phase.failure);
+      case 'pausing':
+        return this.waitUntil(phase.untilMs, { notBeforeMs: phase.untilMs, waitingFor: undefined }, []);
+      case 'ending':
+        return { kind: 'end', record: this.unsaved.endRecord(phase.outcome) };
+    }
+  }
+
+  private get hasClaim(): boolean {
+    return this.clockOffsetMs !== undefined;
+  }
+
+  /** The cluster's time. It needs a claim. */
+  private get clusterMs(): number {
+    return Math.round(this.nowMs + (this.clockOffsetMs ?? 0));
+  }
+
+  private claim(): Store | undefined {
+    return this.hasClaim ? undefined : this.unsaved.claim(this.terms.job);
+  }
+
+  /**
+   * A timer that this job replaces has an old record. If it became due after retention had deleted the run's end, it
+   * would revive the run. So the claim stores the record and names the timer, which is cancelled before anything else.
+   */
+  private takeOver(): Action | undefined {
+    if (this.phase.kind === 'ending' && this.phase.outcome.isTruncated) return undefined;
+    const { leftovers } = this.unsaved;
+    // Any job may end a cancelled run. If each claimed it first, two of them could keep fencing each other.
+    const needsClaim = this.view.phase === 'waiting' || (leftovers !== undefined && this.phase.kind !== 'ending');
+    return (needsClaim ? this.claim() : undefined) ?? (leftovers && { kind: 'cancel-leftovers', leftovers });
+  }
+
+  private open(): Action | undefined {
+    const { job, input } = this.terms;
+    const { notBeforeMs, tags, isValidated, failures = 0 } = this.view.record;
+    const key = tagValue(tags, TAGS.debounce);
+    const admitted = key === undefined || tags.includes(TAGS.admitted + key) ? undefined : TAGS.admitted + key;
+    // A run without steps needs no claim, because the condition of its end serves as one. Only claims count crashes.
+    const isPlain = this.view.phase === 'queued' && job.attempt === 1 && input.kind === 'accepted';
+    if (!this.hasClaim && !(isPlain && notBeforeMs === undefined && admitted === undefined)) return this.claim();
+    if (notBeforeMs !== undefined && notBeforeMs > this.clusterMs)
+      this.phase = { kind: 'pausing', untilMs: notBeforeMs };
+    else if (input.kind === 'refused') this.refuseInput(input.error, isValidated === true);
+    else if (admitted !== undefined) return { kind: 'admit', store: this.unsaved.admission([...tags, admitted]) };
+    else {
+      this.unsaved.change({ notBeforeMs: undefined, refusedMs: undefined });
+      this.phase = { kind: 'replaying' };
+      this.calledMs = this.nowMs;
+      this.activeMs = this.nowMs;
+      this.visibleMs = this.nowMs + VISIBLE_AFTER_MS;
+      return { kind: 'call-handler', attempt: failures + 1 };
+    }
+    return undefined;
+  }
+
+  /** If the starter's schema has accepted the input, the two have different releases, and another worker may fit. */
+  private refuseInput(error: RunError, isValidated: boolean): void {
+    const { refusedMs = this.clusterMs } = this.view.record;
+    this.unsaved.change({ refusedMs });
+    if (isValidated && this.clusterMs - refusedMs < REFUSED_INPUT_MS) this.pauseBlocked(refusedMs);
+    else this.fault(error);
+  }
+
+  private pauseBlocked(sinceMs: number): void {
+    const pauseMs = Math.max(BLOCKED_PAUSE_MS, Math.round((this.clusterMs - sinceMs) / 10));
+    this.phase = { kind: 'pausing', untilMs: this.clusterMs + pauseMs };
+  }
+
+  /** The handler gets all that is recorded before anything new happens, because it may then need no further step. */
+  private replay(): Action | undefined {
+    const { steps } = this;
+    const resolved = steps.resolveNext();
+    if (resolved !== undefined) return this.resolve(resolved);
+    const isVisible = this.nowMs >= this.visibleMs;
+    if (!this.hasClaim && (steps.in('new').size > 0 || this.unsaved.progress || isVisible)) return this.claim();
+    this.startNewSteps();
+    if (!this.isReplaying) return undefined;
+    const action = this.timeOutStep() ?? this.storeOutcomes(this.findIdleEnds()) ?? this.call() ?? this.delegate();
+    if (action !== undefined || !this.isReplaying) return action;
+    // A step that has only started is not worth a write, unless the run is slow or leaves this worker.
+    const isReleased = this.isStopping && steps.in('ready').size > 0 && steps.in('running').size === 0;
+    if (this.unsaved.progress || ((isVisible || isReleased) && this.unsaved.hasSteps)) return this.store([]);
+    if (isVisible) this.visibleMs = Number.POSITIVE_INFINITY;
+    if (isReleased) return { kind: 'release' };
+    if (steps.in('running').size > 0) return this.idle();
+    if ([...steps.in('idle'), ...steps.in('new')].some(({ isAwaited }) => isAwaited)) return this.suspend();
+    // The handler awaits something other than a step.
+    return this.nowMs >= this.activeMs + this.terms.maxRunMs ? { kind: 'time-out', name: undefined } : this.idle();
+  }
+
+  private resolve({ name }: CalledStep): Action {
+    const step = this.recordOf(name);
+    this.path.resolved(step);
+    this.activeMs = this.nowMs;
+    return { kind: 'resolve', step };
+  }
+
+  private recordOf(name: string): StepRecord {
+    return this.unsaved.stepNamed(name);
+  }
+
+  private startNewSteps(): void {
+    for (const step of this.steps.in('new')) {
+      const recorded = stepNamed(this.view, step.name);
+      if (recorded === undefined && this.path.threwAfter !== undefined) continue;
+      const record = firstRecordOf(step, recorded, this.clusterMs);
+      if (record !== recorded) {
+        if (!hasRoom(this.view, record)) this.fault(tooLarge(`step "${step.name}"`));
+        if (!this.isReplaying) return;
+        this.unsaved.startStep(record);
+        this.hasProgressed = true;
+      }
+      this.place(step);
+    }
+  }
+
+  /** Gives a step the state that its record calls for. */
+  private place(step: CalledStep): void {
+    const { kind, order, wakeMs, children } = this.recordOf(step.name);
+    if (order !== undefined) this.steps.end(step, order);
+    else if (children !== undefined && needsWorker(children)) this.steps.move(step, 'delegating');
+    else if (kind === 'run' && wakeMs === undefined) this.steps.move(step, 'ready');
+    else this.rest(step);
+  }
+
+  private rest(step: CalledStep): void {
+    this.steps.move(step, 'idle');
+    this.quiet = undefined;
+  }
+
+  private timeOutStep(): Action | undefined {
+    const oldest = this.steps.first('running');
+    const isLate = oldest !== undefined && this.nowMs >= oldest.sinceMs + this.terms.maxRunMs;
+    return isLate ? { kind: 'time-out', name: oldest.name } : undefined;
+  }
+
+  /** Returns the `idle` steps that have ended, with the time of that. A step whose backoff has ended becomes `ready`. */
+  private findIdleEnds(): [CalledStep, atMs: number][] {
+    const { view, clusterMs, quiet } = this;
+    if (quiet?.messages === view.messages && clusterMs < quiet.untilMs) return [];
+    const ends: [CalledStep, number][] = [];
+    let untilMs = Number.POSITIVE_INFINITY;
+    for (const step of this.steps.in('idle')) {
+      const { kind, children, wakeMs = Number.POSITIVE_INFINITY } = this.recordOf(step.name);
+      const signal = kind === 'waitFor' ? signalOf(view.record, step.name) : undefined;
+      if (signal !== undefined) ends.push([step, signal.atMs]);
+      else if (children !== undefined && openIndexes(children).length === 0)
+        ends.push([step, children.reportedMs ?? clusterMs]);
+      else if (wakeMs > clusterMs) untilMs = Math.min(untilMs, wakeMs);
+      else if (kind === 'run') this.steps.move(step, 'ready');
+      else ends.push([step, wakeMs]);
+    }
+    this.quiet = ends.length === 0 ? { messages: view.messages, untilMs } : undefined;
+    return ends;
+  }
+
+  /** If no worker has run for a while, several steps have ended, and a race must still go to the earliest. */
+  private storeOutcomes(idleEnds: readonly [CalledStep, atMs: number][]): Store | undefined {
+    const { view, clusterMs } = this;
+    const returned = Array.from(
+      this.steps.in('returned'),
+      (step) => [step, step.sinceMs + clusterMs - this.nowMs] as const,
+    );
+    const steps = [...idleEnds, ...returned].sort(([, one], [, other]) => one - other).map(([step]) => step);
+    if (steps.length === 0) return undefined;
+    let order = this.steps.lastOrder;
+    const moment = {
+      ...this.terms,
+      run: view.record,
+      clusterMs,
+      stepCount: this.unsaved.stepCount,
+      nextOrder: () => ++order,
+    };
+    const records = steps.map((step) => recordAfter(step, this.recordOf(step.name), moment));
+    if (
+      !hasRoom(
+        view,
+        records.map(({ children: _, ...outcome }) => outcome),
+      )
+    ) {
+      const error = tooLarge(`the result of step "${steps[0]?.name}"`);
+      this.phase = { kind: 'failing', failure: { kind: 'fault', error } };
+      for (const step of steps) this.steps.move(step, 'resolved');
+      return undefined;
+    }
+    this.hasProgressed ||= records.some(hasEnded);
+    return this.store(records, steps);
+  }
+
+  private store(records: readonly StepRecord[], changed: readonly CalledStep[] = []): Store {
+    this.storing = changed;
+    return this.unsaved.store(records, this.terms.job);
+  }
+
+  private call(): Action | undefined {
+    const ready = [...this.steps.in('ready')];
+    if (ready.length === 0 || this.isStopping || !this.isReplaying) return undefined;
+    this.path.caughtUp();
+    for (const step of ready) {
+      step.sinceMs = this.nowMs;
+      this.steps.move(step, 'running');
+    }
+    return {
+      kind: 'call',
+      steps: ready.map(({ name }) => ({ name, attempt: (this.recordOf(name).failures ?? 0) + 1 })),
+    };
+  }
+
+  private delegate(): Action | undefined {
+    if (!this.isReplaying || this.steps.in('delegating').size === 0) return undefined;
+    for (const step of this.steps.in('delegating')) {
+      const { name } = step;
+      const { children, ...record } = this.recordOf(name);
+      if (children === undefined) continue;
+      if (children.reopen !== undefined && step.children !== 'reopened')
+        return { kind: 'reopen-children', name, children };
+      // Reports up to here may be old, so the children that have failed again since are found by a check.
+      if (children.reopen !== undefined)
+        return this.store([
+          { ...record, children: { ...children, reopen: undefined, reopenedThrough: this.view.seenThrough } },
+        ]);
+      if (step.children === 'reopened') step.children = 'unsure';
+      if (step.children === 'unsure') return { kind: 'check-children', name, children, indexes: openIndexes(children) };
+      const unstarted = children.results.length - children.started;
+      if (unstarted > 0 && this.hasRoomForChildren(unstarted)) return { kind: 'start-children', name, children };
+      if (unstarted > 0) this.fault(limitError(`a run can have at most ${TASK_LIMITS.openChildren} open children`));
+      this.rest(step);
+    }
+    return this.isReplaying ? this.storeOutcomes(this.findIdleEnds()) : undefined;
+  }
+
+  private hasRoomForChildren(count: number): boolean {
+    const { record } = this.view;
+    const started = record.steps.reduce((sum, { children }) => sum + (children?.started ?? 0), 0);
+    const room = TASK_LIMITS.openChildren - count;
+    return started <= room || openChildren(record).length <= room;
+  }
+
+  /** While anything runs, the run stays in this worker, so its timers are local. */
+  private idle(): Action {
+    const sinceMs = this.steps.first('running')?.sinceMs ?? this.activeMs;
+    const wakeMs = (this.quiet?.untilMs ?? Number.POSITIVE_INFINITY) - (this.clockOffsetMs ?? 0);
+    const timersMs = this.isReplaying ? Math.min(wakeMs, this.visibleMs) : Number.POSITIVE_INFINITY;
+    return { kind: 'idle', untilMs: Math.min(sinceMs + this.terms.maxRunMs, timersMs) };
+  }
+
+  /** The handler awaits only steps that need no worker. Its promises stay pending for ever, and a later job replays it. */
+  private suspend(): Action | undefined {
+    const skipped = this.steps.in('new').size > 0 ? this.path.takeSkippedWork() : undefined;
+    const waits = (this.view.record.waits ?? 0) + Number(this.hasProgressed);
+    if (skipped !== undefined) this.fault(mistake(skipped));
+    if (waits > TASK_LIMITS.waits)
+      this.fault(limitError(`a run can wait at most ${TASK_LIMITS.waits} times; start another run instead`));
+    if (!this.isReplaying) return undefined;
+    const idle = [...this.steps.in('idle')];
+    const watched: string[] = [];
+    let untilMs = this.quiet?.untilMs ?? Number.POSITIVE_INFINITY;
+    for (const { name, children: checked } of idle) {
+      const { children, startedMs } = this.recordOf(name);
+      if (children === undefined) continue;
+      // On average, half of the other children end before a random one, so n children cause about log n replays.
+      const open = openIndexes(children);
+      const index = open[Math.floor(this.terms.random() * open.length)] ?? 0;
+      const waitedMs = this.clusterMs - startedMs;
+      // A child that is erased, or whose job an operator ends, sends no report.
+      if (waitedMs >= CHILD_CHECK_MS && checked === undefined)
+        return { kind: 'check-children', name, children, indexes: [index] };
+      watched.push(childId(children, index));
+      untilMs = Math.min(untilMs, this.clusterMs + Math.max(CHILD_CHECK_MS, waitedMs));
+    }
+    const waitingFor = idle.filter(({ isAwaited }) => isAwaited).map(({ name }) => name);
+    return this.waitUntil(untilMs, { waits, waitingFor }, watched);
+  }
+
+  private waitUntil(untilMs: number, changes: Partial<RunRecord>, watched: readonly string[]): Wait {
+    const hasChildren = this.view.record.steps.some(({ children }) => children && openIndexes(children).length > 0);
+    const record = this.unsaved.wholeRecord(changes);
+    return { kind: 'wait', record, nowMs: this.clusterMs, untilMs, watched: hasChildren ? watched : undefined };
+  }
+
+  /**
+   * If another attempt or a `retry()` is likely, the running steps are recorded first, because it would repeat them. The
+   * handler's own verdict, which is `Permanent` or the error of its last attempt, aborts them instead.
+   */
+  private fail(failure: Failure): Action | undefined {
+    if (!this.hasClaim) return this.claim();
+    const { policy, random } = this.terms;
+    const { record } = this.view;
+    const isThrown = failure.kind === 'error' || failure.kind === 'failed-step';
+    const isVerdict = failure.kind === 'permanent' || (isThrown && isLastAttempt(record, policy));
+    const action = (isVerdict ? undefined : this.timeOutStep()) ?? this.storeOutcomes([]);
+    // Outcomes that do not fit replace the failure.
+    if (action !== undefined || (this.phase.kind === 'failing' && this.phase.failure !== failure)) return action;
+    if (!isVerdict && this.steps.in('running').size > 0) return this.unsaved.progress ? this.store([]) : this.idle();
+    const delayMs = backoffOf(record, failure, policy, random());
+    this.unsaved.change(withFailure(record, failure, this.clusterMs));
+    if (delayMs === undefined) this.phase = { kind: 'ending', outcome: { state: 'failed', error: failure.error } };
+    else this.phase = { kind: 'pausing', untilMs: this.clusterMs + delayMs };
+    return undefined;
+  }
+}
+
+/** An error in the handler's use of its steps. */
+export function mistake(message: string): RunError {
+  return { name: 'Permanent', message };
+}
+
+function crashError(lastError: string): RunError {
+  const message = `its worker was interrupted ${TASK_LIMITS.crashes} times before it recorded a step, as by a crash`;
+  return { name: 'Interrupted', message: lastError ? `${message}; last error: ${lastError}` : message };
+}
