@@ -92,7 +92,7 @@ test('a start, signal or cancellation that could reach no run is refused with it
   await using kit = await taskCluster();
   const noRun = { code: 'INVALID_ARGUMENT', message: /events\[1\].namespace: .* names no run/ };
   const send = (event) => kit.client.append([{ namespace: '/orders/1' }, event]);
-  for (const path of ['mail/bob@x.org', 'mail/a/b', 'mail/', 'mail/%zz', 'Mail/a', ''])
+  for (const path of ['mail/bob@x.org', 'mail/a/b', 'mail/', 'mail/%zz', 'e.mail/a', ''])
     for (const type of ['start', 'cancel']) await assert.rejects(send({ namespace: `/_tasks/${path}`, type }), noRun);
   await assert.rejects(send({ namespace: '/_tasks/mail', type: 'cancel' }), noRun);
   for (const data of [undefined, 'null', '{', { signal: 'ok', value: true }, { name: 1 }]) {
@@ -184,12 +184,19 @@ test('progress is visible while the handler runs, and a cancellation aborts it',
   await assert.rejects(run.result(), { code: 'RUN_CANCELLED' });
 });
 
-test('a run that keeps interrupting its handler fails, instead of being parked', async () => {
+test('a handler that hangs uses its attempts, and fails its run instead of being parked', async () => {
   await using kit = await taskCluster();
-  const hang = (_, { signal }) => once(signal, 'abort').then(() => signal.throwIfAborted());
+  const attempts: number[] = [];
+  const hang = (_, { signal, attempt }) => {
+    attempts.push(attempt);
+    return once(signal, 'abort').then(() => signal.throwIfAborted());
+  };
   const run = await kit.serve('hang', hang, {}, { maxRunMs: 1000 }).start(null);
   await kit.cluster.advanceTime(DAY, { handlerWaitMs: 20 });
-  await assert.rejects(run.result(), { code: 'RUN_FAILED', message: /interrupted 10 times/ });
+  await assert.rejects(run.result(), { code: 'RUN_FAILED', message: /the handler did not finish within 1000 ms/ });
+  const { error } = await run.info();
+  assert.deepEqual([attempts, error?.name, error?.code], [[1, 2, 3, 4, 5], 'TimeoutError', 'DEADLINE_EXCEEDED']);
+  assert.deepEqual(await Array.fromAsync(kit.client.group('task.hang').parked()), []);
 });
 
 test('a stream that would delete open runs refuses tasks', async () => {

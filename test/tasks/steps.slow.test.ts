@@ -103,11 +103,13 @@ test('a deployment can add and remove steps of a waiting run', async () => {
   assert.deepEqual(calls, ['old', 'kept', 'new']);
 });
 
-test('a repeated name, a result that is not JSON and a record that is too large fail the run', async () => {
+test('a repeated name, a result that contains itself and a record that is too large fail the run', async () => {
   await using kit = await taskCluster();
+  const cycle: unknown[] = [];
+  cycle.push(cycle);
   const handlers = {
     'already has a step': async (step) => [await step.run('a', () => 1), await step.run('a', () => 2)],
-    'does not survive JSON': (step) => step.run('a', () => new Date()),
+    'contains itself': (step) => step.run('a', () => cycle),
     'larger than': async (step) => {
       for (const name of 'abc') await step.run(name, () => 'x'.repeat(400_000));
     },
@@ -246,23 +248,25 @@ test('map returns the outputs in order after a few replays, with one worker slot
   assert.deepEqual([parent, tags], [{ task: 'squares', id: run.id }, ['user:7']]);
 });
 
-test('a failed child rejects map, its open siblings are cancelled, and retry() repeats only those', async () => {
+test('a failed child rejects map once its siblings have ended, and retry() repeats only that child', async () => {
   await using kit = await taskCluster();
   let isFixed = false;
   const calls: number[] = [];
   kit.work(square, async (n, step) => {
-    if (n === 2 && !isFixed) await step.waitFor('never');
+    if (n === 2) await step.sleep('pause', DAY);
     if (n === 3 && !isFixed) await step.sleep('pause', HOUR).then(() => Promise.reject(new Permanent('odd')));
     await step.run('note', () => calls.push(n));
     return n * n;
   });
   const run = await kit.serve('squares', (_, step) => step.map('all', square, [1, 2, 3])).start(null);
   await kit.cluster.advanceTime(2 * HOUR);
+  assert.deepEqual((await run.info()).waitingFor, ['all']);
+  await kit.cluster.advanceTime(DAY);
   await assert.rejects(run.result(), { code: 'RUN_FAILED', message: /odd/ });
   const children = (await run.info()).steps[0].children.ids.map((id) => kit.client.task(square).get(id).info());
   assert.deepEqual(
     (await Promise.all(children)).map(({ state }) => state),
-    ['succeeded', 'cancelled', 'failed'],
+    ['succeeded', 'succeeded', 'failed'],
   );
   isFixed = true;
   await run.retry();
