@@ -312,9 +312,10 @@ export class RunMachine {
   /** If the starter's schema has accepted the input, the two have different releases, and another worker may fit. */
   private refuseInput(error: RunError, isValidated: boolean): void {
     const { refusedMs = this.clusterMs } = this.view.record;
-    this.unsaved.change({ refusedMs });
-    if (isValidated && this.clusterMs - refusedMs < REFUSED_INPUT_MS) this.pauseBlocked(refusedMs);
-    else this.fault(error);
+    if (isValidated && this.clusterMs - refusedMs < REFUSED_INPUT_MS) {
+      this.unsaved.change({ refusedMs, errors: [{ ...error, atMs: this.clusterMs }] });
+      this.pauseBlocked(refusedMs);
+    } else this.fault(error);
   }
 
   private pauseBlocked(sinceMs: number): void {

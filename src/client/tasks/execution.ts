@@ -23,7 +23,7 @@ import { debounceFilters, findRival } from './debounce.ts';
 import type { TaskDefinition } from './definition.ts';
 import { Permanent } from './errors.ts';
 import { cancelEvents, end, wait } from './handover.ts';
-import { runErrorOf } from './recorded-errors.ts';
+import { failureOf } from './recorded-errors.ts';
 import { Replay } from './replay.ts';
 import type { Steps } from './steps.ts';
 import { acceptInput } from './values.ts';
@@ -170,7 +170,7 @@ export class Execution {
           await checkChildren(claim, action.name, action.children, action.indexes),
         );
       case 'idle':
-        return await this.alarm.until(action.untilMs);
+        return this.due.size > 0 ? undefined : await this.alarm.until(action.untilMs);
       case 'wait':
         return await this.wait(action);
       case 'release':
@@ -222,14 +222,14 @@ export class Execution {
   private childrenRefused(name: string, error: unknown): void {
     // An error of another type comes from the definition's `tenant` function.
     const isFinal = error instanceof FlotillaError ? FINAL_REFUSALS.has(error.code) : !(error instanceof Fenced);
-    if (isFinal) this.machine.childrenRefused(name, runErrorOf(error));
+    if (isFinal) this.machine.childrenRefused(name, failureOf(error).error);
     else this.faultIfDenied(error);
   }
 
   /** The worker's key is at fault, which is no reason for the handler to compensate. */
   private faultIfDenied(error: unknown): void {
     if (!hasCode(error, 'PERMISSION_DENIED')) throw error;
-    this.machine.fault(runErrorOf(error));
+    this.machine.fault(failureOf(error).error);
   }
 
   private async wait(action: Wait): Promise<void> {

@@ -7,15 +7,19 @@ import { errorOfOutcome, Permanent, RetryAfter, StepFailed } from './errors.ts';
 const INNER_ERRORS = { count: 8, length: 300 };
 const NAME_LENGTH = 100;
 
+/** A handler can throw a value of any type, even one whose getters throw. */
 export function failureOf(thrown: unknown): Failure {
-  const error = runErrorOf(thrown);
-  if (thrown instanceof RetryAfter) return { kind: 'deferral', error, delayMs: thrown.delayMs };
-  if (thrown instanceof Permanent) return { kind: 'permanent', error };
-  return { kind: thrown instanceof StepFailed ? 'failed-step' : 'error', error };
+  try {
+    const error = runErrorOf(thrown);
+    if (thrown instanceof RetryAfter) return { kind: 'deferral', error, delayMs: thrown.delayMs };
+    if (thrown instanceof Permanent) return { kind: 'permanent', error };
+    return { kind: thrown instanceof StepFailed ? 'failed-step' : 'error', error };
+  } catch {
+    return { kind: 'error', error: { name: 'Error', message: 'the thrown value could not be read' } };
+  }
 }
 
-/** A handler can throw a value of any type. */
-export function runErrorOf(thrown: unknown): RunError {
+function runErrorOf(thrown: unknown): RunError {
   const error = describe(thrown, TASK_LIMITS.errorLength, { left: INNER_ERRORS.count });
   if (thrown instanceof StepFailed)
     return { ...error, code: thrown.cause.code, stack: thrown.cause.stack, step: thrown.step };

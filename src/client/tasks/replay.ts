@@ -128,7 +128,7 @@ export class Replay {
     const called = this.called.get(step.name);
     if (step.error === undefined) called?.settle.resolve(this.valueOf(step, called));
     else {
-      this.stopHandlingRejections ??= handleRejections(() => CURRENT.getStore()?.replay === this);
+      this.stopHandlingRejections ??= handleRejections(() => CURRENT.getStore()?.replay === this && !this.isInStep);
       called?.settle.reject(new StepFailed(step.name, structuredClone(step.error)));
     }
   }

@@ -23,7 +23,7 @@ import type { EventInput } from '../produce/event-input.ts';
 import type { Receipt } from '../produce/receipt.ts';
 import { longestTimerMs, storeOf, type TaskClient } from './client-store.ts';
 import { checkDebouncedId, DRAFT_KINDS, type DraftOptions, TaskDefinition } from './definition.ts';
-import { runErrorOf } from './recorded-errors.ts';
+import { failureOf } from './recorded-errors.ts';
 import { Run, readerOf } from './run.ts';
 import type { TaskHandler } from './steps.ts';
 import { TaskWorker } from './task-worker.ts';
@@ -153,7 +153,7 @@ export class Task<Input extends StandardSchema = StandardSchema, Output extends 
         warnIfRejected('onFailure', given(error, { id }));
         return;
       }
-      const { message, stack } = runErrorOf(error);
+      const { message, stack } = failureOf(error).error;
       const advice = 'Its record has the error. Set onFailure to be notified of every failure.';
       const text = `run ${id} of task "${this.name}" threw: ${stack ?? message}\n${advice}`;
       warnOnce('FLOTILLA_HANDLER_FAILED', text, `task ${this.name}`);
