@@ -187,9 +187,10 @@ function reopenedSteps(run: InspectedRun, mode: 'retry' | 'continue'): StepRecor
 function retriedRecord(run: InspectedRun, mode: RetryMode): RunRecord {
   const { view, basis } = run;
   const { record } = view;
-  const fresh = { signals: [], progress: undefined, waits: undefined, threwAfter: undefined };
+  const fresh = { signals: [], progress: undefined, waits: undefined };
   return {
     ...record,
+    threwAfter: mode === 'retry' ? record.threwAfter : undefined,
     ...(mode === 'restart' && { restarts: (record.restarts ?? 0) + 1, ...fresh }),
     steps: mode === 'restart' ? [] : reopenedSteps(run, mode),
     outcome: undefined,

@@ -10,13 +10,20 @@ import type { StoredValue, Types } from './record.ts';
 /** Browsers have none, and never decode a value. */
 declare const Buffer: { from(text: string, encoding: 'base64'): Uint8Array };
 
+/** Libraries return embeddings and samples in these. They are stored as arrays of numbers. */
+const NUMBER_ARRAYS = [
+  ...[Int8Array, Int16Array, Int32Array, Uint8ClampedArray, Uint16Array, Uint32Array],
+  ...[Float32Array, Float64Array, BigInt64Array, BigUint64Array],
+];
+
+type NumberArray = (typeof NUMBER_ARRAYS)[number]['prototype'];
 type Json = string | number | boolean | null | readonly Json[] | { readonly [key: string]: Json };
 // biome-ignore lint/suspicious/noConfusingVoidType: the result of a step's function can be void
-type Kept = Json | undefined | void | bigint | Date | Uint8Array | ArrayBuffer;
+type Kept = Json | undefined | void | bigint | Date | Uint8Array | ArrayBuffer | NumberArray;
 type AnyFunction = (...parameters: never[]) => unknown;
 
 /**
- * A value as a run's record gives it back. `Date`, `bigint`, `Map`, `Set` and bytes stay what they were. Any other
+ * A value as a run's record gives it back. `Date`, `bigint`, `Map`, `Set` and typed arrays stay what they were. Any other
  * instance has its JSON form, without its methods.
  */
 export type Stored<Value> = unknown extends Value
@@ -70,7 +77,7 @@ function encodeObject(value: object, ancestors: Set<object>): StoredValue {
     const form: unknown = value.toJSON();
     if (form !== value) return encodePart(form, ancestors);
   }
-  if (type === 'Map' || type === 'Set') {
+  if (type === 'Map' || type === 'Set' || NUMBER_ARRAYS.some(({ name }) => name === type)) {
     const items = encodePart([...(value as Iterable<unknown>)], ancestors);
     return { value: items.value, types: [type, items.types ?? {}] };
   }
@@ -102,6 +109,7 @@ const DECODERS = new Map<unknown, (json: any) => unknown>([
   ['ArrayBuffer', (text) => Uint8Array.fromBase64(text).buffer],
   ['Map', (entries) => new Map(entries)],
   ['Set', (items) => new Set(items)],
+  ...NUMBER_ARRAYS.map((type) => [type.name, (items: []) => new type(items)] as const),
 ]);
 
 /** The result is a copy, so that its user cannot change the record. */

@@ -59,7 +59,7 @@ export class HandlerPath {
     if (threwAfter === undefined) return undefined;
     this.threwAfter = undefined;
     const problem = `the handler threw after step "${threwAfter}", and now takes a path without it`;
-    return `${problem}; if that step undid earlier ones, retry with restart; if you have changed the steps, retry without`;
+    return `${problem}; if that step undid earlier ones, retry with restart: true, and otherwise with restart: false`;
   }
 
   /** A handler may return with open steps only if they have lost a `Promise.race()`. Others would never run. */

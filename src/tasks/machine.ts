@@ -299,7 +299,7 @@ export class RunMachine {
     else if (input.kind === 'refused') this.refuseInput(input.error, isValidated === true);
     else if (admitted !== undefined) return { kind: 'admit', store: this.unsaved.admission([...tags, admitted]) };
     else {
-      this.unsaved.change({ notBeforeMs: undefined, refusedMs: undefined });
+      this.unsaved.change({ notBeforeMs: undefined, refusedMs: undefined, isAccepted: true });
       this.phase = { kind: 'replaying' };
       this.calledMs = this.nowMs;
       this.activeMs = this.nowMs;

@@ -92,6 +92,8 @@ export interface RunRecord extends Attempts {
   readonly accepted?: Annotations['accepted'];
   /** Whether the starter has applied a schema to the input. */
   readonly isValidated?: true | undefined;
+  /** Whether a worker has called the handler with it. */
+  readonly isAccepted?: true | undefined;
   /** When the schema of a worker first refused that input. */
   readonly refusedMs?: number | undefined;
   readonly tags: readonly string[];

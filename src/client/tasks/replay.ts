@@ -26,7 +26,7 @@ import { delayOf, StepFailed } from './errors.ts';
 import { failureOf } from './recorded-errors.ts';
 import { handleRejections, StepPromise } from './step-promise.ts';
 import type { StepContext, Steps } from './steps.ts';
-import { readValue, storedOutput, throughJson } from './values.ts';
+import { readValue, storedOutput } from './values.ts';
 
 export interface ReplayTerms {
   readonly machine: RunMachine;
@@ -239,7 +239,7 @@ export class Replay {
 
   private progress(value: unknown): Promise<void> {
     const { promise, resolve } = Promise.withResolvers<void>();
-    const report = (): boolean => this.terms.machine.progress(throughJson(value), this.isInStep);
+    const report = (): boolean => this.terms.machine.progress(encode(value).value, this.isInStep);
     if (!this.isClosed && this.orFault('progress', report)) this.awaitingProgress.push(resolve);
     else resolve();
     return promise;

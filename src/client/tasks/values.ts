@@ -47,7 +47,7 @@ export function acceptInput(record: RunRecord, schema: StandardSchema | undefine
     wanted = validate(schema, decode(stored));
   } catch (error) {
     // A value that the run has accepted does not become invalid by waiting.
-    if (record.steps.length > 0 || record.failures !== undefined) return [acceptedOf(stored), { kind: 'accepted' }];
+    if (record.isAccepted || record.steps.length > 0) return [acceptedOf(stored), { kind: 'accepted' }];
     return [undefined, { kind: 'refused', error: { name: 'Permanent', message: `input: ${messageOf(error)}` } }];
   }
   const isPlain = differenceOf(wanted, stored.value, '') === undefined;
@@ -125,8 +125,7 @@ function withDefaults(value: unknown, output: unknown): unknown {
   );
 }
 
-/** Throws a TypeError if the value contains itself. */
-export function throughJson(value: unknown): unknown {
+function throughJson(value: unknown): unknown {
   const text = JSON.stringify(value, (_, part: unknown) => (typeof part === 'bigint' ? String(part) : part));
   return text === undefined ? undefined : JSON.parse(text);
 }
