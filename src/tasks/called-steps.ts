@@ -39,9 +39,24 @@ export class CalledSteps {
   private readonly queued = new Map<number, CalledStep>();
   /** The `ended` steps that the handler called after their turn. */
   private readonly late: CalledStep[] = [];
+  /** The recorded steps that the handler has not called, unless their turn was skipped. */
+  private readonly uncalled: Map<string, StepRecord>;
+  private readonly recordedByOrder: Map<number | undefined, StepRecord>;
 
   constructor(recorded: readonly StepRecord[]) {
     this.orders = recorded.flatMap(({ order }) => order ?? []).sort((one, other) => one - other);
+    this.uncalled = new Map(recorded.map((step) => [step.name, step]));
+    this.recordedByOrder = new Map(recorded.map((step) => [step.order, step]));
+  }
+
+  /** A recorded step that the handler may be about to call, while it has called others that could go on without it. */
+  get missing(): StepRecord | undefined {
+    return this.in('new').size + this.in('ended').size > 0 ? this.uncalled.values().next().value : undefined;
+  }
+
+  /** Takes the steps that the handler has not called so far for removed. */
+  forgetUncalled(): void {
+    this.uncalled.clear();
   }
 
   get lastOrder(): number {
@@ -68,6 +83,7 @@ export class CalledSteps {
   add(name: string, request: StepRequest): CalledStep {
     const step: CalledStep = { name, request, state: 'new', isAwaited: false, sinceMs: 0 };
     this.byName.set(name, step);
+    this.uncalled.delete(name);
     this.setOf('new').add(step);
     return step;
   }
@@ -89,7 +105,7 @@ export class CalledSteps {
   /**
    * Returns the ended step that the handler gets next. That is the one that ended first, so that a race keeps its
    * winner. If the handler has not called it yet, it may be about to, or a deployment may have removed it. Its turn is
-   * therefore skipped only once the handler awaits a later one.
+   * therefore skipped only once the handler awaits a later one that did not run beside it.
    */
   resolveNext(): CalledStep | undefined {
     const step = this.late.shift() ?? this.takeQueued();
@@ -99,8 +115,15 @@ export class CalledSteps {
 
   private takeQueued(): CalledStep | undefined {
     const { orders, queued } = this;
-    if (!queued.has(orders[this.next] ?? 0) && !queued.values().some(({ isAwaited }) => isAwaited)) return undefined;
-    while (!queued.has(orders[this.next] ?? 0)) this.next++;
+    while (!queued.has(orders[this.next] ?? 0)) {
+      const [awaited] = queued.entries().find(([, { isAwaited }]) => isAwaited) ?? [];
+      if (awaited === undefined) return undefined;
+      const { name = '', endedMs = 0 } = this.recordedByOrder.get(orders[this.next]) ?? {};
+      const { startedMs = Number.POSITIVE_INFINITY } = this.recordedByOrder.get(awaited) ?? {};
+      if (this.uncalled.has(name) && startedMs <= endedMs) return undefined;
+      this.uncalled.delete(name);
+      this.next++;
+    }
     const order = orders[this.next++] ?? 0;
     const step = queued.get(order);
     queued.delete(order);

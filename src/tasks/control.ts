@@ -187,7 +187,7 @@ function reopenedSteps(run: InspectedRun, mode: 'retry' | 'continue'): StepRecor
 function retriedRecord(run: InspectedRun, mode: RetryMode): RunRecord {
   const { view, basis } = run;
   const { record } = view;
-  const fresh = { signals: [], progress: undefined, waits: undefined };
+  const fresh = { signals: [], progress: undefined, reports: undefined, waits: undefined };
   return {
     ...record,
     threwAfter: mode === 'retry' ? record.threwAfter : undefined,

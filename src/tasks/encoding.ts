@@ -71,6 +71,7 @@ function encodeObject(value: object, ancestors: Set<object>): StoredValue {
   // A test runner can give its tests their own classes, so `instanceof` would not do.
   const type = Object.prototype.toString.call(value).slice('[object '.length, -1);
   if (type === 'Date') return { value: (value as Date).toJSON(), types: type };
+  if (['String', 'Number', 'Boolean', 'BigInt'].includes(type)) return encodePart(value.valueOf(), ancestors);
   if (type === 'ArrayBuffer' || type === 'Uint8Array')
     return { value: new Uint8Array(value as ArrayBuffer).toBase64(), types: 'toJSON' in value ? 'Buffer' : type };
   if ('toJSON' in value && typeof value.toJSON === 'function') {

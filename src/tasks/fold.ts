@@ -240,7 +240,7 @@ function applyClaim(view: Folded, { job, attempt }: Began, atMs: number): void {
   if (attempt !== undefined) view.fruitlessAttempts.add(attempt);
 }
 
-function applyChanges(view: Folded, { steps, progress }: StepChanges): void {
+function applyChanges(view: Folded, { steps, progress, reports }: StepChanges): void {
   const { record } = view;
   const { byName, byKey } = positionsIn(view);
   for (const step of steps) {
@@ -251,6 +251,7 @@ function applyChanges(view: Folded, { steps, progress }: StepChanges): void {
     record.steps[at] = step;
   }
   if (progress !== undefined) record.progress = progress[0];
+  if (reports !== undefined) record.reports = reports;
 }
 
 function positionsIn(view: Folded): NonNullable<Folded['positions']> {

@@ -11,36 +11,33 @@ export class HandlerPath {
   private hasResolved = false;
   /** The last step with an effect that has succeeded. */
   private lastWork: string | undefined;
-  /** The number of recorded steps that remain to be replayed. It is 0 once anything new has happened. */
-  private unreplayed: number;
+  /** See `RunRecord.reports`. */
+  reports = 0;
+  /** How many of those an earlier call of the handler has stored. It is 0 once anything new has happened. */
+  private storedReports: number;
   private readonly lastRecordedOrder: number;
 
-  constructor({ threwAfter, steps }: RunRecord, lastRecordedOrder: number) {
+  constructor({ threwAfter, reports = 0 }: RunRecord, lastRecordedOrder: number) {
     this.threwAfter = threwAfter;
-    this.unreplayed = steps.length;
+    this.storedReports = reports;
     this.lastRecordedOrder = lastRecordedOrder;
   }
 
-  /** Whether the handler is repeating what an earlier call has done. */
-  get isReplaying(): boolean {
-    return this.unreplayed > 0;
+  /** Counts a call of `progress()` outside the steps, and returns whether its value has been stored before. */
+  repeatsProgress(): boolean {
+    return ++this.reports <= this.storedReports;
   }
 
-  called({ name, request }: CalledStep, recorded: StepRecord | undefined): void {
+  called({ name, request }: CalledStep): void {
     // Dropping a wait for a signal loses no work. A sleep can also lose its race against a step that has ended earlier.
     if (request.kind !== 'waitFor' && !(request.kind === 'sleep' && this.hasResolved)) this.unraced ??= name;
     if (name === this.threwAfter) this.threwAfter = undefined;
-    if (recorded === undefined) this.caughtUp();
-  }
-
-  caughtUp(): void {
-    this.unreplayed = 0;
   }
 
   resolved({ name, kind, error, order = 0 }: StepRecord): void {
     this.unraced = undefined;
     this.hasResolved = true;
-    this.unreplayed = order > this.lastRecordedOrder ? 0 : this.unreplayed - 1;
+    if (order > this.lastRecordedOrder) this.storedReports = 0;
     if (error === undefined && kind !== 'sleep' && kind !== 'waitFor') this.lastWork = name;
   }
 

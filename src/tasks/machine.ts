@@ -54,6 +54,8 @@ type Phase =
 
 /** A handler that runs for this long gets a `began`, and its open steps are stored, so that `info()` shows them. */
 const VISIBLE_AFTER_MS = 1000;
+/** How long a replay waits for the call of a recorded step. Within these bounds, it depends on how long that once took. */
+const MISSING_STEP_MS = { min: 1000, max: 5000 };
 /** A parent checks on its children after this long, and then whenever the time that it has waited has doubled. */
 const CHILD_CHECK_MS = 60_000;
 /** A run that is blocked by another run or by this release pauses for a tenth of its wait so far, and at least this. */
@@ -103,7 +105,8 @@ export class RunMachine {
 
   // What the handler asks for
 
-  request(name: string, request: StepRequest): void {
+  request(name: string, request: StepRequest, nowMs: number): void {
+    this.activeMs = nowMs;
     const recorded = stepNamed(this.view, name);
     const problem = this.steps.get(name)
       ? 'this run already has a step of that name; await that one again, or use another name'
@@ -113,7 +116,7 @@ export class RunMachine {
       return;
     }
     const step = this.steps.add(name, request);
-    this.path.called(step, recorded);
+    this.path.called(step);
     if (recorded?.order !== undefined) this.steps.end(step, recorded.order);
   }
 
@@ -124,7 +127,7 @@ export class RunMachine {
 
   /** Returns false if the value will not be stored. A replay would otherwise take the progress back. */
   progress(value: unknown, isInStep: boolean): boolean {
-    if (!isInStep && (!this.isReplaying || this.path.isReplaying)) return false;
+    if (!isInStep && (!this.isReplaying || this.path.repeatsProgress())) return false;
     if (hasRoom(this.view, value)) this.unsaved.progress = value === undefined ? [] : [value];
     else this.fault(tooLarge('the progress'));
     return this.unsaved.progress !== undefined;
@@ -328,6 +331,7 @@ export class RunMachine {
     const { steps } = this;
     const resolved = steps.resolveNext();
     if (resolved !== undefined) return this.resolve(resolved);
+    if (steps.missing !== undefined) return this.awaitMissing(steps.missing);
     const isVisible = this.nowMs >= this.visibleMs;
     if (!this.hasClaim && (steps.in('new').size > 0 || this.unsaved.progress || isVisible)) return this.claim();
     this.startNewSteps();
@@ -343,6 +347,19 @@ export class RunMachine {
     if ([...steps.in('idle'), ...steps.in('new')].some(({ isAwaited }) => isAwaited)) return this.suspend();
     // The handler awaits something other than a step.
     return this.nowMs >= this.activeMs + this.terms.maxRunMs ? { kind: 'time-out', name: undefined } : this.idle();
+  }
+
+  /**
+   * One branch of the handler may await something other than a step before it calls a recorded one. If the others went
+   * on meanwhile, a race could change its winner. A step that a deployment has removed looks the same, but never comes.
+   */
+  private awaitMissing({ startedMs }: StepRecord): Action | undefined {
+    const { name } = this.steps.first('ended') ?? this.steps.first('new') ?? {};
+    const tookMs = Math.max(0, startedMs - (stepNamed(this.view, name ?? '')?.startedMs ?? startedMs));
+    const untilMs = this.activeMs + Math.min(MISSING_STEP_MS.min + 2 * tookMs, MISSING_STEP_MS.max);
+    if (this.nowMs < untilMs) return { kind: 'idle', untilMs };
+    this.steps.forgetUncalled();
+    return undefined;
   }
 
   private resolve({ name }: CalledStep): Action {
@@ -365,6 +382,7 @@ export class RunMachine {
         if (!hasRoom(this.view, record)) this.fault(tooLarge(`step "${step.name}"`));
         if (!this.isReplaying) return;
         this.unsaved.startStep(record);
+        this.visibleMs = Math.min(this.visibleMs, this.nowMs + VISIBLE_AFTER_MS);
         this.hasProgressed = true;
       }
       this.place(step);
@@ -452,7 +470,6 @@ export class RunMachine {
   private call(): Action | undefined {
     const ready = [...this.steps.in('ready')];
     if (ready.length === 0 || this.isStopping || !this.isReplaying) return undefined;
-    this.path.caughtUp();
     for (const step of ready) {
       step.sinceMs = this.nowMs;
       this.steps.move(step, 'running');

@@ -109,6 +109,8 @@ export interface RunRecord extends Attempts {
   /** The handler does not run before this time: the end of a delay or of its backoff. */
   readonly notBeforeMs?: number | undefined;
   readonly progress?: unknown;
+  /** The handler's calls of `progress()` outside its steps. A replay makes them again, and must store none. */
+  readonly reports?: number | undefined;
   /** In the order in which they started. */
   readonly steps: readonly StepRecord[];
   readonly signals: readonly (readonly [name: string, atMs: number, value?: unknown, annotations?: Annotations])[];
@@ -163,6 +165,7 @@ export interface ChildReport extends Annotations {
 export interface StepChanges {
   readonly steps: readonly StepRecord[];
   readonly progress?: readonly [value?: unknown] | undefined;
+  readonly reports?: number | undefined;
 }
 
 export function hasEnded({ order }: StepRecord): boolean {

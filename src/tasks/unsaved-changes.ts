@@ -12,7 +12,7 @@ export class UnsavedChanges {
   /** The last value of `progress()`, which may be undefined. */
   progress: StepChanges['progress'];
   private readonly view: RunView;
-  private readonly path: Pick<HandlerPath, 'threwAfter'>;
+  private readonly path: Pick<HandlerPath, 'threwAfter' | 'reports'>;
   /** The steps that have started. */
   private readonly steps = new Map<string, StepRecord>();
   /** Only a whole record stores these. After a crash, the next worker decides on them again. */
@@ -20,7 +20,7 @@ export class UnsavedChanges {
   /** The progress in the write in flight. A step can report more meanwhile. */
   private sentProgress: StepChanges['progress'];
 
-  constructor(view: RunView, path: Pick<HandlerPath, 'threwAfter'>) {
+  constructor(view: RunView, path: Pick<HandlerPath, 'threwAfter' | 'reports'>) {
     this.view = view;
     this.path = path;
   }
@@ -80,7 +80,7 @@ export class UnsavedChanges {
     const yieldsToSignals = changed.some((step) => step.kind === 'waitFor' && hasEnded(step) && !step.value);
     const write: OwnWrite =
       isExtended || !changed.some((step) => needsMarker(step, stored))
-        ? { type: 'step', data: { steps, progress: this.progress } }
+        ? { type: 'step', data: { steps, progress: this.progress, reports: this.progress && this.path.reports } }
         : { type: 'began', data: { job: job.id, attempt: job.attempt, record: this.wholeRecord({}, steps) } };
     return { ...this.storeOf(write, true), yieldsToSignals };
   }
@@ -106,7 +106,7 @@ export class UnsavedChanges {
     return withMarker({
       ...view.record,
       ...this.fields,
-      ...(this.progress && { progress: this.progress[0] }),
+      ...(this.progress && { progress: this.progress[0], reports: this.path.reports }),
       threwAfter: this.path.threwAfter,
       steps,
       readThrough: view.cancel === undefined ? view.seenThrough : view.record.readThrough,

@@ -232,7 +232,7 @@ export class Replay {
         const work = describe();
         if (nested) throw nested;
         if (!this.called.has(name)) this.called.set(name, { ...work, settle });
-        machine.request(name, work.request);
+        machine.request(name, work.request, this.terms.nowMs());
       });
     return settle.promise as Promise<Result>;
   }

@@ -20,7 +20,7 @@ export function storedInput(value: unknown, field: string, schema: StandardSchem
   try {
     const wanted = outputFor(value, schema);
     let problem: unknown;
-    for (const candidate of candidatesFor(value, wanted)) {
+    for (const candidate of candidatesFor(value, wanted, schema)) {
       const stored = throughJson(candidate);
       problem = problemOf({ value: stored }, wanted, schema);
       if (problem === undefined) return stored;
@@ -35,7 +35,7 @@ export function storedInput(value: unknown, field: string, schema: StandardSchem
 export function storedOutput(value: unknown, schema: StandardSchema | undefined): StoredValue {
   if (schema === undefined) return encode(value);
   const wanted = validate(schema, value);
-  return withAccepted(candidatesFor(value, wanted).map(encode), wanted, schema);
+  return withAccepted(candidatesFor(value, wanted, schema).map(encode), wanted, schema);
 }
 
 /** Returns the handler's input, and what the record must store so that every replay gets the same. */
@@ -51,7 +51,7 @@ export function acceptInput(record: RunRecord, schema: StandardSchema | undefine
     return [undefined, { kind: 'refused', error: { name: 'Permanent', message: `input: ${messageOf(error)}` } }];
   }
   const isPlain = differenceOf(wanted, stored.value, '') === undefined;
-  const candidates = isPlain ? [] : [withDefaults(stored.value, wanted), stored.value];
+  const candidates = completionsOf(decode(stored), wanted, schema);
   const { value, accepted } = isPlain
     ? { value: stored.value, accepted: undefined }
     : withAccepted(
@@ -85,11 +85,15 @@ function outputFor(value: unknown, schema: StandardSchema | undefined): unknown 
 }
 
 /** The schema's output comes first, because it has the defaults filled in and the unknown keys removed. */
-function* candidatesFor(value: unknown, wanted: unknown): Generator<unknown> {
+function* candidatesFor(value: unknown, wanted: unknown, schema: StandardSchema | undefined): Generator<unknown> {
   yield wanted;
-  if (wanted === value) return;
-  yield withDefaults(value, wanted);
-  yield value;
+  if (wanted !== value) yield* completionsOf(value, wanted, schema);
+}
+
+/** A default that is transformed must not be filled in, so the second candidate has only those that vary. */
+function* completionsOf(value: unknown, wanted: unknown, schema: StandardSchema | undefined): Generator<unknown> {
+  yield withDefaults(value, wanted, undefined);
+  yield withDefaults(value, wanted, outputFor(value, schema));
 }
 
 /** Chooses the first candidate that gives `wanted` again. If there is none, as for a random transform, that is final. */
@@ -115,14 +119,14 @@ function problemOf(stored: StoredValue, wanted: unknown, schema: StandardSchema 
   }
 }
 
-/** Adds the keys that only the schema's output has. A generated default would otherwise differ for each reader. */
-function withDefaults(value: unknown, output: unknown): unknown {
-  if (value === undefined) return output;
+/** Adds the parts that only the schema's output has, except those that are the same in `repeated`. */
+function withDefaults(value: unknown, output: unknown, repeated: unknown): unknown {
+  if (value === undefined) return isSameJson(output, repeated) ? undefined : output;
   if (!isContainer(value) || !isContainer(output) || Array.isArray(value) !== Array.isArray(output)) return value;
-  if (Array.isArray(value)) return value.map((item, at) => withDefaults(item, partOf(output, `${at}`)));
-  return Object.fromEntries(
-    keysOf(value, output).map((key) => [key, withDefaults(partOf(value, key), partOf(output, key))]),
-  );
+  const other = isContainer(repeated) ? repeated : {};
+  const completed = (key: string): unknown => withDefaults(partOf(value, key), partOf(output, key), partOf(other, key));
+  if (Array.isArray(value)) return value.map((_, at) => completed(`${at}`));
+  return Object.fromEntries(keysOf(value, output).map((key) => [key, completed(key)]));
 }
 
 function throughJson(value: unknown): unknown {
