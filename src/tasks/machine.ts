@@ -179,7 +179,8 @@ export class RunMachine {
 
   /** The last `Store` has succeeded, with this event id and this time of the cluster. */
   stored(store: Store, id: string, atMs: number, nowMs: number): void {
-    this.clockOffsetMs = atMs - nowMs;
+    // A receipt can arrive late, but never early.
+    this.clockOffsetMs = Math.max(this.clockOffsetMs ?? Number.NEGATIVE_INFINITY, atMs - nowMs);
     this.unsaved.stored(store, id, atMs);
     for (const step of this.storing) this.place(step);
     this.storing = [];

@@ -3,6 +3,7 @@ import { actorId, counter, FlotillaError, invalidArgument, type Work } from '../
 import { compileStoredFilter, type Filter, openingBody, type PackedBody } from '../../codecs/index.ts';
 import { type Event, excerpt } from '../../event/index.ts';
 import type { JobCheck, JobClaim, JobSearch, JobTerms, StoredFilter } from '../../state-machines/stream/index.ts';
+import { TASKS_PATH, taskOfGroup } from '../../tasks/index.ts';
 import type { StreamOptions } from '../context/stream-options.ts';
 import { deadLettersIn } from './event-checks.ts';
 
@@ -77,9 +78,11 @@ function missingGroup(name: string): FlotillaError {
 
 /** Does not quote the filter, which the caller may have no permission to read. */
 function unselected(name: string, position: number, namespace: string): FlotillaError {
+  const isTask = namespace.startsWith(`${TASKS_PATH}${taskOfGroup(name)}/`);
+  const remedy = isTask ? 'the names of tasks must differ in more than case' : "change the event or the group's filter";
   return invalidArgument(
     `events[${position}]: consumer group "${name}" does not select this event in ${excerpt(namespace)}, so it would ` +
-      "never run; nothing was appended: change the event or the group's filter",
+      `never run; nothing was appended: ${remedy}`,
   );
 }
 
