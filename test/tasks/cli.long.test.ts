@@ -67,6 +67,94 @@ test(
   }),
 );
 
+/** Runs `body` with a task that has a worker, and with a function that calls `flotilla task`. */
+function withWorker(name: string, handler, body) {
+  return withEmbeddedCluster({ nodes: 1 }, async (cluster) => {
+    const task = cluster.client().task(defineTask(name));
+    const cli = (line: string) => callCli(['task', ...line.split(' '), '-p', String(cluster.node(1).port)]);
+    const stop = new AbortController();
+    const working = task.work(handler, { signal: stop.signal, onFailure: () => undefined });
+    try {
+      await body(task, cli);
+    } finally {
+      stop.abort();
+      await working;
+    }
+  });
+}
+
+const carrier = { isFixed: false, charged: [] };
+
+async function order(_, step) {
+  await step.run('charge', () => void carrier.charged.push(step.id));
+  try {
+    await step.run('ship', () => carrier.isFixed || Promise.reject(new Permanent('no carrier')));
+  } catch (error) {
+    await step.run('alert', () => undefined);
+    throw error;
+  }
+}
+
+test(
+  'after a catch with a step, flotilla task retry needs --no-restart to continue or --restart to repeat',
+  withWorker('order', order, async (task, cli) => {
+    for (const [id, flag, charges] of [
+      ['kept', '--no-restart', 1],
+      ['repeated', '--restart', 2],
+    ]) {
+      carrier.isFixed = false;
+      const run = await task.start(null, { id });
+      await untilState(run, 'failed');
+      carrier.isFixed = true;
+      const refused = await cli(`retry order ${id}`);
+      assert.match(refused.stderr, /"alert" started after "ship".*--restart.*--no-restart/s);
+      assert.equal(refused.code, 5);
+      const { code, stdout, stderr } = await cli(`retry order ${id} ${flag} --json`);
+      assert.equal(code, 0, stderr);
+      assert.deepEqual(JSON.parse(stdout), { id, restart: flag === '--restart' });
+      await run.result();
+      assert.deepEqual(carrier.charged.splice(0), new Array(charges).fill(id));
+    }
+  }),
+);
+
+const ROW = { id: 2n ** 63n, stock: new Map([['attic', 2n]]), at: new Date(0) };
+const PLAIN_ROW = { id: '9223372036854775808', stock: [['attic', '2']], at: '1970-01-01T00:00:00.000Z' };
+
+async function count(_, step) {
+  await step.progress(ROW);
+  await step.waitFor('row');
+  return await step.run('load', () => ROW);
+}
+
+test(
+  'flotilla task prints a bigint, a Map and a Date in their stored JSON form',
+  withWorker('count', count, async (task, cli) => {
+    const printed = async (line: string) => {
+      const { code, stdout, stderr } = await cli(line);
+      assert.equal(code, 0, stderr);
+      return stdout;
+    };
+    await (await task.start(null, { id: 'a' })).send('row', ROW);
+    assert.deepEqual(JSON.parse(await printed('wait count a')), PLAIN_ROW);
+    assert.deepEqual(JSON.parse(await printed('wait count a --json')), { id: 'a', output: PLAIN_ROW });
+    assert.deepEqual(JSON.parse(await printed('start count --id a --wait 1m')), PLAIN_ROW);
+    const shown = JSON.parse(await printed('show count a --json'));
+    const [listed] = JSON.parse(await printed('runs count --json'));
+    for (const { output, progress, steps, signals } of [shown, listed])
+      assert.deepEqual(
+        [output, progress, steps[0].result, steps[1].result, signals[0].value],
+        new Array(5).fill(PLAIN_ROW),
+      );
+    const lines = (await printed('show count a')).split('\n');
+    assert.deepEqual(
+      lines.filter((line) => line.endsWith(JSON.stringify(PLAIN_ROW))).map((line) => line.split(' ')[0]),
+      ['progress', 'output', 'row', 'load'],
+    );
+    assert.match(await printed('runs count'), /^a\s+succeeded/m);
+  }),
+);
+
 test('the demo has runs in every state', async () => {
   await using kit = await taskCluster();
   const stop = new AbortController();

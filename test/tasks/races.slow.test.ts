@@ -2,7 +2,8 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { defineTask } from '../../src/client/index.ts';
-import { interruptible, withoutTail } from './interruptible.ts';
+import { until } from '../support/until.ts';
+import { type Attempt, currentAttempt, interruptible, withoutTail } from './interruptible.ts';
 import { DAY, HOUR, taskCluster, untilState } from './support.ts';
 
 const FLOW = defineTask('flow');
@@ -213,4 +214,91 @@ test('a replaced timer does not revive a run that has expired, even if a worker 
   await kit.cluster.advanceTime(HOUR);
   await assert.rejects(run.info(), { code: 'NOT_FOUND' });
   assert.equal(payments, 1);
+});
+
+test("a worker keeps its job if a zombie's claim has cancelled the timer since the worker's read", async () => {
+  await using kit = await taskCluster();
+  const { client, script } = scripted(kit);
+  const [group, cancelScheduled] = [client.group, client.cancelScheduled.bind(client)];
+  const cancelled = Promise.withResolvers<void>();
+  const timerStates: string[] = [];
+  let zombie: Attempt | undefined;
+  client.cancelScheduled = async (...call) => {
+    await cancelScheduled(...call);
+    if (currentAttempt.getStore() === zombie) zombie.pause();
+    cancelled.resolve();
+  };
+  client.group = (...names) => {
+    const consumerGroup = group(...names);
+    const job = consumerGroup.job.bind(consumerGroup);
+    consumerGroup.job = async (...call) => {
+      if (zombie === undefined || timerStates.length > 0) return await job(...call);
+      await Promise.all([zombie.resume(), cancelled.promise]);
+      const timer = await job(...call);
+      timerStates.push(timer.state);
+      return timer;
+    };
+    return consumerGroup;
+  };
+  kit.work(FLOW, (_, step) => step.waitFor('answer'), { client });
+  const run = await kit.client.task(FLOW).start(null);
+  await untilState(run, 'waiting');
+  const pause = (attempt) => {
+    zombie = attempt;
+    attempt.pause();
+  };
+  script.push(['before began', pause]);
+  await run.send('answer', 'yes');
+  assert.deepEqual([await run.result(), timerStates], ['yes', ['cancelled']]);
+});
+
+for (const [arrival, isSent, output] of [
+  ['first', true, 'held'],
+  ['last', false, 'timed out'],
+])
+  test(`send() returns ${isSent} if it reads the run in its first step, and appends in its ${arrival}`, async () => {
+    await using kit = await taskCluster();
+    const gates = { first: Promise.withResolvers(), last: Promise.withResolvers() };
+    let running = '';
+    const hold = (step, name) =>
+      step.run(name, () => {
+        running = name;
+        return gates[name].promise;
+      });
+    kit.work(FLOW, async (_, step) => {
+      await hold(step, 'first');
+      const value = await step.waitFor('hold', { timeoutMs: 0 });
+      await hold(step, 'last');
+      return value ?? 'timed out';
+    });
+    const client = kit.cluster.connect();
+    const run = await client.task(FLOW).start(null);
+    await until('the first step runs', () => running === 'first');
+    const append = client.append.bind(client);
+    client.append = async (...call) => {
+      if (arrival === 'last') gates.first.resolve();
+      await until(`the ${arrival} step runs`, () => running === arrival);
+      return await append(...call);
+    };
+    assert.equal(await run.send('hold', 'held'), isSent);
+    for (const gate of Object.values(gates)) gate.resolve();
+    assert.equal(await run.result(), output);
+  });
+
+test('a signal that is accepted while the worker ends the run is listed as unread', async () => {
+  await using kit = await taskCluster();
+  const { client, script } = scripted(kit);
+  const run = await kit.client.task(FLOW).start(null);
+  const sent = [await run.send('answer', 1)];
+  script.push(['before end', async () => sent.push(await run.send('afterthought', 2))]);
+  kit.work(FLOW, (_, step) => step.waitFor('answer'), { client });
+  await run.result();
+  const signals = (await run.info()).signals.map(({ name, value, isRead }) => `${name} ${value} ${isRead}`);
+  assert.deepEqual(
+    [sent, signals],
+    [
+      [true, true],
+      ['answer 1 true', 'afterthought 2 false'],
+    ],
+  );
 });
