@@ -139,7 +139,7 @@ async function findObstacle(store: RunStore, run: InspectedRun, mode: RetryMode)
   if (mode === 'retry' && later !== undefined)
     return (
       `step "${later.name}" started after "${cause?.name}" had failed, and may have undone earlier steps; ` +
-      'retry with restart: true to repeat all steps, or with restart: false to keep them and continue'
+      'retry with restart: true (--restart) to repeat all steps, or with restart: false (--no-restart) to keep them'
     );
   const children = reopenedSteps(run, mode).flatMap(({ children: each }) =>
     each?.reopen === undefined ? [] : childrenNamed(each, unfinishedIndexes(each)),

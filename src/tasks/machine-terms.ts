@@ -39,8 +39,8 @@ export type CallResult = { readonly kind: 'value'; readonly value: StoredValue }
 export interface Store {
   readonly kind: 'store';
   readonly write: OwnWrite;
-  /** The write records a timeout, so it must fail if the run has a signal that the view lacks. */
-  readonly yieldsToSignals: boolean;
+  /** The write records a timeout or a sleep's end, which an earlier signal or report must precede in a race. */
+  readonly yieldsToMessages: boolean;
   readonly hasProgress: boolean;
 }
 

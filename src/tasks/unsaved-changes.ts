@@ -77,17 +77,19 @@ export class UnsavedChanges {
   store(changed: readonly StepRecord[], job: Job): Store {
     const { isExtended, record: stored } = this.view;
     const steps = [...new Map([...this.steps, ...changed.map((step) => [step.name, step] as const)]).values()];
-    const yieldsToSignals = changed.some((step) => step.kind === 'waitFor' && hasEnded(step) && !step.value);
+    const yieldsToMessages = changed.some(
+      (step) => (step.kind === 'waitFor' || step.kind === 'sleep') && hasEnded(step) && !step.value,
+    );
     const write: OwnWrite =
       isExtended || !changed.some((step) => needsMarker(step, stored))
         ? { type: 'step', data: { steps, progress: this.progress, reports: this.progress && this.path.reports } }
         : { type: 'began', data: { job: job.id, attempt: job.attempt, record: this.wholeRecord({}, steps) } };
-    return { ...this.storeOf(write, true), yieldsToSignals };
+    return { ...this.storeOf(write, true), yieldsToMessages };
   }
 
   private storeOf(write: OwnWrite, takesProgress: boolean): Store {
     this.sentProgress = takesProgress ? this.progress : undefined;
-    return { kind: 'store', write, yieldsToSignals: false, hasProgress: this.sentProgress !== undefined };
+    return { kind: 'store', write, yieldsToMessages: false, hasProgress: this.sentProgress !== undefined };
   }
 
   stored({ write }: Store, id: string, atMs: number): void {

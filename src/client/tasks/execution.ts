@@ -7,6 +7,7 @@ import { FlotillaError, hasCode } from '../../base/index.ts';
 import {
   type Action,
   type Leftovers,
+  MESSAGE_TYPES,
   type NewRunEvent,
   type RunFilter,
   RunMachine,
@@ -143,7 +144,7 @@ export class Execution {
     const { claim, machine, replay } = this;
     switch (action.kind) {
       case 'store':
-        return await this.store(action, action.yieldsToSignals ? [claim.filter(['signal'])] : []);
+        return await this.store(action, action.yieldsToMessages ? [claim.filter(MESSAGE_TYPES)] : []);
       case 'cancel-leftovers':
         return await this.cancelLeftovers(action.leftovers);
       case 'admit':

@@ -10,6 +10,7 @@ import {
   groupOfTask,
   type LoadedRun,
   loadRun,
+  MESSAGE_TYPES,
   originalId,
   type RunName,
   type RunStore,
@@ -104,7 +105,7 @@ export class TaskWorker implements ExecutionContext {
    * the tenant's limit. Nothing is lost without this tail, because the next write or wait finds the message too.
    */
   private async followMessages(signal: AbortSignal): Promise<void> {
-    const filter = { glob: taskGlobs(this.definition.name), types: ['cancel', 'signal'] };
+    const filter = { glob: taskGlobs(this.definition.name), types: MESSAGE_TYPES };
     const poke = (namespace?: string): void => {
       for (const job of this.jobs) {
         if (job.namespace !== (namespace ?? job.namespace)) continue;
