@@ -51,7 +51,8 @@ export const currentAttempt = new AsyncLocalStorage<Attempt>();
 
 /**
  * Makes the task workers of a client call `interfere` around each read and write of a job. The point names a write by
- * its first event, as in `before began` or `after wait`.
+ * its first event, as in `before began` or `after wait`. The other calls are `read`, `job`, `postpone` and
+ * `cancelScheduled`. A call is delayed until the promise of `interfere` has resolved.
  */
 export function interruptible(client, interfere: (attempt: Attempt, point: string) => unknown) {
   const around = async (name: string, call) => {
@@ -68,6 +69,11 @@ export function interruptible(client, interfere: (attempt: Attempt, point: strin
     }
   };
   const [append, readBatches, group] = ['append', 'readBatches', 'group'].map((name) => client[name].bind(client));
+  const intercept = (target, name: string) => {
+    const call = target[name].bind(target);
+    target[name] = (...args) => around(name, () => call(...args));
+  };
+  intercept(client, 'cancelScheduled');
   client.append = (events, options) =>
     around(events[0].type, async (attempt) => {
       const receipt = await append(events, options);
@@ -79,6 +85,7 @@ export function interruptible(client, interfere: (attempt: Attempt, point: strin
   };
   client.group = (...names) => {
     const consumerGroup = group(...names);
+    intercept(consumerGroup, 'job');
     const run = consumerGroup.runUntimed.bind(consumerGroup);
     const wrap = (handler) => (delivery) => handle(handler, delivery, around);
     consumerGroup.runUntimed = (untimed, options) => run((control) => wrap(untimed(control)), options);

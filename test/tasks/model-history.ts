@@ -1,9 +1,15 @@
 /** Checks the events of one run against the guarantees of tasks. It shares no code with the fold. */
 
 export interface StepCall {
+  readonly name: string;
   readonly key: string;
-  /** The id of the caller's `began`. */
+  /** The id of the caller's last `began`. */
   readonly claimId: string;
+}
+
+/** The step that keeps workers of 0.9.0 away from a record. No handler has called it. */
+function isMarker({ order }): boolean {
+  return typeof order === 'object';
 }
 
 export class History {
@@ -14,21 +20,31 @@ export class History {
   record;
   /** The signals since the last restart. */
   readonly signals = new Map<string, unknown>();
+  restarts = 0;
+  /** The time of the last event. */
+  changedMs = 0;
   /** By idempotency key, the id of the event that first had the step's result. */
   private readonly recordedAt = new Map<string, string>();
-  private readonly succeeded = new Map<string, unknown>();
-  private restarts = 0;
+  /** The results as JSON, by step. */
+  private readonly succeeded = new Map<string, string>();
+  /** The idempotency keys, by the number of restarts and the step. */
+  private readonly keys = new Map<string, string>();
+  private readonly restartIds: string[] = [];
+  /** Whether the newest whole record has the marker. */
+  private isMarked = false;
 
   add(event): void {
     const { id, type, parentId } = event;
     const data = event.text() === '' ? undefined : event.json();
     this.lines.push(`${id} ${type} ${event.text()}`);
+    this.changedMs = event.timestamp.getTime();
     const report = (what: string) => this.violations.push(`${type} ${id} ${what}`);
     // A worker's `wait` is the response to a job.
     if (type === 'wait' && parentId === undefined) {
       if (this.state === 'open' || this.record?.outcome.state === 'succeeded')
         report('retries a run that has not failed');
-      this.retry(data);
+      this.retry(id, data);
+      this.addRecord(id, type, data, report);
     } else if (type === 'cancel' && this.state === 'open') this.state = 'cancelled';
     else if (type === 'signal') {
       if (this.state !== 'open' || this.signals.has(data.name)) report('was accepted too late');
@@ -37,17 +53,22 @@ export class History {
   }
 
   /** A zombie may repeat a step that a later claim has recorded. No other call may follow a step's result. */
-  checkCall({ key, claimId }: StepCall): void {
+  checkCall({ name, key, claimId }: StepCall): void {
+    const restarts = this.restartIds.filter((id) => id < claimId).length;
+    if (this.keys.getOrInsert(`${restarts} ${name}`, key) !== key)
+      this.violations.push(`claim ${claimId} calls ${name} with another idempotency key`);
     const recordedAt = this.recordedAt.get(key);
     if (recordedAt !== undefined && recordedAt < claimId)
       this.violations.push(`claim ${claimId} repeats the step that ${recordedAt} has recorded`);
   }
 
-  private retry({ restarts = 0 }): void {
+  private retry(id: string, { restarts = 0 }): void {
     this.state = 'open';
     this.record = undefined;
-    if (restarts > this.restarts) for (const known of [this.succeeded, this.signals]) known.clear();
+    if (restarts === this.restarts) return;
+    for (const known of [this.succeeded, this.signals]) known.clear();
     this.restarts = restarts;
+    this.restartIds.push(id);
   }
 
   private addWrite(id: string, type: string, data, report): void {
@@ -58,10 +79,7 @@ export class History {
     if (this.state === 'open' && isCancellation) report('cancels the run without a request');
     const record = type === 'began' ? data.record : data;
     if (record === undefined) return;
-    for (const step of record.steps) if (step.order !== undefined && !step.error) this.addResult(id, step, report);
-    if (type === 'step') return;
-    for (const name of this.succeeded.keys())
-      if (!record.steps.some((step) => step.name === name && step.order)) report(`has lost the step ${name}`);
+    this.addRecord(id, type, record, report);
     if (type === 'end') Object.assign(this, { state: 'ended', record });
     if (type === 'wait')
       for (const name of this.signals.keys()) {
@@ -70,13 +88,25 @@ export class History {
       }
   }
 
-  private addResult(id: string, { name, kind, value }, report): void {
+  /** A worker that has the run already stores a second `began` if a result needs the marker. */
+  private addRecord(id: string, type: string, record, report): void {
+    const results = record.steps.filter((step) => !isMarker(step) && step.order !== undefined && !step.error);
+    if (type !== 'step') this.isMarked = record.steps.some(isMarker);
+    if (!this.isMarked && results.some(({ types }) => types !== undefined)) report('has a date, but no marker');
+    for (const step of results) this.addResult(id, step, report);
+    if (type === 'step') return;
+    for (const name of this.succeeded.keys())
+      if (!results.some((step) => step.name === name)) report(`has lost the step ${name}`);
+  }
+
+  private addResult(id: string, { name, kind, value, types }, report): void {
+    const result = JSON.stringify({ value, types });
     if (this.succeeded.has(name)) {
-      if (this.succeeded.get(name) !== value) report(`changes the result of ${name}`);
+      if (this.succeeded.get(name) !== result) report(`changes the result of ${name}`);
       return;
     }
-    this.succeeded.set(name, value);
-    if (kind === 'run') this.recordedAt.set(value.split(':')[0], id);
+    this.succeeded.set(name, result);
+    if (kind === 'run') this.recordedAt.set(value.key, id);
     if (kind === 'waitFor' && value === undefined && this.signals.has(name))
       report(`times out after the signal ${name}`);
   }

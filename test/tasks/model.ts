@@ -1,7 +1,8 @@
 /**
  * Random workflows under random faults. The seed selects the workflows and the faults, but not their exact timing.
  * Besides the faults between rounds, any call of a worker can be preceded or followed by the worker's death or pause,
- * by a step of a zombie, or by a signal, a cancellation, a retry or an erasure of its run.
+ * by a step of a zombie, or by a signal, a cancellation, a retry or an erasure of its run. A call or its response can
+ * also be delayed, while the other workers and the run's zombies continue.
  */
 import assert from 'node:assert/strict';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,12 +12,28 @@ import { ifRemoved } from '../../src/tasks/index.ts';
 import { startTestCluster } from '../support/in-memory.ts';
 import { until } from '../support/until.ts';
 import { type Attempt, currentAttempt, interruptible, withoutTail } from './interruptible.ts';
+import { Families } from './model-families.ts';
 import { History, type StepCall } from './model-history.ts';
 
 const MAX_AGE_MS = 120_000;
 const RUNS_PER_ROUND = 5;
 /** Well below the number of interruptions that fails a run. */
 const FAULTS_PER_JOB = 3;
+/**
+ * One in so many points has a pause or a delay. Reads are frequent, and the races are in the few calls with which a job
+ * takes a run over, so uniform odds would need hundreds of seeds to reach them.
+ */
+const ODDS = {
+  read: { pause: 60, delay: 30 },
+  job: { pause: 30, delay: 1 },
+  began: { pause: 12, delay: 8 },
+  cancelScheduled: { pause: 12, delay: 4 },
+  other: { pause: 12, delay: 12 },
+};
+/** The same for the pause of a job that is about to replace its run's timer. */
+const TAKEOVER_ODDS = 2;
+/** The longest real time for which one call waits for another. A zombie can also wait for something other than a call. */
+const DELAY_MS = 100;
 const SIGNALS = ['a', 'b'];
 const FLOW = defineTask('flow', { backoffMs: 5000 });
 const PART = defineTask('part', { backoffMs: 5000 });
@@ -32,6 +49,7 @@ class Model {
   private readonly cluster;
   private readonly client;
   private readonly histories = new Map<string, History>();
+  private readonly families = new Families(this.histories, MAX_AGE_MS);
   private readonly calls: (StepCall & { namespace: string })[] = [];
   /** By namespace, the run that the model has started, also for its children. */
   private readonly roots = new Map<string, string>();
@@ -42,6 +60,9 @@ class Model {
   private readonly tagged: { id: string; root: string; type: string }[] = [];
   private readonly faults = new Map<string, number>();
   private readonly zombies = new Set<Attempt>();
+  private readonly lastPoints = new WeakMap<Attempt, string>();
+  /** Resolved when any job has finished a call. */
+  private nextCall = Promise.withResolvers<void>();
   private readonly workers: (() => Promise<unknown>)[] = [];
   private readonly pending = new Set<Promise<unknown>>();
   private release = 0;
@@ -75,7 +96,8 @@ class Model {
       const ms = this.pick([0, 20_000, 20_000, isChild ? 70_000 : 1.5 * MAX_AGE_MS]);
       if (kind === 'waitFor' && signals.length > 0) return { kind, name: signals.pop(), ms: this.pick([0, ms, null]) };
       if (kind === 'sleep') return { kind, name, ms, ...releases };
-      if (kind !== 'map') return { kind: 'run', name, fails: this.pick([0, 0, 0, 0, 1, 'first']), ...releases };
+      const fails = this.pick([0, 0, 0, 0, 1, 'first']);
+      if (kind !== 'map') return { kind: 'run', name, fails, hasDate: this.below(3) === 0, ...releases };
       const inputs = Array.from({ length: 1 + this.below(3) }, (_, at) => this.plan(`${label}/${name}/${at}`, true));
       return { kind, name, inputs, ...releases };
     };
@@ -88,15 +110,20 @@ class Model {
   private async handle(release: number, { label, stages, throws }: Plan, step) {
     const seen = {};
     const attempt = currentAttempt.getStore();
-    const call = ({ name, fails }, { idempotencyKey: key, attempt: number }) => {
-      this.calls.push({ namespace: attempt.namespace, key, claimId: attempt.claimId });
+    const call = ({ name, fails, hasDate }, { idempotencyKey: key, attempt: number }) => {
+      this.calls.push({ namespace: attempt.namespace, name, key, claimId: attempt.claimId });
       if (fails === 'first' && this.count(`calls of ${label} ${name}`) === 1) throw new Permanent('planned');
       if (number <= fails) throw new Error('planned');
-      return `${key}:${this.count('step calls')}`;
+      return { key, call: this.count('step calls'), ...(hasDate && { at: new Date(0) }) };
+    };
+    const run = async (each) => {
+      const result = await step.run(each.name, (context) => call(each, context));
+      if (result.at instanceof Date !== each.hasDate) this.violations.push(`${label} got the date ${result.at}`);
+      return result.call;
     };
     const begin = async (each) => {
       const { kind, name, ms, inputs } = each;
-      if (kind === 'run') seen[name] = await step.run(name, (context) => call(each, context));
+      if (kind === 'run') seen[name] = await run(each);
       else if (kind === 'sleep') await step.sleep(name, ms);
       else if (kind === 'waitFor') seen[name] = await step.waitFor(name, { timeoutMs: ms ?? undefined });
       else {
@@ -121,8 +148,12 @@ class Model {
     const attempts = new Set<Attempt>();
     const client = interruptible(this.cluster.connect(), async (attempt, point) => {
       attempts.add(attempt);
+      if (point.startsWith('after')) {
+        this.nextCall.resolve();
+        this.nextCall = Promise.withResolvers();
+      }
       if (stopping.signal.aborted) attempt.pause();
-      else if (!this.isCalm) await this.interfere(attempt, !point.endsWith('read'));
+      else if (!this.isCalm) await this.interfere(attempt, point);
     });
     if (this.below(2) === 0) withoutTail(client);
     const { release } = this;
@@ -136,30 +167,52 @@ class Model {
     });
   }
 
-  private async interfere(attempt: Attempt, isWrite: boolean): Promise<void> {
+  private async interfere(attempt: Attempt, point: string): Promise<void> {
     if (attempt.isZombie) return;
-    const namespace = attempt.namespace;
-    for (const zombie of this.zombies)
-      if (zombie.namespace === namespace && this.below(3) === 0 && this.zombies.delete(zombie)) {
-        this.count('zombies');
-        // A zombie can also wait for something other than a call.
-        await Promise.race([zombie.resume(), sleep(100)]);
-      }
-    const root = this.roots.get(namespace);
+    const [, call] = point.split(' ');
+    const odds = ODDS[call] ?? ODDS.other;
+    const isWrite = call !== 'read' && call !== 'job';
+    // Only a message asks for the state of the timer, and it then claims the run.
+    const isTakeover = point === 'before began' && this.lastPoints.get(attempt) === 'after job';
+    this.lastPoints.set(attempt, point);
+    if (this.below(odds.delay) === 0) await this.delay(attempt);
+    else if (this.below(isWrite ? 3 : 8) === 0) await this.resumeZombies(attempt, 1);
+    const root = this.roots.get(attempt.namespace);
     if (root !== undefined && isWrite && this.below(20) === 0) await this.operate(root);
     const faults = this.faults.get(attempt.jobId) ?? 0;
-    if (faults >= FAULTS_PER_JOB || this.below(isWrite ? 12 : 60) > 0) return;
+    if (faults >= FAULTS_PER_JOB || this.below(isTakeover ? TAKEOVER_ODDS : odds.pause) > 0) return;
     this.faults.set(attempt.jobId, faults + 1);
     attempt.pause();
     if (this.below(3) === 0) this.count('killed jobs');
     else this.zombies.add(attempt);
   }
 
+  /** Holds a job back, which keeps its lease, until the others have made a few calls. */
+  private async delay(attempt: Attempt): Promise<void> {
+    this.count('delays');
+    const calls = 1 + this.below(4);
+    if (await this.resumeZombies(attempt, calls)) return;
+    const late = sleep(this.below(DELAY_MS));
+    for (let left = calls; left > 0; left--) await Promise.race([this.nextCall.promise, late]);
+  }
+
+  /** Waits until each zombie of the job's run has made this number of calls. Returns whether there was any. */
+  private async resumeZombies({ namespace }: Attempt, calls: number): Promise<boolean> {
+    const zombies = [...this.zombies].filter((zombie) => zombie.namespace === namespace);
+    for (const zombie of zombies) this.zombies.delete(zombie);
+    for (const zombie of zombies) {
+      this.count('zombies');
+      for (let left = calls; left > 0; left--) await Promise.race([zombie.resume(), sleep(DELAY_MS)]);
+    }
+    return zombies.length > 0;
+  }
+
   private operate(id: string): Promise<void> {
     const run = this.client.task(FLOW).get(id);
     const send = () => this.send(id, this.pick(SIGNALS));
     const cancel = async () => (await run.cancel()) === 'cancelled' && this.count('cancellations');
-    const retry = () => run.retry({ restart: this.below(3) === 0 }).then(() => this.count('retries'));
+    const restart = this.pick([undefined, undefined, false, true]);
+    const retry = () => run.retry({ restart }).then(() => this.count('retries'));
     const both = () => cancel().then(retry);
     const operation = this.pick([send, send, send, send, send, cancel, retry, retry, both, () => this.erase(id)]);
     const done = operation()
@@ -200,7 +253,9 @@ class Model {
       this.lastSeenId = id;
       if (root !== undefined) this.tagged.push({ id, root, type });
       if (root !== undefined) this.roots.set(namespace, root);
-      if (namespace !== '/marks') this.histories.getOrInsertComputed(namespace, () => new History()).add(event);
+      if (namespace === '/marks') continue;
+      this.histories.getOrInsertComputed(namespace, () => new History()).add(event);
+      this.families.add(event);
     }
   }
 
@@ -276,6 +331,7 @@ class Model {
       this.count(history.record?.outcome.state);
       if (found.length > 0) this.violations.push(`${namespace}: ${found.join('; ')}\n${history.lines.join('\n')}`);
     }
+    this.counts['reopened children'] = this.families.reopenings;
     assert.ok(this.violations.length === 0, this.violations.join('\n\n'));
   }
 
@@ -307,11 +363,13 @@ function violationsOfEnd({ state, record, signals }: History): string[] {
   // A handler that has thrown fails if the next release leaves its path.
   const isRerouted =
     error?.message.includes('takes a path without it') && /"throws":true/.test(input) && /"(since|until)":/.test(input);
-  if (error !== undefined && !error.message.endsWith('planned') && !isRerouted) return [`failed with ${error.message}`];
+  // Families has checked that the child had expired.
+  const isExpected = error?.message.endsWith('planned') || error?.code === 'NOT_FOUND' || isRerouted;
+  if (error !== undefined && !isExpected) return [`failed with ${error.message}`];
   return record.steps.flatMap(({ name, kind, value }) => {
     // The last release may have removed the step.
     if (output === undefined || (kind !== 'waitFor' && !(name in output.seen))) return [];
-    const expected = kind === 'waitFor' ? value && signals.get(name) : value;
+    const expected = kind === 'waitFor' ? value && signals.get(name) : value.call;
     return output.seen[name] === expected ? [] : [`the handler saw ${output.seen[name]} for ${name}`];
   });
 }
