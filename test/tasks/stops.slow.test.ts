@@ -167,7 +167,7 @@ test('a failover during a step uses no attempt', async () => {
 for (const isNew of [true, false])
   test(`a worker of ${isNew ? 'a new' : 'a known'} task that starts without a leader waits for one`, async () => {
     await using kit = await taskCluster({ nodes: 3 });
-    const task = kit.client.task(defineTask('agent', { rateLimit: { max: 100, perMs: HOUR } }));
+    const task = kit.client.task(AGENT);
     if (!isNew) await task.start(null);
     const client = kit.cluster.connect({ timeoutMs: 300 });
     for (const node of [1, 2]) await kit.cluster.kill(node);
