@@ -18,6 +18,11 @@ const inSpan = (name: string, run) =>
 const spans = (name: string) => started.filter((span) => span.ended && span.name === name);
 const spanOf = (context) => started.find((span) => span.spanContext().spanId === context?.spanId);
 const stepOf = (name: string) => started.find(({ attributes }) => attributes['flotilla.task.step.name'] === name);
+/** A run's span ends when its worker has the receipt of the `end`, which a caller of `result()` can see earlier. */
+const untilRunsEnded = () =>
+  until('the spans of the runs have ended', () =>
+    started.every(({ name, ended }) => ended || !name.startsWith('run ')),
+  );
 
 /** The names of a span and its ancestors, without those of sends and deliveries. */
 function pathOf(span): string[] {
@@ -42,6 +47,7 @@ test('a run and its steps link to their starter, also after a sleep and a signal
   await until('the run has waited twice', async () => (await run.info()).waitingFor.includes('approval'));
   await inSpan('approve', () => run.send('approval', true));
   await run.result();
+  await untilRunsEnded();
 
   const steps = ['first', 'after the sleep', 'after the signal'].map(stepOf);
   assert.deepEqual(pathOf(spans('query')[0]), ['signup', 'run onboard', 'step onboard', 'query']);
@@ -72,6 +78,7 @@ test("a child links to its parent's run, and through that to the starter, also a
   await until('the run has waited twice', () => spans('run parent').length === 2);
   await inSpan('go', () => run.send('go', true));
   await run.result();
+  await untilRunsEnded();
 
   assert.deepEqual(pathOf(stepOf('early')), ['request', 'run parent', 'run child', 'step child']);
   assert.deepEqual(linksOf(stepOf('early')), [['request', 'run parent']]);
@@ -85,6 +92,7 @@ test('a delayed run and one from a draft link to their starter, and a failure ma
   await inSpan('checkout', () => kit.client.append([task.draft(1, { id: 'a', delayMs: DAY })]));
   await kit.cluster.advanceTime(DAY);
   await assert.rejects(task.get('a').result(), { code: 'RUN_FAILED' });
+  await untilRunsEnded();
   for (const span of [spans('run charge')[0], stepOf('pay')])
     assert.deepEqual([linksOf(span), span.status.code], [[['checkout']], SpanStatusCode.ERROR]);
 });
