@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { defineTask } from '../../src/client/index.ts';
 import { until } from '../support/until.ts';
 import { currentAttempt, interruptible } from './interruptible.ts';
-import { DAY, HOUR, hang, taskCluster, untilState } from './support.ts';
+import { DAY, hang, taskCluster, untilState } from './support.ts';
 
 const AGENT = defineTask('agent', { attempts: 1 });
 
