@@ -47,10 +47,13 @@ export function runText(run: RunInfo): string {
     created: run.createdAt,
     started: run.startedAt,
     ended: run.endedAt,
+    restarts: run.restarts > 0 ? String(run.restarts) : '',
     attempts: String(run.attempts),
     input: valueText(run.input),
     progress: valueText(run.progress),
-    'unread signals': run.signals.flatMap(({ name, isRead }) => (isRead ? [] : name)).join(', '),
+    'unread signals': run.signals
+      .flatMap(({ name, isRead, error }) => (isRead ? [] : error ? `${name} (invalid: ${error})` : name))
+      .join(', '),
     output: valueText(run.output),
     error: error?.message,
   };

@@ -1,6 +1,6 @@
 import { Command } from 'commander';
 import { FlotillaError, hasCode } from '../../src/base/index.ts';
-import { defineTask, type FlotillaClient, type GroupInfo, type Run } from '../../src/client/index.ts';
+import { defineTask, type FlotillaClient, type GroupInfo, type Run, type Task } from '../../src/client/index.ts';
 import {
   checkTaskName,
   encode,
@@ -36,6 +36,7 @@ export function taskCommand(): Command {
     .addCommand(startCommand())
     .addCommand(showCommand())
     .addCommand(waitCommand())
+    .addCommand(progressCommand())
     .addCommand(signalCommand())
     .addCommand(cancelCommand())
     .addCommand(retryCommand());
@@ -140,7 +141,6 @@ Example:
   return addLiteralOption(command).action(async (name: string) => {
     const settings = settingsOf(command, name);
     const input = jsonOf(settings);
-    const tenant = settings.text('tenant');
     const timeoutMs = settings.parsed('wait', durationOf);
     const options = {
       id: settings.checkedText('id', (id) => runNamespace({ task: name, id })),
@@ -149,10 +149,7 @@ Example:
       delayMs: settings.parsed('delay', durationOrZeroOf),
     };
     await withClient(settings, async (client) => {
-      const queue = await queueOf(client, name);
-      if (queue?.fairness && tenant === undefined) settings.missing('tenant', `; task ${name} has tenants`);
-      const definition = defineTask(name, { tenant: tenant === undefined ? undefined : () => tenant });
-      const run = await client.task(definition).start(input, options);
+      const run = await (await taskToStart(settings, client, name)).start(input, options);
       const { id, isDuplicate } = run;
       if (isDuplicate) note(`nothing was started, because task ${name} already has the run ${id}`);
       if (timeoutMs === undefined) return await printResult(settings.flag('json') ? { id, isDuplicate } : `${id}\n`);
@@ -160,6 +157,13 @@ Example:
       await printOutput(settings, run, timeoutMs);
     });
   });
+}
+
+async function taskToStart(settings: Settings, client: FlotillaClient, name: string): Promise<Task> {
+  const tenant = settings.text('tenant');
+  const queue = await queueOf(client, name);
+  if (queue?.fairness && tenant === undefined) settings.missing('tenant', `; task ${name} has tenants`);
+  return client.task(defineTask(name, { tenant: tenant === undefined ? undefined : () => tenant }));
 }
 
 async function printOutput(settings: Settings, run: Run, timeoutMs: number | undefined): Promise<void> {
@@ -172,13 +176,13 @@ async function printOutput(settings: Settings, run: Run, timeoutMs: number | und
 function runCommand(
   command: Command,
   connect: typeof withClient<void>,
-  prepare: (settings: Settings, ...rest: string[]) => (run: Run) => Promise<void>,
+  prepare: (settings: Settings, ...rest: string[]) => (run: Run, client: FlotillaClient, name: string) => Promise<void>,
 ): Command {
   return command.action(async (name: string, id: string, ...rest: string[]) => {
     const settings = settingsOf(command, name);
     settings.checkedArgument('id', () => runNamespace({ task: name, id }));
     const act = prepare(settings, ...rest);
-    await connect(settings, (client) => act(client.task(defineTask(name)).get(id)));
+    await connect(settings, (client) => act(client.task(defineTask(name)).get(id), client, name));
   });
 }
 
@@ -206,17 +210,37 @@ function waitCommand(): Command {
   });
 }
 
+function progressCommand(): Command {
+  const help = 'Prints each value as a line of JSON. With --json, each line also has the cursor for\n--after.';
+  const command = identifiedCommand('progress', "follow a run's progress until it has ended", help);
+  command.option('--after <cursor>', 'continue after the value with this cursor');
+  return runCommand(command, withClient, (settings) => async (run) => {
+    for await (const update of run.progress({ after: settings.text('after') }))
+      await printResult(`${JSON.stringify(settings.flag('json') ? update : (update.value ?? null))}\n`);
+  });
+}
+
 function signalCommand(): Command {
-  const help = 'The command fails if the run has ended, or if the step has a signal or has timed out.';
+  const help = `The command fails if the run has ended. Without --id, it also fails if the step has
+a signal or has timed out. The worker validates the value, and ignores an invalid one.`;
   const command = identifiedCommand('signal', "send a value to a run's waitFor() step", help, ' approval -d true');
-  addValueOptions(command, 'the value', 'true').argument('<signal>', 'name of the step');
+  addValueOptions(command, 'the value', 'true')
+    .argument('<signal>', 'name of the signal')
+    .option('--id <id>', 'id of the signal; those with different ids queue, and a repeated one is ignored')
+    .option('--start <json>', 'start the run with this input if it does not exist or has succeeded')
+    .option('--tenant <tenant>', 'tenant of the run; required with --start if the task has tenants');
   return runCommand(command, withClient, (settings, signal = '') => {
     const given = jsonOf(settings);
     const value = given === undefined ? true : given;
-    return async (run) => {
-      const why = `run ${run.id} has ended, or its step "${signal}" has a signal or has timed out`;
-      if (!(await run.send(signal, value))) throw new FlotillaError('CONDITION_FAILED', `nothing was sent: ${why}`);
-      if (!(await run.info()).steps.some(({ name }) => name === signal))
+    const id = settings.text('id');
+    const start = settings.parsed('start', (text) => ({ input: parseValue(text, 'JSON') }));
+    if (start !== undefined && id === undefined) settings.missing('id', ' with --start');
+    return async (known, client, name) => {
+      const run = start === undefined ? known : (await taskToStart(settings, client, name)).get(known.id);
+      const why = `run ${run.id} has ended${id ? '' : `, or its step "${signal}" has a signal or has timed out`}`;
+      if (!(await run.send(signal, value, { id, start })))
+        throw new FlotillaError('CONDITION_FAILED', `nothing was sent: ${why}`);
+      if (start === undefined && !(await run.info()).steps.some((step) => step.signal === signal))
         note(`the run has no step "${signal}" so far; it keeps the signal in case it reaches one`);
       await printResult(settings.flag('json') ? { id: run.id, signal } : `Sent ${signal} to run ${run.id}\n`);
     };

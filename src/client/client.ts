@@ -1,5 +1,6 @@
 import { setMaxListeners } from 'node:events';
 import { checkRuntime } from '../base/index.ts';
+import { RUN_BASES } from '../operations/index.ts';
 import { Access } from './admin/access.ts';
 import { addTags, type TagAddition } from './admin/added-tags.ts';
 import { Channel } from './admin/channel.ts';
@@ -15,6 +16,7 @@ import type { AggregateOptions, Evolve } from './aggregates/model.ts';
 import type { AggregateScope } from './aggregates/scope.ts';
 import { type AggregateContext, SharedAggregateState } from './aggregates/shared-state.ts';
 import { type ClientOptions, contextForStream, contextOf } from './client-options.ts';
+import { isFeatureActive } from './connection/call-with-retry.ts';
 import type { ClientContext } from './connection/client-context.ts';
 import { ConnectionPool } from './connection/connection-pool.ts';
 import { MemberDiscovery } from './connection/member-discovery.ts';
@@ -49,7 +51,7 @@ import { EventRead } from './read/event-read.ts';
 import { getEvent } from './read/get-event.ts';
 import { NamespaceRead, type NamespaceSummary, type NamespacesOptions } from './read/namespaces.ts';
 import type { ReadOptions } from './read/read-options.ts';
-import type { TaskDefinition } from './tasks/definition.ts';
+import type { SignalSchemas, TaskDefinition } from './tasks/definition.ts';
 import { Task } from './tasks/task.ts';
 import type { EventDefinitions } from './typed/event-definitions.ts';
 import type { EventSchemas } from './typed/event-types.ts';
@@ -233,10 +235,15 @@ export class FlotillaClient extends StreamCalls implements AsyncDisposable {
    * @example
    * const { text } = await (await client.task(extract).start(doc)).result();
    */
-  task<Input extends StandardSchema, Output extends StandardSchema>(
-    definition: TaskDefinition<Input, Output>,
-  ): Task<Input, Output> {
+  task<Input extends StandardSchema, Output extends StandardSchema, Signals extends SignalSchemas>(
+    definition: TaskDefinition<Input, Output, Signals>,
+  ): Task<Input, Output, Signals> {
     return new Task(this, definition);
+  }
+
+  /** @internal For tasks. */
+  keepsRunBases(): Promise<boolean> {
+    return isFeatureActive(this.context, RUN_BASES);
   }
 
   /**

@@ -131,11 +131,20 @@ export type { LogStart } from './read/log-read.ts';
 export type { NamespaceSummary, NamespacesOptions } from './read/namespaces.ts';
 export type { ReadOptions, ReadStarted } from './read/read-options.ts';
 export type { Trace, TracedEvent, TraceOptions } from './read/trace.ts';
-export { type DraftOptions, defineTask, TaskDefinition, type TaskOptions } from './tasks/definition.ts';
+export {
+  type DraftOptions,
+  defineTask,
+  type SignalSchemas,
+  TaskDefinition,
+  type TaskDraft,
+  type TaskOptions,
+} from './tasks/definition.ts';
 export { Permanent, RetryAfter, StepFailed } from './tasks/errors.ts';
-export { type RetryRunOptions, Run } from './tasks/run.ts';
-export type { StepContext, Steps, TaskHandler } from './tasks/steps.ts';
-export { type ListRunsOptions, type StartOptions, Task, type TaskDraft, type WorkOptions } from './tasks/task.ts';
+export type { ProgressOptions, ProgressUpdate } from './tasks/progress.ts';
+export type { Restart } from './tasks/restart.ts';
+export { type RetryRunOptions, Run, type SendOptions, type SignalDraftOptions } from './tasks/run.ts';
+export type { SignalValues, StepContext, Steps, TaskHandler } from './tasks/steps.ts';
+export { type ListRunsOptions, type StartOptions, Task, type WorkOptions } from './tasks/task.ts';
 export {
   AggregateDefinition,
   type AggregateKey,

@@ -38,6 +38,9 @@ export function streamHandlers(streams: StreamUseCases): Handlers<typeof proto.S
       return {};
     },
     getStream: async (request, { caller }) => ({ stream: infoToProto(await streams.show(caller, request)) }),
+    getStreamLimits: async (request, { caller }) => ({
+      limits: settingsToProto(await streams.limits(caller, request), undefined),
+    }),
     setStream: async (request, call) => ({
       stream: infoToProto(await streams.change(call.caller, streamChangeOf(request))),
     }),
@@ -143,6 +146,15 @@ function validationFromProto({
   };
 }
 
+function settingsToProto(settings: StreamInfo['settings'], validation: StreamInfo['validation']): proto.StreamSettings {
+  const { maxEvents = NO_BOUND, maxBytes = NO_BOUND, maxAgeMs = NO_BOUND, history = '' } = settings;
+  const { schemas = [], deadLetters = false, writer: producer } = validation ?? {};
+  const writer = producer === undefined ? undefined : { producer };
+  const violationPolicy = deadLetters ? ViolationPolicy.DEAD_LETTER : ViolationPolicy.REFUSE;
+  const keepUnfinished = keepUnfinishedToProto(settings.keepUnfinished);
+  return { maxEvents, maxBytes, maxAgeMs, keepUnfinished, history, schemas: [...schemas], violationPolicy, writer };
+}
+
 function infoToProto({
   settings,
   validation,
@@ -152,11 +164,6 @@ function infoToProto({
   scheduledHoldId = '',
   ...info
 }: StreamInfo): proto.StreamInfo {
-  const { maxEvents = NO_BOUND, maxBytes = NO_BOUND, maxAgeMs = NO_BOUND, history = '' } = settings;
-  const { schemas = [], deadLetters = false, writer: producer } = validation ?? {};
-  const writer = producer === undefined ? undefined : { producer };
-  const violationPolicy = deadLetters ? ViolationPolicy.DEAD_LETTER : ViolationPolicy.REFUSE;
-  const keepUnfinished = keepUnfinishedToProto(settings.keepUnfinished);
   return {
     ...info,
     retentionHold: hold && {
@@ -167,16 +174,7 @@ function infoToProto({
       state: hold.state ?? '',
     },
     scheduledHoldId,
-    settings: {
-      maxEvents,
-      maxBytes,
-      maxAgeMs,
-      keepUnfinished,
-      history,
-      schemas: [...schemas],
-      violationPolicy,
-      writer,
-    },
+    settings: settingsToProto(settings, validation),
     firstId: idToProto(firstId),
     lastId: idToProto(lastId),
   };

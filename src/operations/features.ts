@@ -1,4 +1,4 @@
-import { OLDEST_SUPPORTED } from '../base/index.ts';
+import { OLDEST_SUPPORTED, VERSION_11 } from '../base/index.ts';
 
 /**
  * Something that the last release would reject, ignore or misread. Define each one in this file, and delete it when the
@@ -18,6 +18,11 @@ export interface Feature {
  * does not support it is refused.
  */
 export const BASELINE: Feature = { version: OLDEST_SUPPORTED.clusterVersion, name: 'serving streams' };
+
+/** A leader of 0.9.0 would let retention delete the base of an open run. */
+export const RUN_BASES: Feature = { version: VERSION_11, name: 'storing large runs of tasks' };
+
+export const STREAM_LIMITS: Feature = { version: VERSION_11, name: "reading a stream's limits as a consumer" };
 
 /** Whether a cluster version includes a feature. UNKNOWN_VERSION includes none. */
 export function versionHas(version: number, feature: Feature): boolean {

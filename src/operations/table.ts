@@ -9,6 +9,7 @@
  */
 
 import { idempotent, read, write } from './entry.ts';
+import { STREAM_LIMITS } from './features.ts';
 import type { Operation } from './operation.ts';
 
 // Who may call an operation.
@@ -183,6 +184,10 @@ export const OPERATIONS = {
   createStream: write(MANAGE, 'StreamService/CreateStream', 'streams.create', CLUSTER, UNCONFIRMED),
   listStreams: read(READ, 'StreamService/ListStreams', NO_RELAY, LOCAL, { group: 'any' }),
   getStream: read(READ, 'StreamService/GetStream', 'streams.show', REPLICA),
+  getStreamLimits: read(CONSUME_SCOPED, 'StreamService/GetStreamLimits', 'streams.limits', REPLICA, {
+    group: 'any',
+    requires: [STREAM_LIMITS],
+  }),
   setStream: write(MANAGE, 'StreamService/SetStream', 'streams.change', UNCONFIRMED),
   previewRetention: read(MANAGE, 'StreamService/PreviewRetention', 'streams.previewRetention'),
   deleteStream: write(MANAGE, 'StreamService/DeleteStream', 'streams.delete', CLUSTER, UNCONFIRMED, BEFORE_BASELINE),

@@ -27,6 +27,8 @@ import { type Allowance, JobHolds } from './job-holds.ts';
 interface Removal {
   /** Lowers the first retained counter, to keep pending scheduled events and to expire many jobs in steps. */
   firstToKeep(wanted: number): Promise<number>;
+  /** Lowers it further, to keep the content of the large runs of tasks. */
+  firstNeededBase(wanted: number): Promise<number>;
   /** The oldest pending scheduled event before `wanted`, if any. It does not report that retention is held. */
   oldestPendingBelow(wanted: number): Promise<number | undefined>;
   readonly consumers: Pick<Consumers, 'unfinished' | 'moves' | 'groups' | 'waitOf' | 'removals'>;
@@ -253,7 +255,8 @@ export class Retention {
     const { finishedBefore, firstToKeep: unheld = wanted } = allowance ?? {};
     const hold = this.options.backupHold?.();
     const allowed = await this.heldForBackup(unheld, hold, applied);
-    const firstCounter = ancestry.lowestStart(await this.removal.firstToKeep(allowed));
+    const reachable = ancestry.lowestStart(await this.removal.firstToKeep(allowed));
+    const firstCounter = ancestry.lowestStart(await this.removal.firstNeededBase(reachable));
     if (firstCounter > firstOf(group).firstCounter) {
       const keepsNone = ancestry.firstFrom(firstCounter) >= applied.nextCounter;
       const index = keepsNone ? applied.index : await this.indexBefore(firstCounter);
@@ -266,8 +269,9 @@ export class Retention {
     await this.capacity.measure();
     const { maxAgeMs } = this.state.settings ?? {};
     // No timer is needed if a pending scheduled event or an unfinished job is holding back retention. Its end appends a
-    // record, which triggers the next check. Parked copies, however, move once enough events have expired.
-    if (maxAgeMs !== undefined && (firstCounter === wanted || this.hold?.state === 'parked'))
+    // record, which triggers the next check. Parked copies, however, move once enough events have expired, and the base
+    // of a run goes with the last event that names it.
+    if (maxAgeMs !== undefined && (reachable === wanted || this.hold?.state === 'parked'))
       await this.scheduleExpiry(maxAgeMs, wanted);
     await this.moveParked(settings, wanted, unheld, applied);
   }

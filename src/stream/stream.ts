@@ -79,6 +79,7 @@ import { CheckpointCommitter } from './projections/checkpoint-committer.ts';
 import { ProjectionMonitor } from './projections/projection-monitor.ts';
 import { Projections } from './projections/projections.ts';
 import { Retention } from './retention.ts';
+import { firstNeededBase } from './run-bases.ts';
 import { RecurringSchedules } from './schedule/recurring-schedules.ts';
 import { type AppendUpdate, Scheduler } from './schedule/scheduler.ts';
 
@@ -231,6 +232,8 @@ export class Stream {
     const { consumers } = this;
     return new Retention(this.options, {
       firstToKeep: async (wanted) => consumers.removals.firstToKeep(await scheduler.firstToKeep(wanted)),
+      firstNeededBase: (wanted) =>
+        firstNeededBase({ group: this.group, index: this.index, slices: this.options.budget.slices }, wanted),
       oldestPendingBelow: async (wanted) => (await scheduler.oldestPendingBelow(wanted))?.[1],
       consumers,
       removeBefore: async (begin, basis) => {

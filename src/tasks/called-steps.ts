@@ -25,6 +25,8 @@ export interface CalledStep {
   sinceMs: number;
   /** The result of a `returned` step. */
   result?: CallResult | undefined;
+  /** The key of the signal that an `idle` wait can take. */
+  signalKey?: string | true | undefined;
   /** How far this worker has come with the children: `unsure` if any of them may owe a report. */
   children?: 'reopened' | 'unsure' | 'checked' | undefined;
 }

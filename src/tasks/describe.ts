@@ -1,7 +1,7 @@
 /** What applications and operators see of a run. */
 import { FlotillaError, hasCode } from '../base/index.ts';
 import { childId } from './children.ts';
-import type { RunEvent, RunView } from './fold.ts';
+import { type RunView, signalKeyed } from './fold.ts';
 import { isOwnTag, type RunName, TAGS, tagValue } from './layout.ts';
 import {
   type Attempts,
@@ -9,11 +9,11 @@ import {
   type Outcome,
   outputOf,
   type RunError,
-  type RunRecord,
   type StepRecord,
   type StoredValue,
-  signalOf,
 } from './record.ts';
+import type { RunEvent } from './run-events.ts';
+import { handledSignals, keyOfSignal, knownSignal, signalAddress, signalNameOf } from './signals.ts';
 import { type LoadedRun, loadRun, type OwnerJob, type RunStore } from './store.ts';
 
 export const RUN_STATES = ['queued', 'running', 'waiting', 'succeeded', 'failed', 'cancelled'] as const;
@@ -24,6 +24,8 @@ export type RunState = (typeof RUN_STATES)[number];
 export interface StepInfo {
   readonly name: string;
   readonly kind: StepRecord['kind'];
+  /** For a `waitFor`, the name of its signal. A repeated wait has a name such as `message#2`. */
+  readonly signal: string | undefined;
   readonly state: 'open' | 'succeeded' | 'failed';
   readonly startedAt: Date;
   readonly endedAt: Date | undefined;
@@ -41,14 +43,17 @@ export interface StepInfo {
 
 export interface SignalInfo {
   readonly name: string;
+  readonly id: string | undefined;
   readonly value: unknown;
   readonly at: Date;
   /** Whether a `waitFor()` has taken it. */
   readonly isRead: boolean;
+  /** Why the worker's schema has refused it. */
+  readonly error: string | undefined;
 }
 
 /** Turns a stored value into what the application sees. */
-export type ValueReader = (stored: StoredValue, role?: 'input' | 'output') => unknown;
+export type ValueReader = (stored: StoredValue, role?: 'input' | 'output' | { readonly signal: string }) => unknown;
 
 /** The record of a run. */
 export interface RunInfo<Input = unknown, Output = unknown> extends RunName {
@@ -69,6 +74,8 @@ export interface RunInfo<Input = unknown, Output = unknown> extends RunName {
   readonly wakeAt: Date | undefined;
   /** The steps that a waiting run waits for. */
   readonly waitingFor: readonly string[];
+  /** How often the run has started again. The input, attempts, steps and signals are those since the last time. */
+  readonly restarts: number;
   /** The handler's attempts since the start or the last `retry()`. A replay after a wait is not an attempt. */
   readonly attempts: number;
   /** The errors of the last five failed attempts, oldest first. */
@@ -137,7 +144,7 @@ export function describeRun({ view, state, outcome }: InspectedRun, read: ValueR
   const { record } = view;
   const waitingFor = state === 'waiting' ? (record.waitingFor ?? []) : [];
   const awaited = new Set(waitingFor);
-  const taken = new Set(record.steps.flatMap(({ name, kind, value }) => (kind === 'waitFor' && value ? name : [])));
+  const handled = handledSignals(record.steps);
   const wakes = record.steps.flatMap(({ name, wakeMs }) => (awaited.has(name) ? (wakeMs ?? []) : []));
   const wakeMs = record.notBeforeMs ?? (wakes.length > 0 ? Math.min(...wakes) : undefined);
   const isInAttempt = state === 'running' || (record.startedMs !== undefined && record.notBeforeMs === undefined);
@@ -157,16 +164,18 @@ export function describeRun({ view, state, outcome }: InspectedRun, read: ValueR
     endedAt: dateOf(record.endedMs ?? view.cancel?.atMs),
     wakeAt: state === 'waiting' ? dateOf(wakeMs) : undefined,
     waitingFor,
+    restarts: record.restarts ?? 0,
     attempts: (record.failures ?? 0) + (isInAttempt && record.outcome?.state !== 'failed' ? 1 : 0),
     errors: describeErrors(record),
     progress: record.progress,
-    steps: record.steps.map((step) => describeStep(step, record, read)),
-    signals: record.signals.map(([name, atMs, value, annotations]) => ({
-      name,
-      value: read({ value, ...annotations }),
-      at: new Date(atMs),
-      isRead: taken.has(name),
-    })),
+    steps: record.steps.map((step) => describeStep(step, view, read)),
+    signals: record.signals.map(knownSignal).map((signal) => {
+      const { name, id, atMs } = signal;
+      const address = signalAddress(name, keyOfSignal(signal));
+      const error = handled.get(address);
+      const isRead = handled.has(address) && error === undefined;
+      return { name, id, value: read(signal, { signal: name }), at: new Date(atMs), isRead, error };
+    }),
   };
 }
 
@@ -174,18 +183,21 @@ function describeErrors({ errors = [] }: Attempts): RunInfo['errors'] {
   return errors.map(({ atMs, ...error }) => ({ ...error, at: new Date(atMs) }));
 }
 
-function describeStep(step: StepRecord, record: RunRecord, read: ValueReader): StepInfo {
+function describeStep(step: StepRecord, view: RunView, read: ValueReader): StepInfo {
   const { name, kind, error, children } = step;
   const outcome = error === undefined ? 'succeeded' : 'failed';
+  const signal = kind === 'waitFor' ? signalNameOf(step) : undefined;
+  // A wait records only which signal it has taken.
+  const taken = signal !== undefined && step.value !== undefined && signalKeyed(view, signal, step.value);
   return {
     name,
     kind,
+    signal,
     state: hasEnded(step) ? outcome : 'open',
     startedAt: new Date(step.startedMs),
     endedAt: dateOf(step.endedMs),
     wakeAt: dateOf(step.wakeMs),
-    // A wait records only that its signal has come.
-    result: read(kind === 'waitFor' && step.value === true ? (signalOf(record, name) ?? {}) : step),
+    result: taken ? read(taken, { signal: taken.name }) : read(signal === undefined ? step : {}),
     failures: step.failures ?? 0,
     error,
     errors: describeErrors(step),

@@ -11,13 +11,15 @@
  *     8 signal
  *
  * The view is the record of event 6, with step 7 and signal 8. Retention may delete events 1 to 4, but stops at job 5
- * while that is unfinished. So the owning job always keeps a whole record, and everything after it.
+ * while that is unfinished. So the owning job always keeps a whole record, and everything after it. A large record is
+ * stored in another form: see base.ts.
  *
  * Only this file changes a view, and only for an event that is stored. A worker folds its own writes once they are
  * acknowledged, so its view is always what another worker would read.
  */
+import { type Base, NO_CONTENT, readBase, type ShortRecord } from './base.ts';
 import { childId } from './children.ts';
-import { withoutMarker } from './extended-form.ts';
+import { isExtended, withoutMarker } from './extended-form.ts';
 import { DELAY_KEY, isDueCopy, originalId, parentOf, type RunName, TASK_LIMITS, VALIDATED_KEY } from './layout.ts';
 import {
   type Began,
@@ -25,28 +27,17 @@ import {
   type Children,
   hasEnded,
   jsonBytes,
-  outputOf,
   type RunError,
   type RunRecord,
+  runTooLarge,
   type Signal,
   type StepChanges,
   type StepRecord,
-  tooLarge,
   valueItems,
+  valueTooLarge,
 } from './record.ts';
-
-/** The part of a stored event that a run needs. */
-export interface RunEvent {
-  readonly id: string;
-  readonly namespace: string;
-  readonly type: string | undefined;
-  readonly parentId: string | undefined;
-  readonly timestamp: Date;
-  readonly deliverAt: Date | undefined;
-  readonly tags: readonly string[];
-  readonly metadata: ReadonlyMap<string, string>;
-  text(): string;
-}
+import { foreignData, type RunEvent, workerData } from './run-events.ts';
+import { type KnownSignal, keyOfSignal, knownSignal, signalAddress } from './signals.ts';
 
 export interface RunView extends RunName {
   readonly record: RunRecord;
@@ -70,6 +61,13 @@ export interface RunView extends RunName {
   readonly messages: number;
   /** The `cancel` event of a run whose `end` is not written yet. */
   readonly cancel?: { readonly id: string; readonly atMs: number };
+  /** The base that the next record can name, and the time at which it was stored. */
+  readonly base: Base | undefined;
+  readonly baseMs: number;
+  /** About the size of the record. See {@link hasRoom}. */
+  readonly bytes: number;
+  /** About the size of the events from the base on, which every reader gets. */
+  readonly readBytes: number;
   /** Why the run must fail instead of running. */
   readonly defect?: RunError | undefined;
 }
@@ -83,8 +81,10 @@ interface Folded extends Mutable<RunView> {
     signals: RunRecord['signals'][number][];
   };
   fruitlessAttempts: Set<number>;
-  /** At least the size of the record. See {@link hasRoom}. */
-  bytes: number;
+  /** The positions of the signals by address. Built on first use. */
+  signalPositions: Map<string, number> | undefined;
+  /** By the key of a step's children, the size of their outputs. Measured on first use. */
+  outputBytes: Map<string, number> | undefined;
   /** The positions of the steps by name, and of those with children by their key. Built on first use. */
   positions: { readonly byName: Map<string, number>; readonly byKey: Map<string, number> } | undefined;
 }
@@ -107,43 +107,24 @@ export function foldRun(name: RunName, given: readonly RunEvent[], endId: string
   const events = [...byId].sort(([one], [other]) => (one < other ? -1 : 1)).map(([, event]) => event);
   let view: Folded | undefined;
   let at = events.length;
-  while (view === undefined && at > 0) view = storedView(name, events[--at]);
+  while (view === undefined && at > 0) view = storedView(name, events, --at);
   // A second start of a run does nothing, so only the first counts.
   const start = events.find(({ type }) => type === 'start');
   // Only the original has the time at which a delayed run was started.
   view ??= start && startView(name, start, given.find(({ id }) => id === originalId(start)) ?? start);
   if (view === undefined) return undefined;
-  for (const event of events.slice(at)) {
-    const write = originalId(event) > view.recordId ? writeIn(event) : undefined;
-    if (write !== undefined) applyWrite(view, write, event.id, event.timestamp.getTime());
-  }
+  for (const event of events.slice(at)) if (originalId(event) > view.recordId) applyEvent(view, event);
   applyMessages(view, events, endId);
+  // A due copy is read beside its original.
+  view.readBytes += RECORD_EVENT_BYTES * given.filter(({ type }) => type === 'wait' || type === 'began').length;
+  if (view.record.isDamaged) view.defect = { name: 'Erased', message: "a part of the run's record was erased" };
   return view;
 }
 
-export function dataOf<Data>(event: RunEvent): Data {
-  return JSON.parse(event.text());
-}
+/** About the size of a short record with its event. */
+const RECORD_EVENT_BYTES = 500;
 
-/** Any program with `append` can write a start or a message. Returns undefined unless the data is JSON or empty. */
-function foreignData(event: RunEvent): { readonly value?: unknown } | undefined {
-  try {
-    return event.text() === '' ? {} : { value: dataOf(event) };
-  } catch {
-    return undefined;
-  }
-}
-
-/**
- * Returns the data of a worker's event, or undefined if it lacks a field that workers always write. An event that
- * somebody has written by hand then counts for nothing, instead of failing every listing of the task.
- */
-export function workerData<Data>(event: RunEvent, field: keyof Data): Data | undefined {
-  const data = foreignData(event)?.value as Data | undefined;
-  return data?.[field] === undefined ? undefined : data;
-}
-
-function viewOf(name: RunName, event: RunEvent, stored: RunRecord): Folded {
+function viewOf(name: RunName, event: RunEvent, stored: RunRecord, bytes: number): Folded {
   const recordId = originalId(event);
   const record = withoutMarker(stored) as Folded['record'];
   return {
@@ -159,8 +140,13 @@ function viewOf(name: RunName, event: RunEvent, stored: RunRecord): Folded {
     fruitlessAttempts: new Set(),
     seenThrough: '',
     messages: 0,
-    bytes: Number.POSITIVE_INFINITY,
+    base: undefined,
+    baseMs: 0,
+    bytes,
+    readBytes: 0,
     positions: undefined,
+    signalPositions: undefined,
+    outputBytes: undefined,
   };
 }
 
@@ -169,7 +155,7 @@ function startView(name: RunName, event: RunEvent, original: RunEvent): Folded {
   const { metadata } = event;
   const createdMs = original.timestamp.getTime();
   const delayMs = Number(metadata.get(DELAY_KEY));
-  const view = viewOf(name, event, {
+  const record: RunRecord = {
     startId: originalId(event),
     input: data?.value,
     isValidated: metadata.has(VALIDATED_KEY) || undefined,
@@ -181,40 +167,65 @@ function startView(name: RunName, event: RunEvent, original: RunEvent): Folded {
     steps: [],
     signals: [],
     readThrough: originalId(event),
-  });
+  };
+  const view = viewOf(name, event, record, data?.length ?? 0);
   // The first attempt can call the handler without a claim.
   view.fruitlessAttempts.add(1);
   if (data === undefined) view.defect = { name: 'InvalidInput', message: 'input: the data of the start is not JSON' };
   return view;
 }
 
-function storedView(name: RunName, event: RunEvent | undefined): Folded | undefined {
-  if (event?.type === 'began') {
-    const began = workerData<Began>(event, 'job');
-    if (began?.record === undefined) return undefined;
-    const view = viewOf(name, event, began.record);
-    applyClaim(view, began, event.timestamp.getTime());
-    return view;
-  }
-  if (event?.type !== 'wait' && event?.type !== 'end') return undefined;
-  const stored = workerData<RunRecord>(event, 'readThrough');
+/** Returns the view as of the event at this position, if that has a record. */
+function storedView(name: RunName, events: readonly RunEvent[], at: number): Folded | undefined {
+  const event = events[at];
+  if (event?.type !== 'began' && event?.type !== 'wait' && event?.type !== 'end') return undefined;
+  const began = event.type === 'began' ? workerData<Began>(event, 'job') : undefined;
+  const stored = event.type === 'began' ? began?.record : workerData<RunRecord | ShortRecord>(event, 'readThrough');
   if (stored === undefined) return undefined;
-  const view = viewOf(name, event, stored);
-  if (event.type === 'wait') return view;
+  const view =
+    'base' in stored ? basedView(name, events, event, stored) : viewOf(name, event, stored, event.text().length);
   const { record } = view;
+  if (began !== undefined) applyClaim(view, began, event.timestamp.getTime());
+  if (event.type !== 'end') return view;
   record.endedMs ??= event.timestamp.getTime();
   if (record.outcome?.ranMs !== undefined) record.startedMs ??= record.endedMs - record.outcome.ranMs;
   view.phase = 'ended';
   return view;
 }
 
-function writeIn(event: RunEvent): OwnWrite | undefined {
-  const { type, tags } = event;
-  if (type === 'admit') return { type, tags };
-  const began = type === 'began' && workerData<Began>(event, 'job');
-  if (began) return { type: 'began', data: began };
-  const changes = type === 'step' && workerData<StepChanges>(event, 'steps');
-  return changes ? { type: 'step', data: changes } : undefined;
+/** The steps that a short record adds are in the event that follows it, which is applied later. */
+function basedView(name: RunName, events: readonly RunEvent[], event: RunEvent, short: ShortRecord): Folded {
+  const { base, endedSteps, ...fields } = short;
+  const damaged = (): Folded =>
+    viewOf(name, event, { ...fields, ...NO_CONTENT, steps: [], signals: [], isDamaged: true }, 0);
+  const [content, first, length = 0] = readBase(base, events) ?? [];
+  if (content === undefined || first === undefined) return damaged();
+  const view = viewOf(name, event, { ...fields, ...content }, length);
+  Object.assign(view, { base, baseMs: first.timestamp.getTime(), readBytes: length, isExtended: true });
+  const steps = events.filter(({ id, type }) => type === 'step' && id > first.id);
+  for (const step of steps) if (step.id < view.recordId) applyEvent(view, step);
+  const following = steps.find(({ id }) => id > view.recordId);
+  const added = (following && workerData<StepChanges>(following, 'steps')?.steps) ?? [];
+  return [...view.record.steps, ...added].filter(hasEnded).length < endedSteps ? damaged() : view;
+}
+
+function applyEvent(view: Folded, event: RunEvent): void {
+  const { id, type, tags } = event;
+  const atMs = event.timestamp.getTime();
+  if (type === 'admit') applyWrite(view, { type, tags }, id, atMs);
+  if (type !== 'began' && type !== 'step') return;
+  const { value, length = 0 } = foreignData(event) ?? {};
+  // See `workerData`.
+  const data = value as (Began & StepChanges) | undefined;
+  if ((type === 'began' ? data?.job : data?.steps) === undefined || data === undefined) return;
+  applyWrite(view, { type, data }, id, atMs);
+  view.readBytes += length;
+  if (type === 'step' && data.steps.some(hasEnded)) view.bytes += length;
+}
+
+/** Lets the worker's next records name a base that it has just stored. */
+export function adoptBase(view: RunView, base: Base): void {
+  Object.assign(view, { base, baseMs: Number.POSITIVE_INFINITY, readBytes: 0 });
 }
 
 /** Applies a worker's write, which was stored with this id and time. */
@@ -223,10 +234,10 @@ export function applyWrite(given: RunView, write: OwnWrite, id: string, atMs: nu
   if (write.type === 'admit') view.record.tags = write.tags;
   else if (write.type === 'step') applyChanges(view, write.data);
   else {
-    const stored = write.data.record;
-    if (stored !== undefined) {
-      const record = withoutMarker(stored) as Folded['record'];
-      Object.assign(view, { record, recordId: id, isExtended: record !== stored, positions: undefined });
+    const { record } = write.data;
+    if (record !== undefined) {
+      const isNew = view.base !== undefined || isExtended(record);
+      Object.assign(view, { record, recordId: id, isExtended: isNew, positions: undefined });
       view.fruitlessAttempts.clear();
     }
     applyClaim(view, write.data, atMs);
@@ -272,6 +283,20 @@ export function stepNamed(view: RunView, name: string): StepRecord | undefined {
   return view.record.steps[positionOf(view, name) ?? -1];
 }
 
+/** The signal of this name that has this key. */
+export function signalKeyed(view: RunView, name: string, key: unknown): KnownSignal | undefined {
+  const signal = view.record.signals[signalPositionsIn(view as Folded).get(signalAddress(name, key)) ?? -1];
+  return signal && knownSignal(signal);
+}
+
+function signalPositionsIn(view: Folded): Map<string, number> {
+  const { signals } = view.record;
+  view.signalPositions ??= new Map(
+    signals.map(([name, , , marks = {}], at) => [signalAddress(name, keyOfSignal(marks)), at]),
+  );
+  return view.signalPositions;
+}
+
 /** Applies the messages among the events of a read that ended at `endId`, except those that the view has. */
 export function applyMessages(given: RunView, events: readonly RunEvent[], endId: string): void {
   const view = given as Folded;
@@ -279,8 +304,9 @@ export function applyMessages(given: RunView, events: readonly RunEvent[], endId
   for (const event of events) {
     const { id, type } = event;
     if (type !== 'cancel' && type !== 'signal' && type !== 'child') continue;
-    if (id <= view.record.readThrough || id <= view.seenThrough) continue;
-    view.messages++;
+    const { readThrough } = type === 'cancel' ? view.record : (view.base ?? view.record);
+    if (id <= readThrough || id <= view.seenThrough) continue;
+    if (id > view.record.readThrough) view.messages++;
     if (type === 'child') reported.add(applyReport(view, event));
     else if (type === 'signal') applySignal(view, event);
     else if (view.phase !== 'ended') view.cancel ??= { id, atMs: event.timestamp.getTime() };
@@ -295,15 +321,24 @@ export function applyMessages(given: RunView, events: readonly RunEvent[], endId
 }
 
 function applySignal(view: Folded, event: RunEvent): void {
-  const { name, deadlineMs: seenMs, ...value } = (foreignData(event)?.value ?? {}) as Partial<Signal>;
-  if (typeof name !== 'string' || view.record.signals.some(([known]) => known === name)) return;
+  const { value: data, length = 0 } = foreignData(event) ?? {};
+  const { name, value, deadlineMs: seenMs, id, types, accepted, isValidated, start } = (data ?? {}) as Partial<Signal>;
+  if (typeof name !== 'string' || (id !== undefined && (typeof id !== 'string' || id === ''))) return;
   const atMs = event.timestamp.getTime();
+  const first = signalKeyed(view, name, id);
   const step = stepNamed(view, name);
-  const deadlineMs = seenMs === undefined && step?.kind === 'waitFor' ? step.wakeMs : seenMs;
-  if (typeof deadlineMs === 'number' && atMs >= deadlineMs) return;
-  const signal = [name, atMs, ...valueItems(value)] as const;
-  if (view.defect === undefined && hasRoom(view, signal)) view.record.signals.push(signal);
-  else view.defect ??= tooLarge(`the signal "${name}"`);
+  const wait = id === undefined && step?.kind === 'waitFor' ? step : undefined;
+  const deadlineMs = seenMs === undefined ? wait?.wakeMs : seenMs;
+  if (id === undefined && typeof deadlineMs === 'number' && atMs >= deadlineMs) return;
+  const isAnswered = first?.isValidated || first?.atMs === atMs || (wait && hasEnded(wait) && wait.value !== event.id);
+  if (first !== undefined && (id !== undefined || (isAnswered && wait?.value !== event.id))) return;
+  const marks = { types, accepted, id, spareId: first && event.id, isValidated, start };
+  view.readBytes += length;
+  if (view.defect !== undefined || !hasRoom(view, length)) view.defect ??= runTooLarge(`the signal "${name}"`);
+  else {
+    signalPositionsIn(view).set(signalAddress(name, keyOfSignal(marks)), view.record.signals.length);
+    view.record.signals.push([name, atMs, ...valueItems(value, marks)]);
+  }
 }
 
 /** Returns the children that the report has changed. */
@@ -315,9 +350,10 @@ function applyReport(view: Folded, event: RunEvent): FoldedChildren | undefined 
   const children = view.record.steps[positionsIn(view).byKey.get(key) ?? -1]?.children as FoldedChildren | undefined;
   if (children?.results[index] !== null || childId(children, index) !== report.id) return undefined;
   if (report.error === undefined) {
-    const result = [children.round, ...valueItems(outputOf(report))] as const;
-    if (view.defect === undefined && hasRoom(view, result)) children.results[index] = result;
-    else view.defect ??= tooLarge(`the output of run ${report.id}`);
+    const { output, types, accepted } = report;
+    const result = [children.round, ...valueItems(output, { types, accepted })] as const;
+    view.defect ??= addOutput(view, children, jsonBytes(result), report.id);
+    if (view.defect === undefined) children.results[index] = result;
   } else if (children.reopen !== undefined || event.id <= (children.reopenedThrough ?? '')) return undefined;
   else {
     if (children.failure === undefined || children.failed === undefined) children.failed = [];
@@ -328,13 +364,22 @@ function applyReport(view: Folded, event: RunEvent): FoldedChildren | undefined 
   return children;
 }
 
+/** The outputs of one step are one value. Returns the limit that they pass. */
+function addOutput(view: Folded, { key, results }: Children, bytes: number, id: string): RunError | undefined {
+  view.outputBytes ??= new Map();
+  const sum = (view.outputBytes.get(key) ?? jsonBytes(results)) + bytes - 'null'.length;
+  view.outputBytes.set(key, sum);
+  view.readBytes += bytes;
+  if (sum > TASK_LIMITS.valueBytes) return valueTooLarge(`the output of run ${id}, together with its siblings,`);
+  return hasRoom(view, bytes) ? undefined : runTooLarge(`the output of run ${id}`);
+}
+
 /**
- * Whether the record can also take a value. Measuring it for every value would take quadratic time, so this adds up the
- * values, and measures the record only if that sum is over the limit.
+ * Whether the record can also take a value of this size. Measuring it for every value would take quadratic time, so this
+ * adds up the values, and measures the record only if that sum is over the limit.
  */
-export function hasRoom(given: RunView, value: unknown): boolean {
+export function hasRoom(given: RunView, bytes: number): boolean {
   const view = given as Folded;
-  const bytes = jsonBytes(value) + 1;
   view.bytes += bytes;
   if (view.bytes > TASK_LIMITS.recordBytes) view.bytes = jsonBytes(view.record) + bytes;
   return view.bytes <= TASK_LIMITS.recordBytes;

@@ -67,6 +67,14 @@ export class HandlerPath {
   }
 }
 
+export function findWrongCall(name: string, request: StepRequest, steps: CalledSteps): string | undefined {
+  if (steps.get(name)) return 'this run already has a step of that name; await that one again, or use another name';
+  // A wait that has lost a race is still open, and would take the next signal unnoticed.
+  if (request.kind !== 'waitFor' || request.previous === undefined) return undefined;
+  if (steps.get(request.previous)?.state === 'resolved') return undefined;
+  return 'the previous wait for that signal is still open; await that one again, or end it with timeoutMs';
+}
+
 /** Says how a call differs from the step that the record has under its name, if the handler would get a wrong result. */
 export function findMismatch(request: StepRequest, recorded: StepRecord): string | undefined {
   const { kind, children, error } = recorded;

@@ -13,11 +13,11 @@ export const TASK_LIMITS = {
   idLength: 900,
   stepNameLength: 200,
   /** One event by default, less the room for the errors that report a passed limit. */
-  recordBytes: 1024 * 1024 - 48 * 1024,
+  valueBytes: 1024 * 1024 - 48 * 1024,
+  /** Every wake reads the whole record. */
+  recordBytes: 64 * 1024 * 1024,
   errors: 5,
   errorLength: 1000,
-  /** Every wait stores the record again. */
-  waits: 1000,
   /** The cancellations of all open children share one batch with their parent's end. */
   openChildren: 50_000,
   /** Crashes in a row that record no step, as when the input exhausts the worker's memory. */
@@ -45,6 +45,8 @@ export const TAGS = {
   debounce: 'task-debounce:',
   admitted: 'task-admitted:',
   watch: 'task-watch:',
+  base: 'task-base:',
+  signal: 'task-signal:',
 } as const;
 
 /** The metadata of a child's `start`, with a {@link ParentLink} as JSON. */

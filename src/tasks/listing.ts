@@ -11,8 +11,8 @@ import {
   type RunState,
   type ValueReader,
 } from './describe.ts';
-import type { RunEvent } from './fold.ts';
 import { isDueCopy, originalId, runIdOf, TAGS, TASK_LIMITS, tagValue, taskGlobs, withDueCopies } from './layout.ts';
+import type { RunEvent } from './run-events.ts';
 import { ifRemoved, PARALLEL_LOADS, type RunFilter, type RunStore } from './store.ts';
 
 export interface RunSelection {

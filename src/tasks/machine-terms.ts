@@ -1,7 +1,8 @@
 /** What goes into a `RunMachine`, and what comes out of it. */
 import type { Failure, RetryPolicy } from './attempts.ts';
 import type { OwnWrite } from './fold.ts';
-import type { Children, Leftovers, RunError, RunRecord, StepRecord, StoredValue } from './record.ts';
+import type { Children, Leftovers, RunError, RunRecord, StartInput, StepRecord, StoredValue } from './record.ts';
+import type { SignalCheck } from './signals.ts';
 
 export interface MachineTerms {
   /** The job that owns the run, or that is about to take it from its timer. */
@@ -17,6 +18,7 @@ export interface MachineTerms {
   /** The time limit of each step, and of the handler between steps. */
   readonly maxRunMs: number;
   readonly input: InputVerdict;
+  readonly checkSignal: SignalCheck;
   /** Returns a number from 0 up to, but not including, 1. */
   readonly random: () => number;
 }
@@ -29,11 +31,16 @@ export type InputVerdict =
 /** A step as the handler has called it. */
 export type StepRequest =
   | { readonly kind: 'run'; readonly attempts: number | undefined }
-  | { readonly kind: 'sleep' | 'waitFor'; readonly ms: number | undefined }
+  | { readonly kind: 'sleep'; readonly ms: number }
+  /** A repeated wait names its `signal`, and the step of the `previous` wait for it. */
+  | { readonly kind: 'waitFor'; readonly ms: number | undefined; readonly signal?: string; readonly previous?: string }
   | { readonly kind: 'call' | 'map'; readonly task: string; readonly count: number; readonly key: string };
 
 /** How a handler or a step's function has ended. */
 export type CallResult = { readonly kind: 'value'; readonly value: StoredValue } | Failure;
+
+/** A handler can also return the result of `restart()`. */
+export type HandlerResult = CallResult | { readonly kind: 'restart'; readonly start: StartInput };
 
 /** Append the write, and call `stored()`. If a newer event gets in the way, fold it and ask for the next action. */
 export interface Store {
@@ -41,7 +48,9 @@ export interface Store {
   readonly write: OwnWrite;
   /** The write records a timeout or a sleep's end, which an earlier signal or report must precede in a race. */
   readonly yieldsToMessages: boolean;
-  readonly hasProgress: boolean;
+  /** The changed steps and the number of progress values that it has. */
+  readonly steps: readonly StepRecord[];
+  readonly progressCount: number;
 }
 
 /** Hand the run to a timer, on the condition that it has no message that the view lacks. */
@@ -79,5 +88,5 @@ export type Action =
   | { readonly kind: 'idle'; readonly untilMs: number }
   /** Give the job back, so that another worker continues the run. */
   | { readonly kind: 'release' }
-  /** Abort whatever still runs, and append the `end`. */
-  | { readonly kind: 'end'; readonly record: RunRecord };
+  /** Abort whatever still runs, and append the `end`, or a `wait` without a delay. A success yields to signals. */
+  | { readonly kind: 'end' | 'restart'; readonly record: RunRecord };

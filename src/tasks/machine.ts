@@ -20,27 +20,30 @@
  *
  * That `wait` fails, because its condition is that the run has no message that the view lacks. The driver then folds
  * the signal and asks again, so the outcome is the same. A timeout is stored under the same condition for signals, so
- * the order of the log decides between the two. A signal that no step takes stays in the record as unread.
+ * the order of the log decides between the two. A signal that no step takes stays in the record as unread. A success
+ * is stored under that condition too, so a signal that may start the run again is never missed.
  */
 import { backoffOf, type Failure, isLastAttempt, withFailure } from './attempts.ts';
 import { type CalledStep, CalledSteps } from './called-steps.ts';
 import { childId, needsWorker, openChildren, openIndexes } from './children.ts';
 import { hasRoom, type RunView, stepNamed } from './fold.ts';
-import { findMismatch, HandlerPath } from './handler-path.ts';
+import { findMismatch, findWrongCall, HandlerPath } from './handler-path.ts';
 import { TAGS, TASK_LIMITS, tagValue } from './layout.ts';
-import type { Action, CallResult, MachineTerms, StepRequest, Store, Wait } from './machine-terms.ts';
+import type { Action, CallResult, HandlerResult, MachineTerms, StepRequest, Store, Wait } from './machine-terms.ts';
 import {
-  hasEnded,
   jsonBytes,
   limitError,
   type RunError,
   type RunRecord,
+  runTooLarge,
+  type StartInput,
   type StepRecord,
-  signalOf,
-  tooLarge,
+  valueTooLarge,
 } from './record.ts';
+import { restartedRecord, restartForSignal, signalsToKeep } from './restarts.ts';
+import { keyOfSignal, nextSignal } from './signals.ts';
 import { firstRecordOf, recordAfter } from './step-records.ts';
-import { UnsavedChanges } from './unsaved-changes.ts';
+import { type Sized, UnsavedChanges } from './unsaved-changes.ts';
 
 type Phase =
   /** The handler has not been called, and perhaps will not be. */
@@ -50,7 +53,11 @@ type Phase =
   | { readonly kind: 'failing'; readonly failure: Failure }
   /** The handler is not called again before this time. */
   | { readonly kind: 'pausing'; readonly untilMs: number }
+  | { readonly kind: 'restarting'; readonly start: StartInput }
   | { readonly kind: 'ending'; readonly outcome: NonNullable<RunRecord['outcome']> };
+
+/** A step whose outcome is not stored yet, with the cluster's time of that outcome. */
+type Ended = readonly [CalledStep, atMs: number];
 
 /** A handler that runs for this long gets a `began`, and its open steps are stored, so that `info()` shows them. */
 const VISIBLE_AFTER_MS = 1000;
@@ -62,6 +69,8 @@ const CHILD_CHECK_MS = 60_000;
 const BLOCKED_PAUSE_MS = 1000;
 /** How long a deployment may take before a run fails whose input only its starter's release accepts. */
 const REFUSED_INPUT_MS = 60 * 60 * 1000;
+
+const UNSTORED_PROGRESS = 'progress: it is reported faster than it can be stored; await the calls';
 
 export class RunMachine {
   private readonly view: RunView;
@@ -79,8 +88,6 @@ export class RunMachine {
   private activeMs = 0;
   private visibleMs = Number.POSITIVE_INFINITY;
   private isStopping = false;
-  /** Whether a step has started or ended, so that the next wait is not merely a long one's next timer. */
-  private hasProgressed = false;
   /** The steps whose state the write in flight changes. */
   private storing: readonly CalledStep[] = [];
   /** No `idle` step can end before the view has more messages than these, or the cluster reaches this time. */
@@ -92,7 +99,7 @@ export class RunMachine {
     this.steps = new CalledSteps(view.record.steps);
     this.path = new HandlerPath(view.record, this.steps.lastOrder);
     this.unsaved = new UnsavedChanges(view, this.path);
-    if (terms.input.kind === 'accepted') this.unsaved.acceptInput(terms.input.changes);
+    if (terms.input.kind === 'accepted') this.unsaved.change(terms.input.changes);
     const crashes = view.fruitlessAttempts.values().filter((attempt) => attempt < terms.job.attempt);
     if (view.cancel !== undefined) this.phase = { kind: 'ending', outcome: { state: 'cancelled' } };
     else if (crashes.toArray().length >= TASK_LIMITS.crashes) this.fault(crashError(terms.job.lastError));
@@ -108,9 +115,7 @@ export class RunMachine {
   request(name: string, request: StepRequest, nowMs: number): void {
     this.activeMs = nowMs;
     const recorded = stepNamed(this.view, name);
-    const problem = this.steps.get(name)
-      ? 'this run already has a step of that name; await that one again, or use another name'
-      : recorded && findMismatch(request, recorded);
+    const problem = findWrongCall(name, request, this.steps) ?? (recorded && findMismatch(request, recorded));
     if (problem !== undefined) {
       this.fault(mistake(`step ${JSON.stringify(name)}: ${problem}`));
       return;
@@ -128,9 +133,14 @@ export class RunMachine {
   /** Returns false if the value will not be stored. A replay would otherwise take the progress back. */
   progress(value: unknown, isInStep: boolean): boolean {
     if (!isInStep && (!this.isReplaying || this.path.repeatsProgress())) return false;
-    if (hasRoom(this.view, value)) this.unsaved.progress = value === undefined ? [] : [value];
-    else this.fault(tooLarge('the progress'));
-    return this.unsaved.progress !== undefined;
+    const bytes = jsonBytes(value);
+    if (bytes > TASK_LIMITS.valueBytes) this.fault(valueTooLarge('the progress'));
+    else if (this.unsaved.bytes > TASK_LIMITS.recordBytes) this.fault(mistake(UNSTORED_PROGRESS));
+    else {
+      this.unsaved.addProgress(value, bytes);
+      return true;
+    }
+    return false;
   }
 
   // What has happened
@@ -140,9 +150,9 @@ export class RunMachine {
     const step = this.steps.get(name);
     if (step?.state !== 'running') return;
     this.activeMs = nowMs;
-    const isTooLarge = result.kind === 'value' && jsonBytes(result.value) > TASK_LIMITS.recordBytes;
+    const isTooLarge = result.kind === 'value' && jsonBytes(result.value) > TASK_LIMITS.valueBytes;
     if (result.kind === 'fault' || isTooLarge) {
-      this.fault(result.kind === 'fault' ? result.error : tooLarge(`the result of step "${name}"`));
+      this.fault(result.kind === 'fault' ? result.error : valueTooLarge(`the result of step "${name}"`));
       this.steps.move(step, 'resolved');
       return;
     }
@@ -151,19 +161,22 @@ export class RunMachine {
   }
 
   /** The handler has ended. */
-  finished(result: CallResult, nowMs: number): void {
+  finished(result: HandlerResult, nowMs: number): void {
     if (!this.isReplaying) return;
-    if (result.kind !== 'value') {
+    if (result.kind !== 'value' && result.kind !== 'restart') {
       if (result.kind !== 'failed-step' && result.kind !== 'fault') this.path.threw();
       this.phase = { kind: 'failing', failure: result };
       return;
     }
-    const { value: output, ...annotations } = result.value;
     const problem = this.path.takeSkippedWork() ?? this.path.findAbandonedWork(this.steps);
-    const ranMs = this.hasClaim ? undefined : Math.round(nowMs - this.calledMs);
     if (problem !== undefined) this.fault(mistake(problem));
-    else if (!hasRoom(this.view, result.value)) this.fault(tooLarge('the output'));
-    else this.phase = { kind: 'ending', outcome: { state: 'succeeded', output, ...annotations, ranMs } };
+    else if (result.kind === 'restart') this.phase = { kind: 'restarting', start: result.start };
+    else if (jsonBytes(result.value) > TASK_LIMITS.valueBytes) this.fault(valueTooLarge('the output'));
+    else {
+      const { value: output, ...annotations } = result.value;
+      const ranMs = this.hasClaim ? undefined : Math.round(nowMs - this.calledMs);
+      this.phase = { kind: 'ending', outcome: { state: 'succeeded', output, ...annotations, ranMs } };
+    }
   }
 
   /** Fails the run without another attempt. The handler is not told, because its `catch` might undo finished work. */
@@ -210,7 +223,7 @@ export class RunMachine {
   /** Returns the write for the batch that starts the children before this index. */
   startChildren(name: string, started: number): Store {
     const { children, ...step } = this.recordOf(name);
-    return this.store([{ ...step, children: children && { ...children, started } }]);
+    return this.store([sized({ ...step, children: children && { ...children, started } })]);
   }
 
   /** An input is invalid. That fails only the step, unless some children are already at work. */
@@ -251,6 +264,9 @@ export class RunMachine {
   /** Returns undefined after a change of the phase. */
   private decide(): Action | undefined {
     const { phase } = this;
+    const isLeaving = phase.kind === 'pausing' || phase.kind === 'restarting' || phase.kind === 'ending';
+    const isTruncated = phase.kind === 'ending' && phase.outcome.isTruncated;
+    if (isLeaving && !isTruncated && this.unsaved.needsOwnWrite) return this.claim() ?? this.store([]);
     switch (phase.kind) {
       case 'opening':
         return this.open();
@@ -260,8 +276,15 @@ export class RunMachine {
         return this.fail(phase.failure);
       case 'pausing':
         return this.waitUntil(phase.untilMs, { notBeforeMs: phase.untilMs, waitingFor: undefined }, []);
-      case 'ending':
-        return { kind: 'end', record: this.unsaved.endRecord(phase.outcome) };
+      case 'restarting': {
+        const record = this.unsaved.wholeRecord({});
+        return { kind: 'restart', record: restartedRecord(record, phase.start, signalsToKeep(record)) };
+      }
+      case 'ending': {
+        const record = this.unsaved.endRecord(phase.outcome);
+        const restarted = phase.outcome.state === 'succeeded' ? restartForSignal(record) : undefined;
+        return restarted === undefined ? { kind: 'end', record } : { kind: 'restart', record: restarted };
+      }
     }
   }
 
@@ -334,14 +357,14 @@ export class RunMachine {
     if (resolved !== undefined) return this.resolve(resolved);
     if (steps.missing !== undefined) return this.awaitMissing(steps.missing);
     const isVisible = this.nowMs >= this.visibleMs;
-    if (!this.hasClaim && (steps.in('new').size > 0 || this.unsaved.progress || isVisible)) return this.claim();
+    if (!this.hasClaim && (steps.in('new').size > 0 || this.unsaved.needsOwnWrite || isVisible)) return this.claim();
     this.startNewSteps();
     if (!this.isReplaying) return undefined;
     const action = this.timeOutStep() ?? this.storeOutcomes(this.findIdleEnds()) ?? this.call() ?? this.delegate();
     if (action !== undefined || !this.isReplaying) return action;
     // A step that has only started is not worth a write, unless the run is slow or leaves this worker.
     const isReleased = this.isStopping && steps.in('ready').size > 0 && steps.in('running').size === 0;
-    if (this.unsaved.progress || ((isVisible || isReleased) && this.unsaved.hasSteps)) return this.store([]);
+    if (this.unsaved.needsOwnWrite || ((isVisible || isReleased) && this.unsaved.hasSteps)) return this.store([]);
     if (isVisible) this.visibleMs = Number.POSITIVE_INFINITY;
     if (isReleased) return { kind: 'release' };
     if (steps.in('running').size > 0) return this.idle();
@@ -380,11 +403,12 @@ export class RunMachine {
       if (recorded === undefined && this.path.threwAfter !== undefined) continue;
       const record = firstRecordOf(step, recorded, this.clusterMs);
       if (record !== recorded) {
-        if (!hasRoom(this.view, record)) this.fault(tooLarge(`step "${step.name}"`));
+        const bytes = jsonBytes(record);
+        if (bytes > TASK_LIMITS.valueBytes) this.fault(valueTooLarge(`the number of children of step "${step.name}"`));
+        if (!hasRoom(this.view, bytes)) this.fault(runTooLarge(`step "${step.name}"`));
         if (!this.isReplaying) return;
-        this.unsaved.startStep(record);
+        this.unsaved.startStep(record, bytes);
         this.visibleMs = Math.min(this.visibleMs, this.nowMs + VISIBLE_AFTER_MS);
-        this.hasProgressed = true;
       }
       this.place(step);
     }
@@ -411,15 +435,15 @@ export class RunMachine {
   }
 
   /** Returns the `idle` steps that have ended, with the time of that. A step whose backoff has ended becomes `ready`. */
-  private findIdleEnds(): [CalledStep, atMs: number][] {
+  private findIdleEnds(): Ended[] {
     const { view, clusterMs, quiet } = this;
     if (quiet?.messages === view.messages && clusterMs < quiet.untilMs) return [];
-    const ends: [CalledStep, number][] = [];
+    const ends: Ended[] = [];
     let untilMs = Number.POSITIVE_INFINITY;
     for (const step of this.steps.in('idle')) {
       const { kind, children, wakeMs = Number.POSITIVE_INFINITY } = this.recordOf(step.name);
-      const signal = kind === 'waitFor' ? signalOf(view.record, step.name) : undefined;
-      if (signal !== undefined) ends.push([step, signal.atMs]);
+      const signalMs = kind === 'waitFor' ? this.chooseSignal(step) : undefined;
+      if (signalMs !== undefined) ends.push([step, signalMs]);
       else if (children !== undefined && openIndexes(children).length === 0)
         ends.push([step, children.reportedMs ?? clusterMs]);
       else if (wakeMs > clusterMs) untilMs = Math.min(untilMs, wakeMs);
@@ -430,40 +454,42 @@ export class RunMachine {
     return ends;
   }
 
-  /** If no worker has run for a while, several steps have ended, and a race must still go to the earliest. */
-  private storeOutcomes(idleEnds: readonly [CalledStep, atMs: number][]): Store | undefined {
-    const { view, clusterMs } = this;
-    const returned = Array.from(
-      this.steps.in('returned'),
-      (step) => [step, step.sinceMs + clusterMs - this.nowMs] as const,
-    );
+  /** Returns the time of the signal that a wait takes, if there is one. */
+  private chooseSignal(step: CalledStep): number | undefined {
+    const wait = this.recordOf(step.name);
+    const [signal, changed] = nextSignal(this.view.record, wait, this.terms.checkSignal);
+    if (changed !== wait) this.unsaved.startStep(...sized(changed));
+    step.signalKey = signal && keyOfSignal(signal);
+    return signal?.atMs;
+  }
+
+  /**
+   * Stores as many outcomes as fit into an event. If no worker has run for a while, several steps have ended, and a race
+   * must still go to the earliest.
+   */
+  private storeOutcomes(idleEnds: readonly Ended[]): Store | undefined {
+    const { clusterMs, nowMs } = this;
+    const returned = Array.from(this.steps.in('returned'), (step): Ended => [step, step.sinceMs + clusterMs - nowMs]);
     const steps = [...idleEnds, ...returned].sort(([, one], [, other]) => one - other).map(([step]) => step);
     if (steps.length === 0) return undefined;
     let order = this.steps.lastOrder;
-    const moment = {
-      ...this.terms,
-      run: view.record,
-      clusterMs,
-      stepCount: this.unsaved.stepCount,
-      nextOrder: () => ++order,
-    };
-    const records = steps.map((step) => recordAfter(step, this.recordOf(step.name), moment));
-    if (
-      !hasRoom(
-        view,
-        records.map(({ children: _, ...outcome }) => outcome),
-      )
-    ) {
-      const error = tooLarge(`the result of step "${steps[0]?.name}"`);
-      this.phase = { kind: 'failing', failure: { kind: 'fault', error } };
-      for (const step of steps) this.steps.move(step, 'resolved');
-      return undefined;
+    const moment = { ...this.terms, clusterMs, stepCount: this.unsaved.stepCount, nextOrder: () => ++order };
+    const records: Sized<StepRecord>[] = [];
+    let bytes = 0;
+    for (const step of steps) {
+      const record = sized(recordAfter(step, this.recordOf(step.name), moment));
+      if (bytes > 0 && bytes + record[1] > TASK_LIMITS.valueBytes) break;
+      records.push(record);
+      bytes += record[1];
     }
-    this.hasProgressed ||= records.some(hasEnded);
-    return this.store(records, steps);
+    if (hasRoom(this.view, bytes)) return this.store(records, steps.slice(0, records.length));
+    const error = runTooLarge(`the result of step "${steps[0]?.name}"`);
+    this.phase = { kind: 'failing', failure: { kind: 'fault', error } };
+    for (const step of steps) this.steps.move(step, 'resolved');
+    return undefined;
   }
 
-  private store(records: readonly StepRecord[], changed: readonly CalledStep[] = []): Store {
+  private store(records: readonly Sized<StepRecord>[], changed: readonly CalledStep[] = []): Store {
     this.storing = changed;
     return this.unsaved.store(records, this.terms.job);
   }
@@ -492,7 +518,7 @@ export class RunMachine {
       // Reports up to here may be old, so the children that have failed again since are found by a check.
       if (children.reopen !== undefined)
         return this.store([
-          { ...record, children: { ...children, reopen: undefined, reopenedThrough: this.view.seenThrough } },
+          sized({ ...record, children: { ...children, reopen: undefined, reopenedThrough: this.view.seenThrough } }),
         ]);
       if (step.children === 'reopened') step.children = 'unsure';
       if (step.children === 'unsure') return { kind: 'check-children', name, children, indexes: openIndexes(children) };
@@ -522,10 +548,7 @@ export class RunMachine {
   /** The handler awaits only steps that need no worker. Its promises stay pending for ever, and a later job replays it. */
   private suspend(): Action | undefined {
     const skipped = this.steps.in('new').size > 0 ? this.path.takeSkippedWork() : undefined;
-    const waits = (this.view.record.waits ?? 0) + Number(this.hasProgressed);
     if (skipped !== undefined) this.fault(mistake(skipped));
-    if (waits > TASK_LIMITS.waits)
-      this.fault(limitError(`a run can wait at most ${TASK_LIMITS.waits} times; start another run instead`));
     if (!this.isReplaying) return undefined;
     const idle = [...this.steps.in('idle')];
     const watched: string[] = [];
@@ -544,7 +567,7 @@ export class RunMachine {
       untilMs = Math.min(untilMs, this.clusterMs + Math.max(CHILD_CHECK_MS, waitedMs));
     }
     const waitingFor = idle.filter(({ isAwaited }) => isAwaited).map(({ name }) => name);
-    return this.waitUntil(untilMs, { waits, waitingFor }, watched);
+    return this.waitUntil(untilMs, { waitingFor }, watched);
   }
 
   private waitUntil(untilMs: number, changes: Partial<RunRecord>, watched: readonly string[]): Wait {
@@ -566,13 +589,18 @@ export class RunMachine {
     const action = (isVerdict ? undefined : this.timeOutStep()) ?? this.storeOutcomes([]);
     // Outcomes that do not fit replace the failure.
     if (action !== undefined || (this.phase.kind === 'failing' && this.phase.failure !== failure)) return action;
-    if (!isVerdict && this.steps.in('running').size > 0) return this.unsaved.progress ? this.store([]) : this.idle();
+    if (!isVerdict && this.steps.in('running').size > 0)
+      return this.unsaved.needsOwnWrite ? this.store([]) : this.idle();
     const delayMs = backoffOf(record, failure, policy, random());
     this.unsaved.change(withFailure(record, failure, this.clusterMs));
     if (delayMs === undefined) this.phase = { kind: 'ending', outcome: { state: 'failed', error: failure.error } };
     else this.phase = { kind: 'pausing', untilMs: this.clusterMs + delayMs };
     return undefined;
   }
+}
+
+function sized(step: StepRecord): Sized<StepRecord> {
+  return [step, jsonBytes(step)];
 }
 
 /** An error in the handler's use of its steps. */

@@ -52,7 +52,11 @@ export interface StepRecord extends Attempts {
   readonly order?: number | undefined;
   /** The end of its sleep, timeout or backoff. */
   readonly wakeMs?: number | undefined;
-  /** The result of a function. A wait has `true` if it has taken its signal. */
+  /** For a repeated wait, whose `name` has a number: the name of its signals. */
+  readonly signal?: string | undefined;
+  /** The keys of the signals that the schema has refused during a wait, with the reason. */
+  readonly refused?: readonly (readonly [key: string | true, reason: string])[] | undefined;
+  /** The result of a function. A wait that has taken a signal has its key: its id, or else `true`. */
   readonly value?: unknown;
   readonly types?: Types | undefined;
   /** The error of the last attempt. An ended step with an error has failed. */
@@ -113,10 +117,11 @@ export interface RunRecord extends Attempts {
   readonly reports?: number | undefined;
   /** In the order in which they started. */
   readonly steps: readonly StepRecord[];
-  readonly signals: readonly (readonly [name: string, atMs: number, value?: unknown, annotations?: Annotations])[];
+  readonly signals: readonly (readonly [name: string, atMs: number, value?: unknown, marks?: SignalMarks])[];
   /** The record has absorbed every message up to this event id. */
   readonly readThrough: string;
-  readonly waits?: number | undefined;
+  /** Set if a part of a large record was erased. The run cannot continue, because it would repeat those steps. */
+  readonly isDamaged?: true | undefined;
   /** In a `wait`: the steps that the handler waits for. */
   readonly waitingFor?: readonly string[] | undefined;
   /** What an earlier owner has left open. A worker cancels it before it runs the handler. */
@@ -142,13 +147,28 @@ export interface Began {
   /** The attempt of the job's delivery. */
   readonly attempt?: number | undefined;
   readonly record?: RunRecord | undefined;
+  /** Without a record: the position from which a run that has a base must be read. */
+  readonly readFrom?: string | undefined;
+}
+
+export type StartInput = Pick<RunRecord, 'input' | 'isValidated'>;
+
+/** What a record keeps beside the value of a signal. */
+export interface SignalMarks extends Annotations {
+  readonly id?: string | undefined;
+  /** The event's id, for a later signal without an id. It counts only if the schema refuses the earlier ones. */
+  readonly spareId?: string | undefined;
+  /** Whether the sender has applied a schema to the value. */
+  readonly isValidated?: true | undefined;
+  /** If the handler returns without taking the signal, the run starts again with this. */
+  readonly start?: StartInput | undefined;
 }
 
 /** The data of a `signal` event. */
-export interface Signal extends StoredValue {
+export interface Signal extends StoredValue, Omit<SignalMarks, 'spareId'> {
   readonly name: string;
   /**
-   * The signal does not count if it is stored at or after this time. `send()` states the timeout that it has seen, or
+   * A signal without an id does not count if it is stored at or after this time. `send()` states the timeout that it has seen, or
    * null, because it reports whether the signal counts. Otherwise, the timeout in the record applies.
    */
   readonly deadlineMs?: number | null | undefined;
@@ -161,10 +181,15 @@ export interface ChildReport extends Annotations {
   readonly error?: RunError | undefined;
 }
 
+/** A value of `progress()`. In an array, JSON would turn undefined into null. */
+export type Progress = readonly [value?: unknown];
+
 /** The data of a `step` event. */
 export interface StepChanges {
   readonly steps: readonly StepRecord[];
-  readonly progress?: readonly [value?: unknown] | undefined;
+  readonly progress?: Progress | undefined;
+  /** The values that were reported before `progress`, and share its write. */
+  readonly earlier?: readonly Progress[] | undefined;
   readonly reports?: number | undefined;
 }
 
@@ -172,19 +197,14 @@ export function hasEnded({ order }: StepRecord): boolean {
   return order !== undefined;
 }
 
-export function signalOf({ signals }: RunRecord, name: string): (StoredValue & { readonly atMs: number }) | undefined {
-  const signal = signals.find(([known]) => known === name);
-  return signal && { atMs: signal[1], value: signal[2], ...signal[3] };
-}
-
 export function outputOf({ output, types, accepted }: Pick<Outcome, 'output' | keyof Annotations>): StoredValue {
   return { value: output, types, accepted };
 }
 
 /** The last items of a tuple that ends with a value. In an array, JSON would turn undefined into null. */
-export function valueItems({ value, types, accepted }: StoredValue): readonly [unknown?, Annotations?] {
-  if (value === undefined) return [];
-  return types === undefined && accepted === undefined ? [value] : [value, { types, accepted }];
+export function valueItems<Marks extends Annotations>(value: unknown, marks: Marks): readonly [unknown?, Marks?] {
+  if (Object.values(marks).some((mark) => mark !== undefined)) return [value ?? null, marks];
+  return value === undefined ? [] : [value];
 }
 
 /** Parses a value that an operator has typed. Handlers get JavaScript numbers, so a longer id would change. */
@@ -209,7 +229,16 @@ export function limitError(message: string): RunError {
   return { name: 'LimitReached', message };
 }
 
-export function tooLarge(what: string): RunError {
-  const limit = `${TASK_LIMITS.recordBytes / 1024} KiB`;
-  return limitError(`${what} would make the run's record larger than ${limit}; store large values elsewhere`);
+export function valueTooLarge(what: string): RunError {
+  const limit = `${TASK_LIMITS.valueBytes / 1024} KiB`;
+  return limitError(
+    `${what} exceeds the limit of ${limit} for one value; divide it, and use restart() if it keeps growing`,
+  );
+}
+
+export function runTooLarge(what: string): RunError {
+  const limit = `${TASK_LIMITS.recordBytes / 1024 / 1024} MiB`;
+  return limitError(
+    `${what} would exceed the limit of ${limit} for a run; use restart() to continue with an empty record`,
+  );
 }

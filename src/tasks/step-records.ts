@@ -2,7 +2,7 @@
 import { backoffOf, type RetryPolicy, withFailure } from './attempts.ts';
 import type { CalledStep } from './called-steps.ts';
 import { fitsChildren } from './handler-path.ts';
-import { type RunRecord, type StepRecord, signalOf } from './record.ts';
+import type { StepRecord } from './record.ts';
 
 /** Returns `recorded` itself if the step continues as it is stored. */
 export function firstRecordOf(
@@ -11,7 +11,8 @@ export function firstRecordOf(
   nowMs: number,
 ): StepRecord {
   const wakeMs = 'ms' in request && request.ms !== undefined ? nowMs + request.ms : undefined;
-  const record = recorded ?? { name, kind: request.kind, startedMs: nowMs, wakeMs };
+  const signal = request.kind === 'waitFor' ? request.signal : undefined;
+  const record = recorded ?? { name, kind: request.kind, signal, startedMs: nowMs, wakeMs };
   if (!('task' in request) || fitsChildren(request, record)) return record;
   const { task, key, count } = request;
   return { ...record, children: { task, key, round: 0, started: 0, results: new Array(count).fill(null) } };
@@ -19,7 +20,6 @@ export function firstRecordOf(
 
 /** The state of a run when the outcomes of some steps are recorded together. */
 export interface Moment {
-  readonly run: RunRecord;
   readonly policy: RetryPolicy;
   readonly clusterMs: number;
   /** The number of steps that have started. */
@@ -29,7 +29,8 @@ export interface Moment {
 }
 
 /** The step must have `returned`, or be `idle` with nothing left to wait for. It then ends, or begins a backoff. */
-export function recordAfter({ state, request, result }: CalledStep, record: StepRecord, moment: Moment): StepRecord {
+export function recordAfter(step: CalledStep, record: StepRecord, moment: Moment): StepRecord {
+  const { state, request, result, signalKey } = step;
   const { clusterMs, policy } = moment;
   const ended = (outcome: Partial<StepRecord>): StepRecord => ({
     ...record,
@@ -41,10 +42,7 @@ export function recordAfter({ state, request, result }: CalledStep, record: Step
     endedMs: clusterMs,
     order: moment.nextOrder(),
   });
-  if (state !== 'returned' || result === undefined) {
-    const hasSignal = record.kind === 'waitFor' && signalOf(moment.run, record.name) !== undefined;
-    return ended({ value: hasSignal || undefined, error: record.children?.failure });
-  }
+  if (state !== 'returned' || result === undefined) return ended({ value: signalKey, error: record.children?.failure });
   if (result.kind === 'value') return ended({ value: result.value.value, types: result.value.types });
   const attempts = ('attempts' in request ? request.attempts : undefined) ?? policy.attempts;
   const delayMs = backoffOf(record, result, { ...policy, attempts }, moment.random());

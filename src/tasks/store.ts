@@ -1,8 +1,10 @@
 /** What the operations on runs need from a stream. The client provides it, and so can a program that uses HTTP. */
 import { hasCode, type JobState } from '../base/index.ts';
-import { foldRun, type RunEvent, type RunView, workerData } from './fold.ts';
+import type { ShortRecord } from './base.ts';
+import { foldRun, type RunView } from './fold.ts';
 import { originalId, RECORD_TYPES, type RunName, runNamespace, taskNamespace, withDueCopies } from './layout.ts';
-import type { Began, RunRecord } from './record.ts';
+import type { Began } from './record.ts';
+import { type NewRunEvent, type RunEvent, workerData } from './run-events.ts';
 
 export interface RunFilter {
   readonly glob: readonly string[];
@@ -25,18 +27,6 @@ export interface RunQuery extends Partial<RunFilter> {
 export interface Basis {
   readonly endId: string;
   readonly erasureGeneration: number;
-}
-
-export interface NewRunEvent {
-  readonly namespace: string;
-  readonly type: string;
-  /** JSON text. */
-  readonly data?: string | undefined;
-  readonly contentType?: string | undefined;
-  readonly tags?: readonly string[] | undefined;
-  readonly metadata?: Readonly<Record<string, string>> | undefined;
-  readonly deliverAt?: number | undefined;
-  readonly delayMs?: number | undefined;
 }
 
 export interface OwnerJob {
@@ -68,11 +58,6 @@ export function anyRecord(name: RunName, ...otherTypes: string[]): RunFilter {
   return { glob: withDueCopies([runNamespace(name)]), types: ['start', ...RECORD_TYPES, ...otherTypes] };
 }
 
-export function runEvent(name: RunName, type: string, value: unknown, tags: readonly string[]): NewRunEvent {
-  const data = JSON.stringify(value);
-  return { namespace: runNamespace(name), type, data, contentType: data && 'application/json', tags };
-}
-
 /**
  * Reads a run from its newest record on, because the earlier ones can be a thousand times as much. If the caller has the
  * due copy of a start without an id, passing it saves a search.
@@ -95,9 +80,11 @@ async function readRun(store: RunStore, name: RunName, dueStart: RunEvent | unde
 }
 
 function oldestNeeded(event: RunEvent): string | undefined {
-  if (event.type !== 'began') return workerData<RunRecord>(event, 'readThrough')?.readThrough;
-  const { job, record } = workerData<Began>(event, 'job') ?? {};
-  return record?.readThrough ?? job;
+  type Position = Pick<ShortRecord, 'readThrough'> & Partial<Pick<ShortRecord, 'base'>>;
+  const began = event.type === 'began' ? workerData<Began>(event, 'job') : undefined;
+  const record: Position | undefined = began ? began.record : workerData<Position>(event, 'readThrough');
+  if (record === undefined) return began?.readFrom ?? began?.job;
+  return (record.base !== undefined && record.base.readThrough < record.readThrough ? record.base : record).readThrough;
 }
 
 /** The start of a run that got its event's id, which is outside the run's namespace. */

@@ -1,24 +1,29 @@
 /** The changes of a run's record that a worker has decided on and not yet stored, and the writes that store them. */
 import { present } from '../base/index.ts';
-import { needsMarker, withMarker } from './extended-form.ts';
-import { applyWrite, hasRoom, type OwnWrite, positionOf, type RunView, stepNamed } from './fold.ts';
+import { NO_CONTENT } from './base.ts';
+import { needsMarker } from './extended-form.ts';
+import { applyWrite, type OwnWrite, positionOf, type RunView, stepNamed } from './fold.ts';
 import type { HandlerPath } from './handler-path.ts';
+import { TASK_LIMITS } from './layout.ts';
 import type { MachineTerms, Store } from './machine-terms.ts';
-import { hasEnded, type Leftovers, type RunRecord, type StepChanges, type StepRecord } from './record.ts';
+import { hasEnded, type Leftovers, type Progress, type RunRecord, type StepRecord } from './record.ts';
 
 type Job = MachineTerms['job'];
 
+/** A value with its size as JSON. */
+export type Sized<Value> = readonly [value: Value, bytes: number];
+
 export class UnsavedChanges {
-  /** The last value of `progress()`, which may be undefined. */
-  progress: StepChanges['progress'];
+  /** The size of the started steps and of the progress. */
+  bytes = 0;
   private readonly view: RunView;
   private readonly path: Pick<HandlerPath, 'threwAfter' | 'reports'>;
   /** The steps that have started. */
-  private readonly steps = new Map<string, StepRecord>();
+  private readonly steps = new Map<string, Sized<StepRecord>>();
+  /** Oldest first. Only a `step` event stores these, because a follower reads no other. */
+  private readonly progress: Sized<Progress>[] = [];
   /** Only a whole record stores these. After a crash, the next worker decides on them again. */
   private fields: Partial<RunRecord> = {};
-  /** The progress in the write in flight. A step can report more meanwhile. */
-  private sentProgress: StepChanges['progress'];
 
   constructor(view: RunView, path: Pick<HandlerPath, 'threwAfter' | 'reports'>) {
     this.view = view;
@@ -27,6 +32,11 @@ export class UnsavedChanges {
 
   get hasSteps(): boolean {
     return this.steps.size > 0;
+  }
+
+  /** Whether a whole record could not take everything along. */
+  get needsOwnWrite(): boolean {
+    return this.progress.length > 0 || this.bytes > TASK_LIMITS.valueBytes;
   }
 
   get stepCount(): number {
@@ -40,92 +50,104 @@ export class UnsavedChanges {
 
   /** The step must have started. */
   stepNamed(name: string): StepRecord {
-    return present(this.steps.get(name) ?? stepNamed(this.view, name), 'the step has started');
+    return present(this.steps.get(name)?.[0] ?? stepNamed(this.view, name), 'the step has started');
   }
 
-  change(fields: Partial<RunRecord>): void {
+  change(fields: Partial<RunRecord> | undefined): void {
     this.fields = { ...this.fields, ...fields };
   }
 
-  /** The schema's output is only a fallback, so it must not keep a large input from running. */
-  acceptInput(changes: Pick<RunRecord, 'input' | 'accepted'> = {}): void {
-    const { accepted, ...input } = changes;
-    this.change(accepted?.value === undefined || accepted.isFinal || hasRoom(this.view, accepted) ? changes : input);
+  startStep(step: StepRecord, bytes: number): void {
+    this.bytes += bytes - (this.steps.get(step.name)?.[1] ?? 0);
+    this.steps.set(step.name, [step, bytes]);
   }
 
-  startStep(step: StepRecord): void {
-    this.steps.set(step.name, step);
+  addProgress(value: unknown, bytes: number): void {
+    const withBrackets = bytes + '[],'.length;
+    this.bytes += withBrackets;
+    this.progress.push([value === undefined ? [] : [value], withBrackets]);
   }
 
   /** Retention keeps the job and what follows it. Anything that the view has from before must be stored again. */
   claim(job: Job): Store {
-    const { phase, ownerId, recordId, messages } = this.view;
+    const { phase, ownerId, recordId, messages, base, record: stored } = this.view;
     const isInJob = job.id === recordId && messages === 0 && job.isInRun;
     // A step must not see an input that a replay would not get.
     const hasNewInput = 'input' in this.fields || 'accepted' in this.fields;
     const isKept = ownerId === job.id && (phase === 'claimed' || isInJob) && !hasNewInput;
     const replaced = phase === 'waiting' && ownerId !== job.id && { leftovers: { timerId: ownerId } };
-    const record = isKept ? undefined : this.wholeRecord({ ...replaced });
-    return this.storeOf({ type: 'began', data: { job: job.id, attempt: job.attempt, record } }, record !== undefined);
+    const readFrom = base && (base.readThrough < stored.readThrough ? base : stored).readThrough;
+    const source = isKept ? { readFrom } : { record: this.wholeRecord({ ...replaced }) };
+    return storeOf({ type: 'began', data: { job: job.id, attempt: job.attempt, ...source } });
   }
 
   admission(tags: readonly string[]): Store {
-    return this.storeOf({ type: 'admit', tags }, false);
+    return storeOf({ type: 'admit', tags });
   }
 
-  /** Stores the started steps, these changed ones and the progress. Only a whole record can have the marker. */
-  store(changed: readonly StepRecord[], job: Job): Store {
-    const { isExtended, record: stored } = this.view;
-    const steps = [...new Map([...this.steps, ...changed.map((step) => [step.name, step] as const)]).values()];
-    const yieldsToMessages = changed.some(
-      (step) => (step.kind === 'waitFor' || step.kind === 'sleep') && hasEnded(step) && !step.value,
-    );
-    const write: OwnWrite =
-      isExtended || !changed.some((step) => needsMarker(step, stored))
-        ? { type: 'step', data: { steps, progress: this.progress, reports: this.progress && this.path.reports } }
-        : { type: 'began', data: { job: job.id, attempt: job.attempt, record: this.wholeRecord({}, steps) } };
-    return { ...this.storeOf(write, true), yieldsToMessages };
+  /** Stores these changed steps, and as much else as fits. Only a whole record can have the marker. */
+  store(changed: readonly Sized<StepRecord>[], job: Job): Store {
+    const { view } = this;
+    const records = changed.map(([step]) => step);
+    let used = changed.reduce((sum, [, bytes]) => sum + bytes, 0);
+    const fits = ([, bytes]: Sized<unknown>): boolean => {
+      used += bytes;
+      return used === bytes || used <= TASK_LIMITS.valueBytes;
+    };
+    const started = takeWhile(this.steps.values(), fits);
+    const steps = [...new Map([...started, ...records].map((step) => [step.name, step])).values()];
+    const yieldsToMessages = records.some(isEndedByTime);
+    if (!view.isExtended && records.some((step) => needsMarker(step, view.record))) {
+      const data = { job: job.id, attempt: job.attempt, record: this.wholeRecord({}, steps) };
+      return { ...storeOf({ type: 'began', data }), yieldsToMessages, steps };
+    }
+    const values = takeWhile(this.progress, fits);
+    const earlier = values.length > 1 ? values.slice(0, -1) : undefined;
+    const progress = values.length > 0 && { earlier, progress: values.at(-1), reports: this.path.reports };
+    const write = { type: 'step', data: { steps, ...progress } } as const;
+    return { kind: 'store', write, yieldsToMessages, steps, progressCount: values.length };
   }
 
-  private storeOf(write: OwnWrite, takesProgress: boolean): Store {
-    this.sentProgress = takesProgress ? this.progress : undefined;
-    return { kind: 'store', write, yieldsToMessages: false, hasProgress: this.sentProgress !== undefined };
-  }
-
-  stored({ write }: Store, id: string, atMs: number): void {
+  stored({ write, steps, progressCount }: Store, id: string, atMs: number): void {
     applyWrite(this.view, write, id, atMs);
-    const isWhole = write.type === 'began' && write.data.record !== undefined;
-    if (isWhole) this.fields = {};
-    if (isWhole || write.type === 'step') this.steps.clear();
-    if (this.progress === this.sentProgress) this.progress = undefined;
+    if (write.type === 'began' && write.data.record !== undefined) this.fields = {};
+    for (const { name } of steps) {
+      this.bytes -= this.steps.get(name)?.[1] ?? 0;
+      this.steps.delete(name);
+    }
+    for (const [, bytes] of this.progress.splice(0, progressCount)) this.bytes -= bytes;
   }
 
   /** The stored record with all changes. It has no field for a cancellation, so it must leave one unread. */
-  wholeRecord(changes: Partial<RunRecord>, changedSteps: Iterable<StepRecord> = this.steps.values()): RunRecord {
+  wholeRecord(changes: Partial<RunRecord>, changedSteps?: readonly StepRecord[]): RunRecord {
     const { view } = this;
     const steps = [...view.record.steps];
-    for (const step of changedSteps) steps[positionOf(view, step.name) ?? steps.length] = step;
-    return withMarker({
-      ...view.record,
-      ...this.fields,
-      ...(this.progress && { progress: this.progress[0], reports: this.path.reports }),
-      threwAfter: this.path.threwAfter,
-      steps,
-      readThrough: view.cancel === undefined ? view.seenThrough : view.record.readThrough,
-      ...changes,
-    });
+    for (const step of changedSteps ?? this.steps.values().map(([started]) => started))
+      steps[positionOf(view, step.name) ?? steps.length] = step;
+    const readThrough = view.cancel === undefined ? view.seenThrough : view.record.readThrough;
+    return { ...view.record, ...this.fields, threwAfter: this.path.threwAfter, steps, readThrough, ...changes };
   }
 
   /** A truncated record is for a node with a lower limit than the default, or an input that nobody has checked. */
   endRecord(outcome: NonNullable<RunRecord['outcome']>): RunRecord {
-    const bare = {
-      input: undefined,
-      accepted: undefined,
-      progress: undefined,
-      errors: undefined,
-      steps: [],
-      signals: [],
-    };
-    return this.wholeRecord({ ...(outcome.isTruncated && bare), outcome, leftovers: undefined, waitingFor: undefined });
+    const bare = outcome.isTruncated && { ...NO_CONTENT, errors: undefined };
+    return this.wholeRecord({ ...bare, outcome, leftovers: undefined, waitingFor: undefined });
   }
+}
+
+function isEndedByTime(step: StepRecord): boolean {
+  return (step.kind === 'waitFor' || step.kind === 'sleep') && hasEnded(step) && step.value === undefined;
+}
+
+function storeOf(write: OwnWrite): Store {
+  return { kind: 'store', write, yieldsToMessages: false, steps: [], progressCount: 0 };
+}
+
+function takeWhile<Value>(items: Iterable<Sized<Value>>, fits: (item: Sized<Value>) => boolean): Value[] {
+  const taken: Value[] = [];
+  for (const item of items) {
+    if (!fits(item)) break;
+    taken.push(item[0]);
+  }
+  return taken;
 }

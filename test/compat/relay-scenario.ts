@@ -418,6 +418,7 @@ async function administration(nodes: Nodes, node: Node): Promise<void> {
   if (service.streams.previewRetention !== undefined)
     await node.call('previewRetention', { settings: node.message('StreamSettings', { maxEvents: 1, ...validation }) });
   await node.call('getStream');
+  if (service.streams.limits !== undefined) await node.call('getStreamLimits');
   // Any node may lead this stream, and only the others relay the call.
   const keep = async (keepUnfinished: boolean) => {
     const changes = { keepUnfinished, maxBytes: 2 ** 40 };

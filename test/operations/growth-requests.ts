@@ -130,6 +130,7 @@ export const REQUESTS: Partial<Record<keyof typeof OPERATIONS, Record<string, Re
   getReplicaPurge: { plain: call({ incarnation: '' }) },
   listStreams: PLAIN,
   getStream: PLAIN,
+  getStreamLimits: PLAIN,
   getRetentionHold: PLAIN,
   previewRetention: {
     'by count': call({ settings: message('StreamSettings', { maxEvents: 100 }) }),

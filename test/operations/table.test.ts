@@ -26,6 +26,7 @@ const PERMISSIONS = {
   'read, scoped, any group': 'listEventJobs listGroups',
   'read, scoped, named group': 'awaitJob getGroup getJob listJobs listParked listWaitingJobs waitForJobs',
   'consume, scoped': 'acquireProjection readChannel updateProjection',
+  'consume, scoped, any group': 'getStreamLimits',
   'consume, scoped, named group': 'consume createGroup pull respond settle',
   manage: `addTags deleteImport
     awaitCatalogue awaitStream countVoters createChannel createStream createWebhook deleteChannel deleteStream

@@ -18,8 +18,14 @@ export function RunActions({ stream, run }: { stream: string; run: RunInfo }): V
   const store = runStoreOf(stream);
   const signal = async (values: Values): Promise<string> => {
     const name = values.text('signal');
-    const note = run.steps.some((step) => step.name === name) ? '' : ', which has no step of that name so far';
-    if (await signalRun(store, run, name, { value: parseValue(values.text('value'), 'value') }))
+    const note = run.steps.some((step) => step.signal === name) ? '' : ', which has no step of that name so far';
+    if (
+      await signalRun(store, run, {
+        name,
+        value: parseValue(values.text('value'), 'value'),
+        id: values.text('id') || undefined,
+      })
+    )
       return `Sent ${name} to run ${run.id}${note}`;
     throw new Error(`Nothing was sent, because the run has ended, or "${name}" has a signal or has timed out.`);
   };
@@ -46,15 +52,14 @@ export function RunActions({ stream, run }: { stream: string; run: RunInfo }): V
           label="Signal"
           name="signal"
           required
-          defaultValue={awaited?.name}
+          defaultValue={awaited?.signal}
           hint="The name of a waitFor() step"
         />
-        <TextArea
-          label="Value"
-          name="value"
-          required
-          defaultValue="true"
-          hint="JSON. Only the first value of a signal counts."
+        <TextArea label="Value" name="value" required defaultValue="true" hint="JSON" />
+        <TextField
+          label="Id"
+          name="id"
+          hint="Signals with different ids queue. Without one, only the first value counts."
         />
       </ConfirmButton>
       <ConfirmButton label="Cancel run" dismiss="Keep run" title={`Cancel run ${run.id}`} variant="danger" run={cancel}>

@@ -1,6 +1,7 @@
 import type { Finding } from '../../base/index.ts';
 import { proto } from '../../codecs/index.ts';
-import { callWithRetry } from '../connection/call-with-retry.ts';
+import { STREAM_LIMITS } from '../../operations/index.ts';
+import { callWithRetry, isFeatureActive } from '../connection/call-with-retry.ts';
 import type { ClientContext } from '../connection/client-context.ts';
 import { resumableRead } from '../connection/resumable-read.ts';
 import { type CallOptions, signalOf } from '../connection/signals.ts';
@@ -24,12 +25,14 @@ import { type LogCopy, type RestoreLogOptions, restoreLog } from './restore-log.
 import {
   createStream,
   deleteStream,
+  limitsFrom,
   listStreams,
   type NewStreamOptions,
   type RetentionPreview,
   type SetStreamOptions,
   type StreamChanges,
   type StreamInfo,
+  type StreamLimits,
   type StreamSummary,
   setStream,
   streamInfoFrom,
@@ -125,6 +128,16 @@ export abstract class Administration {
   /** Returns the stream's state and settings according to the responding node. */
   async stream(options: CallOptions = {}): Promise<StreamInfo> {
     return await this.streamNamed(this.context.stream, options);
+  }
+
+  /** @internal For a key that may consume, but cannot read the whole stream. Undefined until the cluster supports it. */
+  async streamLimits(options: CallOptions = {}): Promise<StreamLimits | undefined> {
+    const { context } = this;
+    if (!(await isFeatureActive(context, STREAM_LIMITS))) return undefined;
+    const request = { stream: context.stream };
+    return limitsFrom(
+      (await callWithRetry(context, STREAM, 'getStreamLimits', request, { signal: signalOf(options) })).limits,
+    );
   }
 
   /** @internal */

@@ -236,6 +236,17 @@ export async function deleteStream(context: ClientContext, name: string, options
   await callWithRetry(context, STREAM, 'deleteStream', { stream: name }, { signal: signalOf(options) });
 }
 
+export type StreamLimits = Pick<StreamSettings, 'maxEvents' | 'maxBytes' | 'maxAgeMs' | 'keepUnfinished'>;
+
+export function limitsFrom(settings: proto.StreamSettings | undefined): StreamLimits {
+  return {
+    maxEvents: limitFrom(settings?.maxEvents),
+    maxBytes: limitFrom(settings?.maxBytes),
+    maxAgeMs: limitFrom(settings?.maxAgeMs),
+    keepUnfinished: keepUnfinishedFrom(settings?.keepUnfinished),
+  };
+}
+
 export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo {
   if (stream === undefined) throw new FlotillaError('INTERNAL', "the node's response is missing the stream");
   const {
@@ -256,10 +267,7 @@ export function streamInfoFrom({ stream }: proto.GetStreamResponse): StreamInfo 
     name,
     incarnation,
     settings: {
-      maxEvents: limitFrom(settings?.maxEvents),
-      maxBytes: limitFrom(settings?.maxBytes),
-      maxAgeMs: limitFrom(settings?.maxAgeMs),
-      keepUnfinished: keepUnfinishedFrom(settings?.keepUnfinished),
+      ...limitsFrom(settings),
       ...(settings?.history === 'partial' && { history: 'partial' }),
       schemas: Object.fromEntries(
         (settings?.schemas ?? []).map(({ glob, schema }) => [glob, JSON.parse(schema) as EventSchema]),

@@ -1,4 +1,4 @@
-import { type FlotillaError, present, toFlotillaError, versionError } from '../../base/index.ts';
+import { type FlotillaError, hasCode, present, toFlotillaError, versionError } from '../../base/index.ts';
 import { proto } from '../../codecs/index.ts';
 import type { MethodNames, RequestOf, ResponseOf, RpcService } from '../../grpc-transport/index.ts';
 import { type Feature, operationOfRpc, requirementOf } from '../../operations/index.ts';
@@ -85,11 +85,16 @@ export async function callWithRetry<Service extends RpcService, Name extends Met
 }
 
 /** Rejects with UPGRADE_NEEDED unless a feature is active, because an older node would ignore its fields. */
-export async function requireFeature(context: ClientContext, feature: Feature, options: AttemptOptions): Promise<void> {
+export async function requireFeature(
+  context: ClientContext,
+  feature: Feature,
+  options: AttemptOptions,
+  waitMs = ACTIVATION_WAIT_MS,
+): Promise<void> {
   const { versionCheck } = context.pool;
   if (versionCheck.has(feature)) return;
   const shouldRetry: RetryOptions['shouldRetry'] = ({ code }, waitedMs) =>
-    code === 'UPGRADE_NEEDED' && waitedMs < ACTIVATION_WAIT_MS;
+    code === 'UPGRADE_NEEDED' && waitedMs < waitMs;
   await withRetry(context, { ...options, isRead: true, shouldRetry }, async (retry) => {
     const { address } = retry;
     const call = { timeoutMs: retry.attemptTimeoutMs(), signal: options.signal };
@@ -99,6 +104,13 @@ export async function requireFeature(context: ClientContext, feature: Feature, o
     );
     if (!versionCheck.has(feature)) throw versionError(feature, versionCheck.current);
   });
+}
+
+export async function isFeatureActive(context: ClientContext, feature: Feature): Promise<boolean> {
+  await requireFeature(context, feature, {}, 0).catch((error: unknown) => {
+    if (!hasCode(error, 'UPGRADE_NEEDED')) throw error;
+  });
+  return context.pool.versionCheck.has(feature);
 }
 
 /**

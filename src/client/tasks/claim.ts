@@ -15,6 +15,7 @@ import {
   MESSAGE_TYPES,
   type NewRunEvent,
   type OwnWrite,
+  openChildren,
   type RunFilter,
   type RunStore,
   type RunView,
@@ -26,6 +27,7 @@ import type { Delivery } from '../consumers/delivery.ts';
 import type { AppendOptions } from '../produce/append-options.ts';
 import type { Receipt } from '../produce/receipt.ts';
 import { conditionOf, type TaskClient } from './client-store.ts';
+import type { StoredForm } from './record-writer.ts';
 
 /** The run was cancelled, erased or claimed by another worker. */
 export class Fenced extends Error {
@@ -37,7 +39,7 @@ export class Claim {
   readonly delivery: Delivery;
   readonly namespace: string;
   readonly store: RunStore;
-  private readonly client: TaskClient;
+  readonly client: TaskClient;
   /** As of the last read. */
   private erasureGeneration: number;
   /** The id of this worker's last `began`. */
@@ -64,22 +66,27 @@ export class Claim {
   /** Appends a write of the machine, followed by `others`. A `began` makes this job the run's owner. */
   async save(
     write: OwnWrite,
+    form: StoredForm | undefined,
     unless: readonly RunFilter[],
     others: readonly NewRunEvent[],
   ): Promise<Receipt | undefined> {
-    if (this.claimId === undefined && (await this.hasErasedStart())) throw this.fenced();
-    const event =
-      write.type === 'admit'
-        ? runEvent(this.view, write.type, undefined, write.tags)
-        : this.event(write.type, write.data);
-    const receipt = await this.append([event, ...others], unless);
-    if (receipt !== undefined && write.type === 'began') this.claimId = receipt.id;
+    const { view } = this;
+    if (write.type === 'admit') return await this.append([runEvent(view, 'admit', undefined, write.tags)], unless);
+    if (write.type === 'step') return await this.append([this.event('step', write.data), ...others], unless);
+    const began = runEvent(view, 'began', { ...write.data, record: form?.record }, form?.tags ?? view.record.tags);
+    // A claim that no message precedes saves the read of `catchUp()`. The reports of children could starve it.
+    const isExclusive = this.claimId === undefined && openChildren(view.record).length === 0;
+    const events = [began, ...(form?.following ?? []), ...others];
+    const receipt = await this.append(events, isExclusive ? [this.filter(MESSAGE_TYPES)] : unless);
+    this.claimId = receipt?.id ?? this.claimId;
+    if (receipt !== undefined && isExclusive) applyMessages(view, [], receipt.id);
     return receipt;
   }
 
   /** Also appends nothing if an event that matches `unless` is newer than the last read. */
-  append(events: readonly NewRunEvent[], unless: readonly RunFilter[] = []): Promise<Receipt | undefined> {
-    return this.write(unless, (options) => this.client.append(events, options));
+  async append(events: readonly NewRunEvent[], unless: readonly RunFilter[] = []): Promise<Receipt | undefined> {
+    if (this.claimId === undefined && (await this.hasErasedStart())) throw this.fenced();
+    return await this.write(unless, (options) => this.client.append(events, options));
   }
 
   /** Like {@link append}, and also acknowledges the job. The events must give the run a new owner, or end it. */

@@ -1,7 +1,7 @@
 import { FlotillaError, hasCode } from '../../base/index.ts';
 import { type Basis, groupOfTask, type RunFilter, type RunStore } from '../../tasks/index.ts';
 import type { ScheduledOptions } from '../admin/schedule.ts';
-import type { StreamInfo } from '../admin/streams.ts';
+import type { StreamInfo, StreamLimits } from '../admin/streams.ts';
 import type { CallOptions } from '../connection/signals.ts';
 import type { ConsumerGroup } from '../consumers/consumer-group.ts';
 import type { GroupOptions } from '../consumers/group-options.ts';
@@ -15,15 +15,19 @@ import type { ReadOptions } from '../read/read-options.ts';
 export interface TaskClient {
   append(events: readonly EventInput[], options?: AppendOptions): Promise<Receipt>;
   readBatches(options?: ReadOptions): AsyncGenerator<Event[], void, undefined>;
+  read(options?: ReadOptions): EventIterator;
   tail(options?: Omit<ReadOptions, 'tail'>): EventIterator;
   group(name: string, options?: GroupOptions): ConsumerGroup;
   scheduled(options?: ScheduledOptions): AsyncGenerator<Event, void, undefined>;
   cancelScheduled(id: string, options?: CallOptions): Promise<void>;
   stream(options?: CallOptions): Promise<StreamInfo>;
+  streamLimits(options?: CallOptions): Promise<StreamLimits | undefined>;
+  keepsRunBases(): Promise<boolean>;
 }
 
 export function conditionOf(expectNone: readonly RunFilter[], { endId, erasureGeneration }: Basis): AppendOptions {
-  return { expectNone, after: endId, erasureGeneration };
+  // An empty stream has no position.
+  return { expectNone, erasureGeneration, ...(endId === '' ? { history: 'partial' } : { after: endId }) };
 }
 
 export function storeOf(client: TaskClient, signal?: AbortSignal): RunStore {
@@ -46,6 +50,15 @@ export function storeOf(client: TaskClient, signal?: AbortSignal): RunStore {
   };
 }
 
+/** The clients whose stream is known to keep open runs. */
+const CHECKED = new WeakSet<TaskClient>();
+
+/** Rejects if the stream's limits would delete open runs. */
+export async function checkStream(client: TaskClient, signal: AbortSignal | undefined): Promise<void> {
+  if (!CHECKED.has(client)) await longestTimerMs(client, signal);
+  CHECKED.add(client);
+}
+
 const HOUR_MS = 60 * 60 * 1000;
 const TIMER_MS_MAX = 30 * 24 * HOUR_MS;
 
@@ -54,18 +67,18 @@ const TIMER_MS_MAX = 30 * 24 * HOUR_MS;
  * longer wait is divided into several. Rejects if the stream's limits would delete open runs.
  */
 export async function longestTimerMs(client: TaskClient, signal?: AbortSignal): Promise<number> {
-  try {
-    const { name, settings } = await client.stream({ signal });
-    const { keepUnfinished, maxAgeMs, maxBytes, maxEvents } = settings;
-    if (keepUnfinished === false) {
-      const problem = `stream "${name}" has keepUnfinished: false, so its limits would delete runs that are open`;
-      throw new FlotillaError('INVALID_ARGUMENT', `${problem}; use another stream for tasks`);
-    }
-    const bySize = maxBytes === null && maxEvents === null ? TIMER_MS_MAX : HOUR_MS;
-    return Math.ceil(Math.min(bySize, (maxAgeMs ?? Number.POSITIVE_INFINITY) / 4));
-  } catch (error) {
-    // A key that is limited to some namespaces cannot see the limits.
-    if (hasCode(error, 'PERMISSION_DENIED')) return HOUR_MS;
-    throw error;
+  const ifDenied = (error: unknown): undefined => {
+    if (!hasCode(error, 'PERMISSION_DENIED')) throw error;
+  };
+  const stream = await client.stream({ signal }).catch(ifDenied);
+  const limits = stream?.settings ?? (await client.streamLimits({ signal }).catch(ifDenied));
+  if (limits === undefined) return HOUR_MS;
+  const { keepUnfinished, maxAgeMs, maxBytes, maxEvents } = limits;
+  if (keepUnfinished === false) {
+    const what = stream === undefined ? 'the stream' : `stream "${stream.name}"`;
+    const problem = `${what} has keepUnfinished: false, so its limits would delete runs that are open`;
+    throw new FlotillaError('INVALID_ARGUMENT', `${problem}; use another stream for tasks`);
   }
+  const bySize = maxBytes === null && maxEvents === null ? TIMER_MS_MAX : HOUR_MS;
+  return Math.ceil(Math.min(bySize, (maxAgeMs ?? Number.POSITIVE_INFINITY) / 4));
 }

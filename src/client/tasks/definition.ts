@@ -1,33 +1,46 @@
-import { checkedGroupRate, type GroupRateLimit, invalidArgument } from '../../base/index.ts';
+import { checkedGroupRate, type GroupRateLimit, invalidArgument, messageOf } from '../../base/index.ts';
 import {
   checkTagCount,
   checkTaskName,
+  decode,
   isOwnTag,
   JOB_TYPES,
   jsonBytes,
+  type KnownSignal,
   type NewRunEvent,
   type RetryPolicy,
   runNamespace,
+  type Signal,
+  type StartInput,
   TAGS,
   TASK_LIMITS,
   taskGlobs,
   taskNamespace,
-  tooLarge,
   VALIDATED_KEY,
+  valueTooLarge,
 } from '../../tasks/index.ts';
 import type { GroupOptions } from '../consumers/group-options.ts';
 import { checkTexts } from '../options/arguments.ts';
 import { optionsCheck } from '../options/option-check.ts';
-import { isSchema, type SchemaOutput, type StandardSchema } from '../options/standard-schema.ts';
+import { isSchema, type SchemaOutput, type StandardSchema, validate } from '../options/standard-schema.ts';
+import type { EventInput } from '../produce/event-input.ts';
 import { brand } from './brands.ts';
 import { delayOf } from './errors.ts';
-import { readValue, storedInput } from './values.ts';
+import { readValue, storedInput, storedOutput } from './values.ts';
 
-export interface TaskOptions<Input extends StandardSchema, Output extends StandardSchema> {
+export type SignalSchemas = Readonly<Record<string, StandardSchema>>;
+
+export interface TaskOptions<
+  Input extends StandardSchema,
+  Output extends StandardSchema,
+  Signals extends SignalSchemas = SignalSchemas,
+> {
   /** Validates the input when a run is started, and again in the worker. Default: any JSON. */
   readonly input?: Input | undefined;
   /** Validates the handler's result. An invalid one fails the run. Default: any value that a step may return. */
   readonly output?: Output | undefined;
+  /** The schema of each signal, by name. It types `send()` and `waitFor()`, which refuse other names. Default: any. */
+  readonly signals?: Signals | undefined;
   /** How often the handler, and each of its steps, may throw or time out before it has failed. Default: 5. */
   readonly attempts?: number | undefined;
   /** The first retry delay, which doubles up to 5 minutes. Jitter shortens each delay by up to half. Default: 1 s. */
@@ -58,6 +71,12 @@ export interface DraftOptions {
   readonly debounce?: { readonly key: string; readonly ms: number } | undefined;
 }
 
+/** The event that starts a run, or sends it a signal. */
+export interface TaskDraft extends EventInput {
+  readonly namespace: `/_tasks/${string}`;
+  readonly type: 'start' | 'signal';
+}
+
 export const DRAFT_KINDS = {
   id: 'string',
   tags: 'any',
@@ -69,6 +88,7 @@ export const DRAFT_KINDS = {
 const checkTaskOptions = optionsCheck<TaskOptions<StandardSchema, StandardSchema>>({
   input: 'any',
   output: 'any',
+  signals: 'object',
   attempts: 'any',
   backoffMs: 'any',
   tenant: 'function',
@@ -85,6 +105,7 @@ const MAX_DELIVERIES = 100;
 export class TaskDefinition<
   Input extends StandardSchema = StandardSchema,
   Output extends StandardSchema = StandardSchema,
+  Signals extends SignalSchemas = SignalSchemas,
 > {
   static {
     brand(TaskDefinition, 'TaskDefinition');
@@ -93,23 +114,27 @@ export class TaskDefinition<
   readonly name: string;
   readonly input: Input | undefined;
   readonly output: Output | undefined;
+  readonly signals: Signals | undefined;
   /** @internal */
   readonly policy: RetryPolicy;
-  private readonly options: Omit<TaskOptions<StandardSchema, StandardSchema>, 'input' | 'output'>;
+  private readonly options: Omit<TaskOptions<StandardSchema, StandardSchema>, 'input' | 'output' | 'signals'>;
 
   /** @internal */
-  constructor(name: string, options: TaskOptions<Input, Output>) {
+  constructor(name: string, options: TaskOptions<Input, Output, Signals>) {
     checkTaskName(name);
     checkTaskOptions(options);
-    const { input, output, attempts = 5, backoffMs = 1000, tenant, perTenant, rateLimit } = options;
+    const { input, output, signals, attempts = 5, backoffMs = 1000, tenant, perTenant, rateLimit } = options;
     for (const [field, schema] of Object.entries({ input, output }))
       if (schema !== undefined && !isSchema(schema)) throw invalidArgument(`${field}: must be a Standard Schema`);
+    for (const [signal, schema] of Object.entries(signals ?? {}))
+      if (!isSchema(schema)) throw invalidArgument(`signals.${signal}: must be a Standard Schema`);
     if (perTenant !== undefined) checkPerTenant(perTenant, 'perTenant');
     if (perTenant !== undefined && tenant === undefined) throw invalidArgument('perTenant: requires tenant');
     if (rateLimit !== undefined) checkedGroupRate(rateLimit);
     this.name = name;
     this.input = input;
     this.output = output;
+    this.signals = signals;
     this.options = options as TaskDefinition['options'];
     this.policy = { attempts: attemptsOf(attempts), backoffMs: delayOf(backoffMs, 'backoffMs') };
   }
@@ -128,15 +153,49 @@ export class TaskDefinition<
     return { ...this.queue, rateLimit, fairness: tenant ? { by: { tag: TAGS.tenant }, ...perTenant } : null };
   }
 
+  /** @internal Throws INVALID_ARGUMENT, which names `field`. */
+  startInput(value: unknown, field = 'input'): StartInput {
+    const input = storedInput(value, field, this.input);
+    if (jsonBytes(input) > TASK_LIMITS.valueBytes) throw invalidArgument(valueTooLarge(field).message);
+    return { input, isValidated: this.input && true };
+  }
+
+  /** @internal Throws INVALID_ARGUMENT if the task declares its signals, and has none of this name. */
+  signalSchema(name: string): StandardSchema | undefined {
+    const { signals } = this;
+    if (signals === undefined || Object.hasOwn(signals, name)) return signals?.[name];
+    const known = Object.keys(signals).join(', ') || 'none';
+    throw invalidArgument(`name: task "${this.name}" has no signal ${JSON.stringify(name)}; it has ${known}`);
+  }
+
+  /** @internal Throws INVALID_ARGUMENT. */
+  signalOf(name: string, value: unknown, id: string | undefined): Signal {
+    const schema = this.signalSchema(name);
+    try {
+      const stored = storedOutput(value, schema);
+      if (stored.value === undefined) throw new TypeError('is undefined, which waitFor() returns for a timeout');
+      return { name, ...stored, id, isValidated: schema && true };
+    } catch (error) {
+      throw invalidArgument(`value: ${messageOf(error)}`);
+    }
+  }
+
+  /** @internal Returns why the schema refuses a signal that another program has sent. */
+  checkSignal(signal: KnownSignal): string | undefined {
+    try {
+      const schema = this.signalSchema(signal.name);
+      if (schema !== undefined) validate(schema, decode(signal));
+      return undefined;
+    } catch (error) {
+      return messageOf(error).slice(0, TASK_LIMITS.errorLength).toWellFormed();
+    }
+  }
+
   /** @internal Throws INVALID_ARGUMENT, which names `field` or an option. */
   startEvent(input: unknown, options: DraftOptions, field = 'input'): NewRunEvent {
     const { id, tags = [], priority = 0, debounce } = options;
-    const stored = storedInput(input, field, this.input);
-    if (jsonBytes(stored) > TASK_LIMITS.recordBytes) throw invalidArgument(tooLarge(field).message);
-    checkTexts(tags, 'tags');
-    checkTagCount(tags, 'tags');
-    const reserved = tags.find((tag) => !isOwnTag(tag));
-    if (reserved !== undefined) throw invalidArgument(`tags: "${reserved}" has a prefix that is reserved for tasks`);
+    const { input: stored } = this.startInput(input, field);
+    checkOwnTags(tags);
     if (!Number.isInteger(priority) || priority < 0 || priority > TASK_LIMITS.priority)
       throw invalidArgument(`priority: ${priority} is not a whole number from 0 to ${TASK_LIMITS.priority}`);
     const data = JSON.stringify(stored);
@@ -162,6 +221,13 @@ export class TaskDefinition<
     if (typeof tenant === 'string' && tenant !== '') return [TAGS.tenant + tenant];
     throw invalidArgument(`tenant: returned ${JSON.stringify(tenant)}, but must return text that is not empty`);
   }
+}
+
+export function checkOwnTags(tags: readonly string[]): void {
+  checkTexts(tags, 'tags');
+  checkTagCount(tags, 'tags');
+  const reserved = tags.find((tag) => !isOwnTag(tag));
+  if (reserved !== undefined) throw invalidArgument(`tags: "${reserved}" has a prefix that is reserved for tasks`);
 }
 
 function startDelayOf({ delayMs, debounce }: DraftOptions): number {
@@ -194,6 +260,7 @@ export function attemptsOf(attempts: unknown): number {
 export function defineTask<
   Input extends StandardSchema = StandardSchema,
   Output extends StandardSchema = StandardSchema,
->(name: string, options: TaskOptions<Input, Output> = {}): TaskDefinition<Input, Output> {
+  Signals extends SignalSchemas = SignalSchemas,
+>(name: string, options: TaskOptions<Input, Output, Signals> = {}): TaskDefinition<Input, Output, Signals> {
   return new TaskDefinition(name, options);
 }

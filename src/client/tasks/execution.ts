@@ -23,7 +23,8 @@ import { type Claim, Fenced } from './claim.ts';
 import { debounceFilters, findRival } from './debounce.ts';
 import type { TaskDefinition } from './definition.ts';
 import { Permanent } from './errors.ts';
-import { cancelEvents, end, wait } from './handover.ts';
+import { cancelEvents, end, restart, wait } from './handover.ts';
+import { storedFormOf } from './record-writer.ts';
 import { failureOf } from './recorded-errors.ts';
 import { Replay } from './replay.ts';
 import type { Steps } from './steps.ts';
@@ -76,13 +77,21 @@ export class Execution {
       policy: context.definition.policy,
       maxRunMs: this.maxRunMs,
       input: verdict,
+      checkSignal: (signal) => context.definition.checkSignal(signal),
       random: Math.random,
     });
     const onInput = (isBusy: boolean): void => {
       if (isBusy) this.due.add('callbacks');
       this.alarm.ring();
     };
-    this.replay = new Replay({ machine: this.machine, view, delivery, nowMs: () => control.clock.nowMs(), onInput });
+    this.replay = new Replay({
+      definition: context.definition,
+      machine: this.machine,
+      view,
+      delivery,
+      nowMs: () => control.clock.nowMs(),
+      onInput,
+    });
   }
 
   /** Call if the run may have a new message, or if the worker is stopping. */
@@ -120,10 +129,10 @@ export class Execution {
       }
       const { task, id, record } = this.claim.view;
       const call = (): Promise<void> => {
-        replay.start((step) => context.handler(this.input, step), action.attempt, context.definition.output);
+        replay.start((step) => context.handler(this.input, step), action.attempt);
         return this.drive(failures);
       };
-      await traceTask({ task, id, traceparent: record.traceparent }, call, () => {
+      await traceTask({ task, id, traceparent: record.traceparent, restarts: record.restarts }, call, () => {
         const trouble = this.troubleSince(failures);
         return trouble?.isOfStep ? undefined : trouble;
       });
@@ -134,7 +143,11 @@ export class Execution {
     const { failures, errors, outcome, refusedMs } = this.last ?? {};
     const { thrown, stepThrown } = this.replay;
     const error =
-      outcome?.state === 'failed' ? outcome.error : failures === failuresBefore ? undefined : errors?.at(-1);
+      outcome?.state === 'failed'
+        ? outcome.error
+        : failures === failuresBefore || failures === undefined
+          ? undefined
+          : errors?.at(-1);
     if (error !== undefined) return thrown ?? { error: Object.assign(new Permanent(), error) };
     if (refusedMs !== undefined && outcome === undefined) return this.refusal;
     return stepThrown && { ...stepThrown, isOfStep: true };
@@ -179,20 +192,22 @@ export class Execution {
         this.last = claim.view.record;
         return undefined;
       case 'end':
+      case 'restart':
         replay.close();
-        if (await end(claim, action.record)) this.last = action.record;
+        if (await (action.kind === 'end' ? end : restart)(claim, action.record)) this.last = action.record;
         return undefined;
     }
   }
 
   private async store(store: Store, unless: readonly RunFilter[], others: readonly NewRunEvent[] = []): Promise<void> {
-    const { awaitingProgress } = this.replay;
-    const reports = store.hasProgress ? awaitingProgress.length : 0;
-    const receipt = await this.claim.save(store.write, unless, others);
+    const { write, progressCount } = store;
+    const record = write.type === 'began' ? write.data.record : undefined;
+    const form = record && (await storedFormOf(this.claim, record));
+    const receipt = record && !form ? undefined : await this.claim.save(write, form, unless, others);
     if (receipt === undefined) return;
     this.machine.stored(store, receipt.id, receipt.timestampMs ?? Date.now(), this.control.clock.nowMs());
-    if (reports > 0) this.due.add('callbacks');
-    for (const resolve of awaitingProgress.splice(0, reports)) resolve();
+    if (progressCount > 0) this.due.add('callbacks');
+    for (const resolve of this.replay.awaitingProgress.splice(0, progressCount)) resolve();
   }
 
   private async cancelLeftovers({ timerId, children = [] }: Leftovers): Promise<void> {

@@ -1,8 +1,8 @@
-/** The two ways in which a job gives up its run: to a timer with `wait`, or for good with `end`. */
+/** The ways in which a job gives up its run: to a timer, to a new job that starts it again, or for good. */
 import { hasCode } from '../../base/index.ts';
 import {
   type ChildReport,
-  hasMarker,
+  isExtended,
   isOwnTag,
   MESSAGE_TYPES,
   type NewRunEvent,
@@ -15,6 +15,7 @@ import {
   type Wait,
 } from '../../tasks/index.ts';
 import type { Claim } from './claim.ts';
+import { type StoredForm, storedFormOf } from './record-writer.ts';
 import { failureOfChild } from './recorded-errors.ts';
 import { watchEvent } from './watch.ts';
 
@@ -27,11 +28,15 @@ export async function wait(
   { record, nowMs, untilMs, watched }: Wait,
   longestMs: number,
 ): Promise<boolean> {
+  const form = await storedFormOf(claim, record, nowMs - longestMs);
+  if (form === undefined) return false;
+  const ignoresFailures = 'base' in form.record || isExtended(record);
   for (let delayMs = Math.max(1, Math.min(untilMs - nowMs, longestMs)); ; delayMs = Math.ceil(delayMs / 2)) {
-    const timer = { ...claim.event('wait', record), deliverAt: nowMs + delayMs };
-    const watch = watched && watchEvent(claim, { ids: watched, delayMs, ignoresFailures: hasMarker(record) });
+    const timer = { ...runEvent(claim.view, 'wait', form.record, form.tags), deliverAt: nowMs + delayMs };
+    const watch = watched && watchEvent(claim, { ids: watched, delayMs, ignoresFailures });
+    const events = [timer, ...form.following, ...(watch ? [watch] : [])];
     try {
-      return (await claim.respond(watch ? [timer, watch] : [timer], [claim.filter(MESSAGE_TYPES)])) !== undefined;
+      return (await claim.respond(events, [claim.filter(MESSAGE_TYPES)])) !== undefined;
     } catch (error) {
       // The stream's max-age limits a delay, and may be lower than this worker knows.
       if (!hasCode(error, 'INVALID_ARGUMENT') || delayMs <= TIMER_MS_MIN) throw error;
@@ -43,16 +48,37 @@ export async function wait(
 export async function end(claim: Claim, record: RunRecord): Promise<boolean> {
   const { view } = claim;
   const { parent, tags, outcome } = record;
-  const children = openChildren(view.record);
-  const events = [endEvent(view, record)];
+  const form = await storedFormOf(claim, record);
+  if (form === undefined) return false;
+  const events = [endEvent(view, form), ...form.following];
   if (parent !== undefined && outcome !== undefined)
     events.push(runEvent(parent, 'child', reportOf(view, outcome), [...tags.filter(isOwnTag), ...parent.tags]));
-  const others = children.length > 0 ? [...cancelEvents(children), watchEvent(claim, {})] : [];
-  return (await claim.respond([...events, ...others])) !== undefined;
+  const unless = outcome?.state === 'succeeded' ? [claim.filter(['signal'])] : [];
+  return (await claim.respond([...events, ...farewellOfChildren(claim)], unless)) !== undefined;
 }
 
-export function endEvent(run: RunName, record: RunRecord): NewRunEvent {
-  return runEvent(run, 'end', record, [...record.tags, `${TAGS.ended}${run.task}/${record.outcome?.state}`]);
+/** Like {@link end}, but the record goes into a `wait` without a delay, which owns the run like any other. */
+export async function restart(claim: Claim, record: RunRecord): Promise<boolean> {
+  const form = await storedFormOf(claim, record);
+  if (form === undefined) return false;
+  const events = [runEvent(claim.view, 'wait', form.record, form.tags), ...farewellOfChildren(claim)];
+  return (await claim.respond(events, [claim.filter(['signal'])])) !== undefined;
+}
+
+/** Stores the `end` of the view again. Returns false like {@link wait}. */
+export async function repeatEnd(claim: Claim): Promise<boolean> {
+  const { view } = claim;
+  const form = await storedFormOf(claim, { ...view.record, readThrough: view.seenThrough });
+  return form !== undefined && (await claim.respond([endEvent(view, form)])) !== undefined;
+}
+
+function farewellOfChildren(claim: Claim): NewRunEvent[] {
+  const children = openChildren(claim.view.record);
+  return children.length > 0 ? [...cancelEvents(children), watchEvent(claim, {})] : [];
+}
+
+function endEvent(run: RunName, { record, tags }: StoredForm): NewRunEvent {
+  return runEvent(run, 'end', record, [...tags, `${TAGS.ended}${run.task}/${record.outcome?.state}`]);
 }
 
 export function cancelEvents(runs: readonly RunName[]): NewRunEvent[] {

@@ -9,26 +9,29 @@ import {
   checkStepName,
   decode,
   encode,
+  type HandlerResult,
   mistake,
   type RunMachine,
   type RunView,
   type StepRecord,
   type StepRequest,
   type StoredValue,
-  signalOf,
+  signalKeyed,
+  signalNameOf,
 } from '../../tasks/index.ts';
 import { optionsCheck } from '../options/option-check.ts';
-import type { StandardSchema } from '../options/standard-schema.ts';
 import { traceTask } from '../tracing/task-span.ts';
 import { type ChildWork, stepKey } from './children.ts';
 import { attemptsOf, TaskDefinition } from './definition.ts';
 import { delayOf, StepFailed } from './errors.ts';
 import { failureOf } from './recorded-errors.ts';
+import { Restart } from './restart.ts';
 import { handleRejections, StepPromise } from './step-promise.ts';
 import type { StepContext, Steps } from './steps.ts';
 import { readValue, storedOutput } from './values.ts';
 
 export interface ReplayTerms {
+  readonly definition: TaskDefinition;
   readonly machine: RunMachine;
   readonly view: RunView;
   /** Its signal is created on first use, which costs more than the rest of a step. */
@@ -66,16 +69,19 @@ export class Replay {
   private readonly left = new AbortController();
   private signal: AbortSignal | undefined;
   private isClosed = false;
+  /** By the name of a signal, the number of its waits. */
+  private readonly waits = new Map<unknown, number>();
+  private restart: Restart | undefined;
   private stopHandlingRejections: (() => void) | undefined;
 
   constructor(terms: ReplayTerms) {
     this.terms = terms;
   }
 
-  start(handler: (step: Steps) => unknown, attempt: number, schema: StandardSchema | undefined): void {
+  start(handler: (step: Steps) => unknown, attempt: number): void {
     const call = async (): Promise<unknown> => await handler(this.steps(attempt));
     CURRENT.run({ replay: this, isInStep: false }, call).then(
-      (value) => this.finish(resultOf(() => storedOutput(value, schema), 'output')),
+      (value) => this.finish(this.resultOfHandler(value)),
       (error: unknown) => this.fail(error),
     );
   }
@@ -153,12 +159,19 @@ export class Replay {
     return !this.isClosed && this.terms.machine.isReplaying;
   }
 
+  private resultOfHandler(value: unknown): HandlerResult {
+    const { restart } = this;
+    if (restart === undefined) return resultOf(() => storedOutput(value, this.terms.definition.output), 'output');
+    if (value === restart) return { kind: 'restart', start: restart.start };
+    return { kind: 'fault', error: mistake('the handler has called step.restart(), and must return its result') };
+  }
+
   private fail(error: unknown): void {
     if (this.isOpen) this.thrown = { error };
     this.finish(failureOf(error));
   }
 
-  private finish(result: CallResult): void {
+  private finish(result: HandlerResult): void {
     if (this.isOpen) this.terms.machine.finished(result, this.terms.nowMs());
     this.terms.onInput(false);
   }
@@ -176,7 +189,7 @@ export class Replay {
 
   /** The methods are closures, so that a handler can destructure them. */
   private steps(attempt: number): Steps {
-    const { view } = this.terms;
+    const { view, definition } = this.terms;
     const signal = (): AbortSignal => this.abortSignal();
     const delegate = (kind: 'call' | 'map', name: string, task: unknown, inputs: unknown): Work => {
       if (!(task instanceof TaskDefinition)) throw invalidArgument('task: must be a result of defineTask()');
@@ -198,18 +211,28 @@ export class Replay {
           return { request: { kind: 'run', attempts }, fn, caller: new AsyncResource('FlotillaStep') };
         }),
       sleep: (name, ms) => this.request(name, () => ({ request: { kind: 'sleep', ms: delayOf(ms, 'ms') } })),
-      waitFor: (name, options = {}) =>
-        this.request(name, () => {
-          checkWaitOptions(options);
-          const { timeoutMs } = options;
-          return {
-            request: { kind: 'waitFor', ms: timeoutMs === undefined ? undefined : delayOf(timeoutMs, 'timeoutMs') },
-          };
-        }),
+      waitFor: (name, options = {}) => this.waitFor(name, options),
       call: (name, task, input) => this.request(name, () => delegate('call', name, task, [input])),
       map: (name, task, inputs) => this.request(name, () => delegate('map', name, task, inputs)),
       progress: (value) => this.progress(value),
+      restart: (input) => {
+        this.restart = new Restart(this.orFault('restart', () => definition.startInput(input)) ?? {});
+        return this.restart;
+      },
     };
+  }
+
+  private waitFor<Value>(signal: string, options: { readonly timeoutMs?: number | undefined }): Promise<Value> {
+    const count = (this.waits.get(signal) ?? 0) + 1;
+    const nameOf = (number: number): string => (number === 1 ? signal : `${signal}#${number}`);
+    this.waits.set(signal, count);
+    const describe = (): Work => {
+      checkWaitOptions(options);
+      this.terms.definition.signalSchema(signal);
+      const ms = options.timeoutMs === undefined ? undefined : delayOf(options.timeoutMs, 'timeoutMs');
+      return { request: { kind: 'waitFor', ms, ...(count > 1 && { signal, previous: nameOf(count - 1) }) } };
+    };
+    return this.request(nameOf(count), describe, signal);
   }
 
   private get isInStep(): boolean {
@@ -217,7 +240,7 @@ export class Replay {
     return current?.replay === this && current.isInStep;
   }
 
-  private request<Result>(name: string, describe: () => Work): Promise<Result> {
+  private request<Result>(name: string, describe: () => Work, givenName = name): Promise<Result> {
     const { machine, onInput } = this.terms;
     const settle = StepPromise.watched(() => {
       machine.awaited(name);
@@ -228,7 +251,7 @@ export class Replay {
     if (nested) settle.reject(nested);
     if (this.isOpen)
       this.orFault(`step ${JSON.stringify(name)}`, () => {
-        checkStepName(name);
+        checkStepName(givenName);
         const work = describe();
         if (nested) throw nested;
         if (!this.called.has(name)) this.called.set(name, { ...work, settle });
@@ -258,8 +281,11 @@ export class Replay {
   }
 
   private valueOf(step: StepRecord, { children: work }: Work): unknown {
-    const { name, kind, value, children } = step;
-    if (kind === 'waitFor') return value && decode(signalOf(this.terms.view.record, name) ?? {});
+    const { kind, value, children } = step;
+    const { view, definition } = this.terms;
+    const name = signalNameOf(step);
+    if (kind === 'waitFor')
+      return value && readValue(signalKeyed(view, name, value) ?? {}, definition.signalSchema(name));
     if (children === undefined) return decode(step);
     const outputs = children.results.map((result) =>
       readValue({ value: result?.[1], ...result?.[2] }, work?.task.output),

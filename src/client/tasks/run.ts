@@ -1,10 +1,9 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type ErrorCode, FlotillaError, invalidArgument, messageOf } from '../../base/index.ts';
+import { type ErrorCode, FlotillaError } from '../../base/index.ts';
 import {
   cancelRun,
   dataOf,
   describeRun,
-  encode,
   groupOfTask,
   inspectRun,
   type Outcome,
@@ -13,21 +12,29 @@ import {
   type RunName,
   type RunRecord,
   type RunState,
+  type RunStore,
   retryModeOf,
   retryRun,
   runNamespace,
   runNotFound,
-  type StoredValue,
+  signalEvent,
   signalRun,
   type ValueReader,
 } from '../../tasks/index.ts';
 import type { CallOptions } from '../connection/signals.ts';
 import type { JobWaitOptions } from '../consumers/job-waits.ts';
 import { optionsCheck } from '../options/option-check.ts';
-import type { SchemaOutput, StandardSchema } from '../options/standard-schema.ts';
-import { storeOf, type TaskClient } from './client-store.ts';
-import type { TaskDefinition } from './definition.ts';
+import type { SchemaInput, SchemaOutput, StandardSchema } from '../options/standard-schema.ts';
+import { checkStream, conditionOf, storeOf, type TaskClient } from './client-store.ts';
+import {
+  checkOwnTags,
+  type DraftOptions,
+  type SignalSchemas,
+  type TaskDefinition,
+  type TaskDraft,
+} from './definition.ts';
 import { delayOf, errorOfOutcome } from './errors.ts';
+import { followProgress, type ProgressOptions, type ProgressUpdate } from './progress.ts';
 import { readValue } from './values.ts';
 
 export interface RetryRunOptions extends CallOptions {
@@ -38,7 +45,32 @@ export interface RetryRunOptions extends CallOptions {
   readonly restart?: boolean | undefined;
 }
 
-export const checkCall = optionsCheck<CallOptions>({ signal: 'signal' });
+export interface SignalOptions {
+  /**
+   * Signals with an id queue, and each `waitFor()` takes the next. A repeated id is stored once, so take it from the
+   * request or message that the signal stands for. Up to 200 characters.
+   */
+  readonly id?: string | undefined;
+}
+
+export interface SendOptions<Input = unknown> extends SignalOptions, CallOptions {
+  /**
+   * Starts the run together with the signal, if it does not exist or has succeeded, or if its handler returns without
+   * taking the signal. It needs `id`.
+   */
+  readonly start?: ({ readonly input: Input } & Pick<DraftOptions, 'tags' | 'priority'>) | undefined;
+}
+
+export interface SignalDraftOptions extends SignalOptions {
+  /** Pass the tags of the run, so that an erasure by one of them covers the signal. */
+  readonly tags?: readonly string[] | undefined;
+}
+
+const checkSend = optionsCheck<SendOptions>({ id: 'string', start: 'object', signal: 'signal' });
+const checkStart = optionsCheck<NonNullable<SendOptions['start']>>({ input: 'any', tags: 'any', priority: 'number' });
+const checkDraft = optionsCheck<SignalDraftOptions>({ id: 'string', tags: 'any' });
+const checkProgress = optionsCheck<ProgressOptions>({ after: 'string', signal: 'signal' });
+const checkCall = optionsCheck<CallOptions>({ signal: 'signal' });
 const checkWait = optionsCheck<JobWaitOptions>({ timeoutMs: 'any', signal: 'signal' });
 const checkRetry = optionsCheck<RetryRunOptions>({ restart: 'boolean', signal: 'signal' });
 
@@ -48,18 +80,27 @@ const POLL_MS = { first: 1000, max: 30_000 };
 const JOB_ENDS: readonly ErrorCode[] = ['JOB_PARKED', 'JOB_CANCELLED', 'POSITION_REMOVED', 'DEADLINE_EXCEEDED'];
 
 /** A handle to one run. Its calls reject with NOT_FOUND if the run was never started, or is erased or expired. */
-export class Run<Input extends StandardSchema = StandardSchema, Output extends StandardSchema = StandardSchema> {
+export class Run<
+  Input extends StandardSchema = StandardSchema,
+  Output extends StandardSchema = StandardSchema,
+  Signals extends SignalSchemas = SignalSchemas,
+> {
   readonly id: string;
   /** True if `start()` found a run with this id, and so started none. */
   readonly isDuplicate: boolean;
   private readonly client: TaskClient;
-  private readonly definition: TaskDefinition<Input, Output>;
+  private readonly definition: TaskDefinition<Input, Output, Signals>;
   private readonly name: RunName;
   /** The job that owns the run at first, if this handle has started it. */
   private readonly startId: string | undefined;
 
   /** @internal */
-  constructor(client: TaskClient, definition: TaskDefinition<Input, Output>, id: string, startId?: string | null) {
+  constructor(
+    client: TaskClient,
+    definition: TaskDefinition<Input, Output, Signals>,
+    id: string,
+    startId?: string | null,
+  ) {
     this.client = client;
     this.definition = definition;
     this.id = id;
@@ -130,14 +171,59 @@ export class Run<Input extends StandardSchema = StandardSchema, Output extends S
   }
 
   /**
-   * Sends a value to the step `waitFor(name)`, even if the handler has not reached it. The first value of each name
-   * counts. Returns false if this one does not, if the wait has timed out, or if the run has ended.
+   * Sends a value to `waitFor(name)`, even if the handler has not reached it. With an `id`, it returns true if the
+   * signal is stored, now or earlier, and false if the run has ended. Without one, only the first value of each name
+   * counts, so it also returns false if the wait has a value or has timed out.
    * @example
    * await task.get(id).send('approval', true);
+   * await chat.get(user).send('message', text, { id: request.id, start: { input: { summary: '' } } });
    */
-  async send(name: string, value: unknown, options: CallOptions = {}): Promise<boolean> {
-    checkCall(options);
-    return await signalRun(storeOf(this.client, options.signal), this.name, name, storedSignal(value));
+  async send<Name extends keyof Signals & string>(
+    name: Name,
+    value: SchemaInput<Signals[Name]>,
+    options: SendOptions<SchemaInput<Input>> = {},
+  ): Promise<boolean> {
+    checkSend(options);
+    const { client, definition } = this;
+    const { id, start: given, signal } = options;
+    const sent = definition.signalOf(name, value, id);
+    const store = storeOf(client, signal);
+    if (given === undefined)
+      return await signalRun(store, this.name, sent, { check: (each) => definition.checkSignal(each) });
+    checkStart(given, 'start');
+    const start = definition.startEvent(given.input, { ...given, id: this.id }, 'start.input');
+    await checkStream(client, signal);
+    // Like a start, this creates the task's consumer group, without which retention would not wait for the run.
+    const queue = client.group(groupOfTask(definition.name), definition.queue);
+    const append: RunStore['append'] = (events, expectNone, basis) =>
+      queue.enqueue(events, { signal, ...conditionOf(expectNone, basis) });
+    return await signalRun({ ...store, append }, this.name, sent, { start });
+  }
+
+  /**
+   * Returns the event that sends a signal, to append it together with other events. The run must exist by then.
+   * @example
+   * await order.change(() => [paid, fulfil.get(id).draft('payment', { cents })]);
+   */
+  draft<Name extends keyof Signals & string>(
+    name: Name,
+    value: SchemaInput<Signals[Name]>,
+    options: SignalDraftOptions = {},
+  ): TaskDraft {
+    checkDraft(options);
+    const { id, tags = [] } = options;
+    checkOwnTags(tags);
+    return signalEvent(this.name, this.definition.signalOf(name, value, id), tags) as TaskDraft;
+  }
+
+  /**
+   * Yields every value of `step.progress()` in order, until the run ends in any way.
+   * @example
+   * for await (const { value, cursor } of run.progress({ after: lastEventId })) send(cursor, value);
+   */
+  progress(options: ProgressOptions = {}): AsyncGenerator<ProgressUpdate, void, undefined> {
+    checkProgress(options);
+    return followProgress(this.client, this.name, options);
   }
 
   /**
@@ -164,16 +250,10 @@ export class Run<Input extends StandardSchema = StandardSchema, Output extends S
   }
 }
 
-function storedSignal(value: unknown): StoredValue {
-  try {
-    const stored = encode(value);
-    if (stored.value === undefined) throw new TypeError('is undefined, which waitFor() returns for a timeout');
-    return stored;
-  } catch (error) {
-    throw invalidArgument(`value: ${messageOf(error)}`);
-  }
-}
-
 export function readerOf(definition: TaskDefinition): ValueReader {
-  return (stored, role) => readValue(stored, role && definition[role]);
+  const { signals = {} } = definition;
+  return (stored, role) => {
+    if (typeof role !== 'object') return readValue(stored, role && definition[role]);
+    return readValue(stored, Object.hasOwn(signals, role.signal) ? signals[role.signal] : undefined);
+  };
 }

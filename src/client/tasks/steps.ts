@@ -1,6 +1,7 @@
 import type { Stored } from '../../tasks/index.ts';
 import type { SchemaInput, SchemaOutput, StandardSchema } from '../options/standard-schema.ts';
-import type { TaskDefinition } from './definition.ts';
+import type { SignalSchemas, TaskDefinition } from './definition.ts';
+import type { Restart } from './restart.ts';
 
 /** The argument of a step's function. */
 export interface StepContext {
@@ -15,9 +16,9 @@ export interface StepContext {
 /**
  * The second argument of a task's handler. After a crash or a wait, the handler runs again from its start, and each
  * step that has ended returns its recorded result. So do all I/O in steps. A step is found by its name, which must be
- * unique within the run. Steps can run in parallel.
+ * unique within the run. Steps can run in parallel. `Signals` has the type of each signal's value, by name.
  */
-export interface Steps {
+export interface Steps<Signals = Record<string, unknown>, Input = unknown> {
   /** The id of the run. */
   readonly id: string;
   /** The handler's attempt. It starts at 1, and counts the attempts that threw or timed out. */
@@ -46,14 +47,18 @@ export interface Steps {
 
   /**
    * Waits for the value that {@link Run.send} sends under this name, even if it came earlier. Returns undefined after
-   * the timeout.
+   * the timeout. Each further call with that name takes the next signal, once the previous call has returned.
    * @example
-   * const isApproved = await step.waitFor<boolean>('approval', { timeoutMs: 2 * DAY });
+   * const isApproved = await step.waitFor('approval', { timeoutMs: 2 * DAY });
    */
-  waitFor<Value = unknown>(
-    name: string,
-    options?: { readonly timeoutMs?: number | undefined },
-  ): Promise<Value | undefined>;
+  waitFor<Name extends keyof Signals & string>(
+    name: Name,
+    options?: { readonly timeoutMs?: undefined },
+  ): Promise<Signals[Name]>;
+  waitFor<Name extends keyof Signals & string>(
+    name: Name,
+    options: { readonly timeoutMs?: number | undefined },
+  ): Promise<Signals[Name] | undefined>;
 
   /**
    * Starts a run of another task, and returns its output. Rejects with {@link StepFailed} if that run fails or is
@@ -61,10 +66,10 @@ export interface Steps {
    * @example
    * const { text } = await step.call('contract', extract, signup.contract);
    */
-  call<Input extends StandardSchema, Output extends StandardSchema>(
+  call<ChildInput extends StandardSchema, Output extends StandardSchema>(
     name: string,
-    task: TaskDefinition<Input, Output>,
-    input: NoInfer<SchemaInput<Input>>,
+    task: TaskDefinition<ChildInput, Output>,
+    input: NoInfer<SchemaInput<ChildInput>>,
   ): Promise<SchemaOutput<Output>>;
 
   /**
@@ -73,19 +78,33 @@ export interface Steps {
    * @example
    * const texts = await step.map('documents', extract, signup.documents);
    */
-  map<Input extends StandardSchema, Output extends StandardSchema>(
+  map<ChildInput extends StandardSchema, Output extends StandardSchema>(
     name: string,
-    task: TaskDefinition<Input, Output>,
-    inputs: readonly NoInfer<SchemaInput<Input>>[],
+    task: TaskDefinition<ChildInput, Output>,
+    inputs: readonly NoInfer<SchemaInput<ChildInput>>[],
   ): Promise<SchemaOutput<Output>[]>;
 
   /**
-   * Stores a value that {@link Run.info} reports as `progress`.
+   * Stores a value that {@link Run.info} reports as `progress`, and that {@link Run.progress} yields.
    * @example
    * await step.progress({ page, pages });
    */
   progress(value: unknown): Promise<void>;
+
+  /**
+   * Return this to start the run again with an empty record. It keeps its id, its tags and its unread signals, and its
+   * steps get new idempotency keys.
+   * @example
+   * return step.restart({ customer, month: month + 1 });
+   */
+  restart(input: Input): Restart;
 }
 
+/** The value that `waitFor()` returns for each signal of a task. */
+export type SignalValues<Signals extends SignalSchemas> = { [Name in keyof Signals]: SchemaOutput<Signals[Name]> };
+
 /** Takes the types of values instead of schemas, which would fill the compiler's errors. */
-export type TaskHandler<Input, Output> = (input: Input, step: Steps) => Output | Promise<Output>;
+export type TaskHandler<Input, Output, Signals = Record<string, unknown>, RestartInput = Input> = (
+  input: Input,
+  step: Steps<Signals, RestartInput>,
+) => Output | Restart | Promise<Output | Restart>;

@@ -19,7 +19,6 @@ import {
   TASK_LIMITS,
   taskGlobs,
   withDueCopies,
-  withMarker,
 } from '../../tasks/index.ts';
 import type { RunOptions } from '../consumers/consumer-group.ts';
 import type { Delivery } from '../consumers/delivery.ts';
@@ -29,7 +28,7 @@ import { Claim, Fenced } from './claim.ts';
 import { longestTimerMs, storeOf, type TaskClient } from './client-store.ts';
 import type { TaskDefinition } from './definition.ts';
 import { Execution, type ExecutionContext } from './execution.ts';
-import { endEvent } from './handover.ts';
+import { repeatEnd } from './handover.ts';
 import { fateOfReport } from './watch.ts';
 
 /** How long a worker trusts the stream's limits that it has read. */
@@ -152,8 +151,7 @@ export class TaskWorker implements ExecutionContext {
     const claim = new Claim(this.client, this.store, delivery, loaded);
     const { view } = claim;
     // Retention would otherwise leave only a repeated start, which looks like a run that has lost its job.
-    if (view.phase === 'ended' && (loaded.startsAt ?? '') > view.recordId)
-      while (!(await claim.respond([endEvent(view, withMarker({ ...view.record, readThrough: view.seenThrough }))])));
+    if (view.phase === 'ended' && (loaded.startsAt ?? '') > view.recordId) while (!(await repeatEnd(claim)));
     if (view.phase === 'ended' || !(await this.mustRun(claim, fenced))) return;
     const isSuspect = delivery.attempt > TASK_LIMITS.crashes;
     const lastError = isSuspect ? (await this.store.job(name.task, delivery.event.id)).lastError : '';

@@ -19,13 +19,19 @@ import { optionsCheck } from '../options/option-check.ts';
 import type { SchemaInput, SchemaOutput, StandardSchema } from '../options/standard-schema.ts';
 import { warnOnce } from '../options/warnings.ts';
 import type { AppendOptions } from '../produce/append-options.ts';
-import type { EventInput } from '../produce/event-input.ts';
 import type { Receipt } from '../produce/receipt.ts';
-import { longestTimerMs, storeOf, type TaskClient } from './client-store.ts';
-import { checkDebouncedId, DRAFT_KINDS, type DraftOptions, TaskDefinition } from './definition.ts';
+import { checkStream, storeOf, type TaskClient } from './client-store.ts';
+import {
+  checkDebouncedId,
+  DRAFT_KINDS,
+  type DraftOptions,
+  type SignalSchemas,
+  TaskDefinition,
+  type TaskDraft,
+} from './definition.ts';
 import { failureOf } from './recorded-errors.ts';
 import { Run, readerOf } from './run.ts';
-import type { TaskHandler } from './steps.ts';
+import type { SignalValues, TaskHandler } from './steps.ts';
 import { TaskWorker } from './task-worker.ts';
 
 export interface StartOptions extends DraftOptions, CallOptions {}
@@ -57,18 +63,19 @@ const checkList = optionsCheck<ListRunsOptions>({
   signal: 'signal',
 });
 
-/** The clients whose stream is known to keep open runs. */
-const CHECKED = new WeakSet<TaskClient>();
-
 /** Starts, runs and lists the runs of a task in one stream. */
-export class Task<Input extends StandardSchema = StandardSchema, Output extends StandardSchema = StandardSchema> {
+export class Task<
+  Input extends StandardSchema = StandardSchema,
+  Output extends StandardSchema = StandardSchema,
+  Signals extends SignalSchemas = SignalSchemas,
+> {
   readonly name: string;
   private readonly client: TaskClient;
-  private readonly definition: TaskDefinition<Input, Output>;
+  private readonly definition: TaskDefinition<Input, Output, Signals>;
   private readonly queue: ConsumerGroup;
 
   /** @internal Created by FlotillaClient. */
-  constructor(client: TaskClient, definition: TaskDefinition<Input, Output>) {
+  constructor(client: TaskClient, definition: TaskDefinition<Input, Output, Signals>) {
     if (!(definition instanceof TaskDefinition)) throw invalidArgument('definition: must be a result of defineTask()');
     this.name = definition.name;
     this.client = client;
@@ -82,7 +89,7 @@ export class Task<Input extends StandardSchema = StandardSchema, Output extends 
    * @example
    * const run = await task.start(doc, { id: doc.id });
    */
-  async start(input: SchemaInput<Input>, options: StartOptions = {}): Promise<Run<Input, Output>> {
+  async start(input: SchemaInput<Input>, options: StartOptions = {}): Promise<Run<Input, Output, Signals>> {
     checkStart(options);
     checkDebouncedId(options);
     const { client, definition } = this;
@@ -90,8 +97,7 @@ export class Task<Input extends StandardSchema = StandardSchema, Output extends 
     const event = definition.startEvent(input, { ...options, id });
     const earlier = anyRecord({ task: this.name, id });
     const condition = options.id === undefined ? {} : ({ expectNone: earlier, history: 'partial' } as const);
-    if (!CHECKED.has(client)) await longestTimerMs(client, signal);
-    CHECKED.add(client);
+    await checkStream(client, signal);
     try {
       return new Run(client, definition, id, (await this.enqueue(event, { signal, ...condition })).id);
     } catch (error) {
@@ -123,7 +129,7 @@ export class Task<Input extends StandardSchema = StandardSchema, Output extends 
   }
 
   /** Returns a handle to a run without contacting the cluster. */
-  get(id: string): Run<Input, Output> {
+  get(id: string): Run<Input, Output, Signals> {
     return new Run(this.client, this.definition, id);
   }
 
@@ -144,7 +150,10 @@ export class Task<Input extends StandardSchema = StandardSchema, Output extends 
    * @example
    * await task.work(async (doc, { signal }) => ({ text: await ocr(doc, signal) }), { signal });
    */
-  async work(handler: TaskHandler<SchemaOutput<Input>, SchemaInput<Output>>, options: WorkOptions = {}): Promise<void> {
+  async work(
+    handler: TaskHandler<SchemaOutput<Input>, SchemaInput<Output>, SignalValues<Signals>, SchemaInput<Input>>,
+    options: WorkOptions = {},
+  ): Promise<void> {
     if (typeof handler !== 'function') throw invalidArgument('handler: must be a function');
     const { onFailure: given } = options;
     if (given !== undefined && typeof given !== 'function') throw invalidArgument('onFailure: must be a function');
@@ -160,12 +169,9 @@ export class Task<Input extends StandardSchema = StandardSchema, Output extends 
     };
     const onFailure: RunOptions['onFailure'] =
       given && ((error, { event }) => report(error, runIdOf(this.name, event) ?? event.namespace));
-    await new TaskWorker(this.client, this.definition, handler, report).run({ ...options, onFailure });
+    await new TaskWorker(this.client, this.definition, handler as TaskWorker['handler'], report).run({
+      ...options,
+      onFailure,
+    });
   }
-}
-
-/** The event that starts a run. */
-export interface TaskDraft extends EventInput {
-  readonly namespace: `/_tasks/${string}`;
-  readonly type: 'start';
 }

@@ -5,6 +5,7 @@ interface Traced {
   readonly id: string;
   /** Absent for the handler itself. */
   readonly step?: string;
+  readonly restarts?: number | undefined;
   /** The context of the run's starter. */
   readonly traceparent: string | undefined;
 }
@@ -14,14 +15,19 @@ interface Traced {
  * trace. `failureOf` finds an error that `run` returns instead of throwing it.
  */
 export async function traceTask<Result>(
-  { task, id, step, traceparent }: Traced,
+  { task, id, step, restarts, traceparent }: Traced,
   run: () => Promise<Result>,
   failureOf?: (result: Result) => { readonly error: unknown } | undefined,
 ): Promise<Result> {
   const telemetry = registeredTelemetry();
   if (telemetry === undefined) return await run();
   const starter = traceparent && spanContextOf(telemetry.extract(new Map([['traceparent', traceparent]])));
-  const attributes = { 'flotilla.task.name': task, 'flotilla.task.run.id': id, 'flotilla.task.step.name': step };
+  const attributes = {
+    'flotilla.task.name': task,
+    'flotilla.task.run.id': id,
+    'flotilla.task.run.restarts': restarts,
+    'flotilla.task.step.name': step,
+  };
   const options = { attributes, links: starter ? [{ context: starter }] : [] };
   const name = `${step === undefined ? 'run' : 'step'} ${task}`;
   const [span, context] = telemetry.startNamed(name, options, telemetry.active);

@@ -115,7 +115,7 @@ export class EventCatalog implements EventForm<TypedEvent, EventInput> {
       checkEventKeys(input, field);
       checkText(input.namespace, `${field}.namespace`);
       // The task has validated its draft.
-      if (input.type === 'start' && this.skips(input)) return input;
+      if ((input.type === 'start' || input.type === 'signal') && this.skips(input)) return input;
       const kind = this.kindAt(input.namespace);
       if (kind === undefined) throw invalidArgument(`${field}.namespace: ${this.undefinedMessage(input.namespace)}`);
       kind.requireMetadata(input, defaults, field);

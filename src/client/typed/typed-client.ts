@@ -32,8 +32,8 @@ import type { FilterOptions } from '../read/filter-options.ts';
 import type { NamespaceSummary, NamespacesOptions } from '../read/namespaces.ts';
 import { checkReadOptions, type ReadOptions } from '../read/read-options.ts';
 import { TAG_CHECK } from '../read/tag-check.ts';
-import type { TaskDefinition } from '../tasks/definition.ts';
-import { Task, type TaskDraft } from '../tasks/task.ts';
+import type { SignalSchemas, TaskDefinition, TaskDraft } from '../tasks/definition.ts';
+import { Task } from '../tasks/task.ts';
 import type { AggregateDefinition } from './aggregate-definition.ts';
 import type { EventCatalog } from './event-catalog.ts';
 import type { EventDefinitions } from './event-definitions.ts';
@@ -73,7 +73,7 @@ type CheckedScope<Schemas extends EventSchemas, IsStrict extends boolean, Scope>
 
 type Mismatch<Message> = [Message] extends [never] ? unknown : Message;
 
-/** A defined event, or the start of a task's run. For `[…][0]`, see {@link TemplateOf}. */
+/** A defined event, or a start or signal of a task's run. For `[…][0]`, see {@link TemplateOf}. */
 type Appendable<Schemas extends EventSchemas> = [InputAt<Schemas> | TaskDraft][0];
 
 /** The typed client for some definitions: `function checkOut(shop: ClientOf<typeof events>)`. */
@@ -336,9 +336,9 @@ export class TypedClient<Schemas extends EventSchemas, IsStrict extends boolean 
    * @example
    * await order.change(() => [placed, shop.task(fulfil).draft({ id }, { id })]);
    */
-  task<Input extends StandardSchema, Output extends StandardSchema>(
-    definition: TaskDefinition<Input, Output>,
-  ): Task<Input, Output> {
+  task<Input extends StandardSchema, Output extends StandardSchema, Signals extends SignalSchemas>(
+    definition: TaskDefinition<Input, Output, Signals>,
+  ): Task<Input, Output, Signals> {
     return new Task(this.client, definition);
   }
 

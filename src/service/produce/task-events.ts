@@ -15,7 +15,7 @@ import {
 import { isPermitted, mayReadAll, namespacesFor, uncounted } from '../context/authorize.ts';
 
 const PUBLIC_TYPES: readonly unknown[] = ['start', 'signal', 'cancel'];
-const OWN_TYPES: readonly unknown[] = [...RECORD_TYPES, 'step', 'watch', 'admit'];
+const OWN_TYPES: readonly unknown[] = [...RECORD_TYPES, 'step', 'base', 'watch', 'admit'];
 
 /** Refuses a start, signal or cancellation that could not reach a run. */
 export function checkTaskEvents(body: Uint8Array): void {
@@ -33,8 +33,10 @@ export function checkTaskEvents(body: Uint8Array): void {
           `use ${TASKS_PATH}TASK/ID, and percent-encode the id`,
       );
     if (type === 'start') checkTagCount(events.tagsOf(at) ?? [], `events[${at}].tags`);
-    if (type === 'signal' && !hasName(events.dataOf(at)))
-      throw invalidArgument(`events[${at}].data: a signal must be JSON such as {"name":"approval","value":true}`);
+    if (type === 'signal' && !isSignal(events.dataOf(at)))
+      throw invalidArgument(
+        `events[${at}].data: a signal must be JSON such as {"name":"approval","value":true}, and any "id" must be text`,
+      );
   }
 }
 
@@ -63,9 +65,10 @@ function positionsOfTasks(events: BodyReader): number[] {
   return Array.from({ length: events.count }, (_, at) => at).filter((at) => isTaskNamespace(events.namespaceOf(at)));
 }
 
-function hasName(data: Uint8Array): boolean {
+function isSignal(data: Uint8Array): boolean {
   try {
-    return typeof JSON.parse(new TextDecoder().decode(data)).name === 'string';
+    const { name, id = name } = JSON.parse(new TextDecoder().decode(data));
+    return typeof name === 'string' && typeof id === 'string' && id !== '';
   } catch {
     return false;
   }

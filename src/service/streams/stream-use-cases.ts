@@ -75,6 +75,7 @@ export interface StreamUseCasesOptions {
  */
 export class StreamUseCases {
   readonly show: Call<StreamName, StreamInfo>;
+  readonly limits: Call<StreamName, StreamInfo['settings']>;
   /** Lists a stream's namespaces in sorted pages. */
   readonly namespacesInto: StreamingCall<NamespacesRequest, readonly NamespaceSummary[]>;
   readonly namespaces: IteratedCall<NamespacesRequest, readonly NamespaceSummary[]>;
@@ -93,6 +94,9 @@ export class StreamUseCases {
     this.readResources = readResources;
     this.catalogue = catalogue;
     this.show = dispatcher.register(OPERATIONS.getStream, ({ caller }, request) => this.showHere(caller, request));
+    this.limits = dispatcher.register(OPERATIONS.getStreamLimits, async (_, { stream: name }) =>
+      reportedSettings((await findStream(streams, name)).state.settings ?? {}),
+    );
     this.replicasByLeader = dispatcher.register(OPERATIONS.getReplicaLag, ({ stream }) =>
       replicasOf(stream, catalogue),
     );

@@ -131,6 +131,14 @@ export interface GetStreamResponse {
   stream: StreamInfo | undefined;
 }
 
+export interface GetStreamLimitsRequest {
+  stream: string;
+}
+
+export interface GetStreamLimitsResponse {
+  limits: StreamSettings | undefined;
+}
+
 export interface SetStreamRequest {
   stream: string;
   settings: StreamSettings | undefined;
@@ -1345,6 +1353,98 @@ export const GetStreamResponse: MessageFns<GetStreamResponse> = {
   },
 };
 
+function createBaseGetStreamLimitsRequest(): GetStreamLimitsRequest {
+  return { stream: "" };
+}
+
+export const GetStreamLimitsRequest: MessageFns<GetStreamLimitsRequest> = {
+  encode(message: GetStreamLimitsRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.stream !== "") {
+      writer.uint32(10).string(message.stream);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetStreamLimitsRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetStreamLimitsRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.stream = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseGetStreamLimitsResponse(): GetStreamLimitsResponse {
+  return { limits: undefined };
+}
+
+export const GetStreamLimitsResponse: MessageFns<GetStreamLimitsResponse> = {
+  encode(message: GetStreamLimitsResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.limits !== undefined) {
+      StreamSettings.encode(message.limits, writer.uint32(10).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): GetStreamLimitsResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseGetStreamLimitsResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.limits = StreamSettings.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 function createBaseSetStreamRequest(): SetStreamRequest {
   return { stream: "", settings: undefined };
 }
@@ -1750,6 +1850,14 @@ export const StreamServiceDefinition = {
       requestType: GetStreamRequest as typeof GetStreamRequest,
       requestStream: false,
       responseType: GetStreamResponse as typeof GetStreamResponse,
+      responseStream: false,
+      options: {},
+    },
+    getStreamLimits: {
+      name: "GetStreamLimits",
+      requestType: GetStreamLimitsRequest as typeof GetStreamLimitsRequest,
+      requestStream: false,
+      responseType: GetStreamLimitsResponse as typeof GetStreamLimitsResponse,
       responseStream: false,
       options: {},
     },

@@ -1,0 +1,160 @@
+/** Sends a signal to a run, and says whether it counts. */
+import { FlotillaError, invalidArgument } from '../base/index.ts';
+import { changeRun, type Decision, ownEvents, reopening } from './change.ts';
+import { type InspectedRun, runNotFound } from './describe.ts';
+import { hasRoom, type RunView, stepNamed } from './fold.ts';
+import { type RunName, runNamespace, TAGS, TASK_LIMITS, VALIDATED_KEY } from './layout.ts';
+import {
+  hasEnded,
+  jsonBytes,
+  runTooLarge,
+  type Signal,
+  type StartInput,
+  type StepChanges,
+  valueTooLarge,
+} from './record.ts';
+import { restartedRecord } from './restarts.ts';
+import { foreignData, type NewRunEvent, type RunEvent, runEvent, workerData } from './run-events.ts';
+import { handledSignals, keyOfSignal, knownSignal, type SignalCheck, signalAddress } from './signals.ts';
+import { anyRecord, type RunFilter, type RunStore } from './store.ts';
+
+export interface Sending {
+  /** The event that starts the run if it does not exist or has succeeded. The signal must have an id. */
+  readonly start?: NewRunEvent | undefined;
+  /** An earlier signal that the sender's schema refuses does not use up its name. */
+  readonly check?: SignalCheck | undefined;
+}
+
+export function checkStepName(name: unknown, field = 'name'): void {
+  if (typeof name !== 'string' || name === '' || name.length > TASK_LIMITS.stepNameLength)
+    throw invalidArgument(`${field}: must be text of 1 to ${TASK_LIMITS.stepNameLength} characters`);
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function signalEvent(run: RunName, signal: Signal, tags: readonly string[]): NewRunEvent {
+  checkStepName(signal.name);
+  if (signal.id !== undefined) checkStepName(signal.id, 'id');
+  if (jsonBytes(signal) > TASK_LIMITS.valueBytes) throw invalidArgument(valueTooLarge('the signal').message);
+  return runEvent(run, 'signal', signal, signal.id === undefined ? tags : [...tags, signalTag(run, signal)]);
+}
+
+/** Finds a repetition even after a restart. It is FNV-1a, which a browser can compute too, so signals can share it. */
+function signalTag({ task, id: runId }: RunName, { name, id }: Signal): string {
+  let hash = 0x811c9dc5;
+  for (const character of JSON.stringify([task, runId, name, id]))
+    hash = Math.imul(hash ^ (character.codePointAt(0) ?? 0), 0x01000193);
+  return TAGS.signal + (hash >>> 0).toString(16);
+}
+
+/**
+ * A signal with an id is stored once, and this resolves with false only if the run has ended without it. Without an id,
+ * it also resolves with false if the wait has a signal or has timed out.
+ */
+export async function signalRun(
+  store: RunStore,
+  run: RunName,
+  signal: Signal,
+  sending: Sending = {},
+): Promise<boolean> {
+  const { start, check } = sending;
+  if (signal.id === undefined && start !== undefined)
+    throw invalidArgument('start: needs an id, so that a repeated request does not start the run again');
+  const sent = { ...signal, start: start && startInputOf(start) };
+  signalEvent(run, sent, []);
+  return signal.id === undefined ? await sendFirst(store, run, sent, check) : await enqueue(store, run, sent, start);
+}
+
+function startInputOf({ data, metadata }: NewRunEvent): StartInput {
+  return { input: data && JSON.parse(data), isValidated: metadata?.[VALIDATED_KEY] === undefined ? undefined : true };
+}
+
+function requireRoom(view: RunView, signal: Signal): void {
+  if (!hasRoom(view, jsonBytes(signal))) throw new FlotillaError('LIMIT_REACHED', runTooLarge('the signal').message);
+}
+
+function enqueue(store: RunStore, name: RunName, signal: Signal, start: NewRunEvent | undefined): Promise<boolean> {
+  const repetitions: RunFilter = { glob: [runNamespace(name)], tags: [signalTag(name, signal)] };
+  const isRepetition = (event: RunEvent): boolean => {
+    const stored = foreignData(event)?.value as Partial<Signal> | undefined;
+    return stored?.name === signal.name && stored.id === signal.id;
+  };
+  // A run that does not exist gives no basis, so that of a search from before the inspection must do.
+  let earlier: Awaited<ReturnType<RunStore['read']>>['basis'] | undefined;
+  const decide = async (run: InspectedRun | undefined): Promise<Decision<boolean | undefined>> => {
+    const { events, basis: searched } = await store.read(repetitions);
+    const basis = run?.basis ?? earlier;
+    earlier = searched;
+    if (events.some(isRepetition)) return { result: true };
+    const conflicts = [anyRecord(name, 'cancel'), repetitions];
+    if (run === undefined) {
+      if (start === undefined) throw runNotFound(name);
+      const batches = [[start, signalEvent(name, signal, start.tags ?? [])]];
+      return basis === undefined ? { result: undefined } : { result: true, write: { batches, conflicts, basis } };
+    }
+    const { record } = run.view;
+    if (run.state === 'succeeded' && start !== undefined) {
+      const { tags = [] } = start;
+      const ended = { ...record, tags, parent: undefined, readThrough: run.basis.endId };
+      const again = restartedRecord(ended, startInputOf(start), []);
+      return { result: true, write: reopening(run, again, signalEvent(name, signal, tags)) };
+    }
+    if (run.outcome !== undefined) return { result: false };
+    requireRoom(run.view, signal);
+    return {
+      result: true,
+      write: { batches: [[signalEvent(name, signal, record.tags)]], conflicts, basis: run.basis },
+    };
+  };
+  const attempt = async (): Promise<boolean> => (await changeRun(store, name, decide)) ?? (await attempt());
+  return attempt();
+}
+
+async function sendFirst(
+  store: RunStore,
+  run: RunName,
+  signal: Signal,
+  check: SignalCheck | undefined,
+): Promise<boolean> {
+  const { name } = signal;
+  const sent = await changeRun(store, run, (inspected) => {
+    if (inspected === undefined) throw runNotFound(run);
+    const { view, outcome, basis } = inspected;
+    if (outcome === undefined && view.record.steps.some((step) => step.signal === name && !hasEnded(step)))
+      throw invalidArgument(`id: is missing; the run waits for "${name}" again, and only signals with an id repeat`);
+    const step = stepNamed(view, name);
+    const wait = step?.kind === 'waitFor' ? step : undefined;
+    const deadlineMs = wait?.wakeMs;
+    const isOver = (wait !== undefined && hasEnded(wait)) || (deadlineMs !== undefined && deadlineMs <= view.recordMs);
+    if (outcome !== undefined || isOver || hasFirstSignal(view, name, check)) return { result: undefined };
+    requireRoom(view, signal);
+    const batches = [[signalEvent(run, { ...signal, deadlineMs: deadlineMs ?? null }, view.record.tags)]];
+    const write = { batches, conflicts: [anyRecord(run, 'cancel', 'signal')], basis };
+    return { result: { deadlineMs, startAfter: basis.endId }, write };
+  });
+  if (sent === undefined) return false;
+  // A step can have recorded the timeout since the read. If steps were conflicts, a busy run would starve its senders.
+  const query = { ...ownEvents(run, ['step', 'signal']), startAfter: sent.startAfter };
+  const { events } = await store.read(query).catch((cause: unknown) => {
+    throw new FlotillaError('OUTCOME_UNKNOWN', 'the signal is stored, but may have missed its timeout', { cause });
+  });
+  for (const event of events) {
+    // If no worker runs, only the signal's own timestamp shows that the wait has timed out.
+    if (event.type === 'signal') return event.timestamp.getTime() < (sent.deadlineMs ?? Number.POSITIVE_INFINITY);
+    if (endsWait(event, name)) return false;
+  }
+  return true;
+}
+
+function hasFirstSignal({ record }: RunView, name: string, check: SignalCheck | undefined): boolean {
+  const handled = handledSignals(record.steps);
+  return record.signals.map(knownSignal).some((signal) => {
+    if (signal.name !== name || signal.id !== undefined) return false;
+    const reason = handled.get(signalAddress(name, keyOfSignal(signal)));
+    return signal.isValidated || (reason ?? check?.(signal)) === undefined;
+  });
+}
+
+function endsWait(event: RunEvent, name: string): boolean {
+  const { steps = [] } = workerData<StepChanges>(event, 'steps') ?? {};
+  return steps.some((step) => step.name === name && step.kind === 'waitFor' && hasEnded(step));
+}

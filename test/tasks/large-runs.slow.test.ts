@@ -1,0 +1,106 @@
+import assert from 'node:assert/strict';
+import { test } from 'node:test';
+import { defineTask, Permanent } from '../../src/client/index.ts';
+import { DAY, HOUR, taskCluster, untilState } from './support.ts';
+
+const AGENT = defineTask('agent');
+const textOf = (turn: number, length: number) =>
+  `${turn} \u{1F600}\uFEFF"`.repeat(length).slice(0, length).toWellFormed();
+const eventsOf = (kit) => Array.fromAsync(kit.client.read({ glob: ['/_tasks/**/*', '/$due/_tasks/**/*'] }));
+
+/** Returns whether every replay has seen each text unchanged. */
+const agent =
+  (calls: number[], afterwards = (_step) => undefined) =>
+  async ({ turns, length }, step) => {
+    let isIntact = true;
+    for (let turn = 0; turn < turns; turn++) {
+      const text = await step.run(`turn-${turn}`, () => calls.push(turn) && textOf(turn, length));
+      isIntact &&= text === textOf(turn, length);
+      await step.sleep(`pause-${turn}`, HOUR);
+    }
+    await afterwards(step);
+    return isIntact;
+  };
+
+test('a run with many waits stores each value at most two and a half times', async () => {
+  await using kit = await taskCluster();
+  const calls: number[] = [];
+  kit.work(AGENT, agent(calls));
+  const run = await kit.client.task(AGENT).start({ turns: 60, length: 10_000 });
+  await kit.cluster.advanceTime(3 * DAY);
+  assert.deepEqual([await run.result(), calls.length], [true, 60]);
+  const bytes = (await eventsOf(kit)).reduce((sum, { data }) => sum + data.length, 0);
+  const values = Buffer.byteLength(JSON.stringify((await run.info()).steps.map(({ result }) => result)));
+  assert.ok(bytes < 2.5 * values, `${bytes} bytes for values of ${values}`);
+});
+
+test('a run that is larger than an event fails, and continues after retry()', async () => {
+  await using kit = await taskCluster();
+  const calls: number[] = [];
+  let isBroken = true;
+  const publish = (step) => step.run('publish', () => (isBroken ? Promise.reject(new Permanent('broken')) : 1));
+  kit.work(AGENT, agent(calls, publish));
+  const run = await kit.client.task(AGENT).start({ turns: 4, length: 400_000 });
+  await kit.cluster.advanceTime(DAY);
+  await assert.rejects(run.result(), /broken/);
+  isBroken = false;
+  await run.retry();
+  assert.deepEqual([await run.result(), calls], [true, [0, 1, 2, 3]]);
+});
+
+test('parallel results, a large input and a large output need not fit into one event together', async () => {
+  await using kit = await taskCluster();
+  const task = kit.serve('wide', async (input, step) => {
+    const copies = await Promise.all([1, 2, 3, 4, 5, 6, 7].map((at) => step.run(`${at}`, () => input)));
+    return copies.every((copy) => copy === input) && input;
+  });
+  const input = 'x'.repeat(900_000);
+  assert.equal(await (await task.start(input)).result(), input);
+});
+
+test('a value past its limit fails the run, and no catch runs', async () => {
+  await using kit = await taskCluster();
+  const task = kit.serve('flow', (_, step) => step.run('large', () => 'x'.repeat(1_000_000)).catch(() => 'caught'));
+  await assert.rejects((await task.start(null)).result(), { code: 'RUN_FAILED', message: /976 KiB .* restart\(\)/ });
+});
+
+for (const type of ['base', 'step'])
+  test(`a large run whose ${type} events were erased fails, and repeats no step`, async () => {
+    await using kit = await taskCluster();
+    const calls: number[] = [];
+    kit.work(AGENT, agent(calls));
+    const run = await kit.client.task(AGENT).start({ turns: 4, length: 20_000 });
+    await kit.cluster.advanceTime(2.5 * HOUR);
+    await untilState(run, 'waiting');
+    await kit.client.erase({ subtree: '/_tasks', types: [type] });
+    await kit.cluster.advanceTime(DAY);
+    await assert.rejects(run.result(), { code: 'RUN_FAILED', message: /was erased/ });
+    await assert.rejects(run.retry(), { code: 'CONDITION_FAILED', message: /was erased/ });
+    assert.deepEqual(calls, [0, 1, 2]);
+  });
+
+for (const limit of [{ maxAgeMs: DAY }, { maxEvents: 50 }, { maxBytes: 100_000 }])
+  test(`a large run outlasts ${Object.keys(limit)} without a worker, and expires after its end`, async () => {
+    await using kit = await taskCluster();
+    await kit.client.setStream(limit);
+    const pass = async (ms: number) => {
+      for (let round = 0; round < 4; round++) {
+        const others = Array.from({ length: 60 }, () => ({ namespace: '/other', data: 'x'.repeat(2000) }));
+        // Without a worker, a due timer is an unfinished job, behind which the stream fills up.
+        await kit.client.append(others).catch((error) => assert.equal(error.reason, 'STREAM_FULL'));
+        await kit.cluster.advanceTime(ms / 4);
+      }
+    };
+    const calls: number[] = [];
+    const handler = agent(calls, (step) => step.waitFor('go'));
+    const stop = kit.work(AGENT, handler);
+    const run = await kit.client.task(AGENT).start({ turns: 3, length: 20_000 });
+    await pass(DAY);
+    await stop();
+    await pass(4 * DAY);
+    await run.send('go', true);
+    kit.work(AGENT, handler);
+    assert.deepEqual([await run.result(), calls], [true, [0, 1, 2]]);
+    await pass(4 * DAY);
+    assert.deepEqual(await eventsOf(kit), []);
+  });
